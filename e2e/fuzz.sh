@@ -52,7 +52,6 @@ read_arguments() {
     ((${#TARGETS[@]} > 0)) || TARGETS=("${ALL[@]}")
 }
 
-# Uses the target folder of the tests, so that only kraftlet and libFuzzer are compiled again.
 build() {
     local args=() target
     for target in "${TARGETS[@]}"; do
@@ -60,10 +59,11 @@ build() {
     done
     retry cargo fetch --quiet --locked --manifest-path "$FUZZ/Cargo.toml" \
         || die 1 "cargo could not fetch crates; if Cargo.toml has changed, run: cargo update -w --manifest-path fuzz/Cargo.toml"
-    # Cargo reads .cargo/config.toml from the current folder. It must be the same file as for the tests.
+    # Cargo reads .cargo/config.toml from the current folder.
     cd "$REPO_DIR"
     RUSTC_WRAPPER="$FUZZ/rustc-with-counters" CARGO_TARGET_DIR="$TARGET_FOLDER" \
-        cargo build --quiet --locked --manifest-path "$FUZZ/Cargo.toml" "${args[@]}" || die 2 "the build of the fuzz targets failed"
+        cargo build --quiet --locked --release --manifest-path "$FUZZ/Cargo.toml" "${args[@]}" \
+        || die 2 "the build of the fuzz targets failed"
 }
 
 # The initial inputs of a target: test files of its format, and fuzz/seeds.
@@ -90,7 +90,7 @@ run_target() {
     done < <(seeds_of "$target")
     (
         ulimit -v "$MAX_MEMORY_KIB"
-        exec "$TARGET_FOLDER/debug/$target" -max_total_time="$SECONDS_EACH" -max_len="$(max_length "$seeds")" -timeout=5 \
+        exec "$TARGET_FOLDER/release/$target" -max_total_time="$SECONDS_EACH" -max_len="$(max_length "$seeds")" -timeout=5 \
             -rss_limit_mb=512 -print_final_stats=1 -artifact_prefix="$CORPUS/found/$target-" \
             "$CORPUS/corpus/$target" "$seeds"
     ) >"$log" 2>&1 </dev/null &
