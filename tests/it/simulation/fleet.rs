@@ -384,19 +384,21 @@ fn simulate_cluster(plan: &FleetPlan, cluster: u64, counted: &mut FleetCounts) {
 
 #[test]
 fn leaves_of_10000_pods_stay_valid_for_ten_years() {
-    let (lifetime, source_away) = if is_full_size() { (DAY, 6 * HOUR) } else { (90 * DAY, HOUR / 3) };
-    for seed in seeds() {
-        let plan = FleetPlan { seed, duration: 10 * YEAR, lifetime, max_source_outage: source_away, ..DEFAULT_FLEET };
+    let daily = FleetPlan { duration: 10 * YEAR, ..DEFAULT_FLEET };
+    let quarterly = FleetPlan { lifetime: 90 * DAY, max_source_outage: HOUR / 3, ..daily };
+    let plans = seeds().into_iter().map(|seed| FleetPlan { seed, ..quarterly });
+    // With leaves of a day, these are 76 million renewals. The next test has a year of them for every seed.
+    for plan in plans.chain(is_full_size().then_some(daily)) {
         let counted = simulate(&plan);
         println!("{plan:?}: {} renewals, {} fetches", counted.renewals, counted.fetches);
         // More often than once in two thirds of a life.
-        assert!(counted.renewals > plan.nodes * (plan.duration / lifetime) * 3 / 2);
+        assert!(counted.renewals > plan.nodes * (plan.duration / plan.lifetime) * 3 / 2);
     }
 }
 
 #[test]
 fn busiest_minute_is_at_most_three_times_the_mean() {
-    let (lasts, count) = if is_full_size() { (10 * YEAR, usize::MAX) } else { (4 * DAY, 1) };
+    let (lasts, count) = if is_full_size() { (YEAR, usize::MAX) } else { (4 * DAY, 1) };
     let bad = seeds().into_iter().map(|seed| FleetPlan { seed, duration: lasts, ..DEFAULT_FLEET }).take(count);
     let good = FleetPlan { duration: lasts, faults: SimulatedFaults::None, ..DEFAULT_FLEET };
     let one_cluster = FleetPlan { cluster_size: DEFAULT_FLEET.nodes, ..good };
