@@ -26,23 +26,22 @@ pub mod kubernetes;
 pub mod benchmarks;
 pub mod interruption;
 
-use crate::harness::case::TestCase;
+use crate::harness::case::{TestCase, WHOLE_MACHINE};
 
-/// All cases, in the order in which the scheduler starts them: first builds that other cases need, then the longest
-/// cases, and last the cases that need the whole machine. Those of the default suite come first, so that `--all` soon
-/// has the verdict on a change.
+/// All cases, in the order in which the scheduler starts them: builds that other cases need, cases that must run one
+/// after the other, the longest of the others, and last the cases that need the whole machine.
 pub fn all() -> Vec<TestCase> {
     let groups = [
         scripts::build_cases(),
+        kubernetes::cases(),
+        source::cases(),
         renewals::cases(),
+        faulty_nodes::cases(),
         membership::cases(),
         drain::cases(),
         upgrade::cases(),
-        source::cases(),
         page::cases(),
         monitoring::cases(),
-        kubernetes::cases(),
-        faulty_nodes::cases(),
         rolling_stop::cases(),
         renewal_faults::cases(),
         expired_leaf::cases(),
@@ -55,12 +54,12 @@ pub fn all() -> Vec<TestCase> {
         certificates::cases(),
         formation::cases(),
         golden_files::cases(),
+        attacks::cases(),
         interruption::cases(),
         scripts::long_cases(),
-        attacks::cases(),
         benchmarks::cases(),
     ];
     let mut cases: Vec<TestCase> = groups.into_iter().flatten().collect();
-    cases.sort_by_key(|case| case.suite);
+    cases.sort_by_key(|case| case.weight == WHOLE_MACHINE);
     cases
 }

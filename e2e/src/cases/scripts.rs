@@ -4,28 +4,25 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
+use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
 use crate::testbed::programs::{cargo, retried};
 use crate::testbed::repository;
-
-/// Cargo locks its target folder, so only one case uses it at a time.
-const CARGO: &str = "cargo";
 
 /// A complete build of Kubernetes uses all cores for some minutes, but with the lowest priority. So other cases can run
 /// at the same time.
 const KUBERNETES_BUILD_WEIGHT: u32 = 4;
 
-/// Builds that other cases need. They run first.
+/// Builds that other cases need. They run first. The cases on Kubernetes have the resources of both, so they use no
+/// capacity until both have ended.
 pub fn build_cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Build, "build/kubernetes", KUBERNETES_BUILD_WEIGHT, |context| {
             context.run(Command::new("nice").args(["-n", "19"]).arg(repository().join("e2e/kubernetes/build.sh")))
         })
-        // The cases on Kubernetes wait for this build, and use no capacity until then.
-        .exclusive("kubernetes"),
+        .exclusive(KUBERNETES),
         // It has its own target folder, so it does not block the tests. The last step uses one core for minutes. The
         // weight leaves capacity for the tests and one cluster of `kafka/renewals`.
-        script(CaseTag::Build, "build/release-binary-in-empty-root", 7, "chroot.sh", &[]),
+        script(CaseTag::Build, "build/release-binary-in-empty-root", 7, "chroot.sh", &[]).exclusive(RELEASE_BUILD),
     ]
 }
 

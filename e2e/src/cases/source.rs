@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::harness::case::{CARGO, CaseContext, CaseTag, TestCase};
 use crate::process::output_of;
 use crate::testbed::programs::{cargo, maven};
 use crate::testbed::repository;
@@ -14,9 +14,8 @@ const COMPILATION_WEIGHT: u32 = 4;
 
 /// In the order of importance for a contributor.
 pub fn cases() -> Vec<TestCase> {
-    // Cargo locks its target folder, so only one of these cases runs at a time.
     let cargo_case = |name: &'static str, body: fn(&CaseContext<'_>) -> Result<()>| {
-        TestCase::standalone(CaseTag::Source, name, COMPILATION_WEIGHT, body).exclusive("cargo")
+        TestCase::standalone(CaseTag::Source, name, COMPILATION_WEIGHT, body).exclusive(CARGO)
     };
     vec![
         cargo_case("source/tests", |context| context.run(&mut cargo(&["test", "--no-fail-fast"]))),

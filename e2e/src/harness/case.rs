@@ -19,6 +19,11 @@ use crate::wait;
 /// A weight above the capacity of any machine, so that no other case runs at the same time.
 pub const WHOLE_MACHINE: u32 = u32::MAX;
 
+/// Resources for [`TestCase::exclusive`]. Cargo locks a target folder, and there is one Kubernetes cluster.
+pub const CARGO: &str = "cargo";
+pub const RELEASE_BUILD: &str = "release build";
+pub const KUBERNETES: &str = "kubernetes";
+
 /// What a case tests. `--list` prints it in lower case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaseTag {
@@ -35,7 +40,7 @@ pub enum CaseTag {
 }
 
 /// The runs that include a case.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaseSuite {
     /// Every run.
     Default,
@@ -63,8 +68,8 @@ pub struct TestCase {
     pub suite: CaseSuite,
     /// The load on the machine, in units of one Kafka node's JVM. See [`crate::harness::scheduler::MachineCapacity`].
     pub weight: u32,
-    /// Cases with the same resource never run at the same time.
-    pub exclusive: Option<&'static str>,
+    /// Cases with a resource in common never run at the same time.
+    pub exclusive: Vec<&'static str>,
     /// Whether the shared cluster is unusable after the case.
     pub breaks_cluster: bool,
     pub body: CaseBody,
@@ -79,7 +84,8 @@ impl TestCase {
         body: impl Fn(&CaseContext<'_>) -> Result<()> + Send + Sync + 'static,
     ) -> Self {
         let body = CaseBody::Standalone(Box::new(body));
-        Self { name: name.into(), tag, suite: CaseSuite::Default, weight, exclusive: None, breaks_cluster: false, body }
+        let (name, suite) = (name.into(), CaseSuite::Default);
+        Self { name, tag, suite, weight, exclusive: Vec::new(), breaks_cluster: false, body }
     }
 
     /// A case of the default suite that uses a shared cluster and leaves it unchanged.
@@ -107,8 +113,9 @@ impl TestCase {
         Self { suite: CaseSuite::OnRequest, ..self }
     }
 
-    pub fn exclusive(self, resource: &'static str) -> Self {
-        Self { exclusive: Some(resource), ..self }
+    pub fn exclusive(mut self, resource: &'static str) -> Self {
+        self.exclusive.push(resource);
+        self
     }
 }
 

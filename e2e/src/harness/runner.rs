@@ -113,7 +113,7 @@ impl<'a> TestRun<'a> {
         }
         let jobs = groups.into_iter().map(|(_, cases)| ScheduledJob {
             weight: cases.iter().map(|case| case.weight).max().unwrap_or_default(),
-            exclusive: cases.iter().find_map(|case| case.exclusive),
+            exclusive: cases.iter().flat_map(|case| case.exclusive.clone()).collect(),
             run: Box::new(move || self.run_group(&cases)),
         });
         jobs.collect()

@@ -22,8 +22,8 @@ impl MachineCapacity {
 pub struct ScheduledJob<'a> {
     /// In units of one Kafka node's JVM. A job that exceeds the capacity runs alone.
     pub weight: u32,
-    /// Jobs with the same resource do not run at the same time.
-    pub exclusive: Option<&'static str>,
+    /// Jobs with a resource in common do not run at the same time.
+    pub exclusive: BTreeSet<&'static str>,
     pub run: Box<dyn FnOnce() + Send + 'a>,
 }
 
@@ -67,17 +67,14 @@ fn run_worker(state: &Mutex<SchedulerState<'_>>, changed: &Condvar, capacity: Ma
         run();
         let mut guard = state.lock().unwrap_or_else(PoisonError::into_inner);
         guard.free += weight.min(capacity.0);
-        if let Some(resource) = exclusive {
-            guard.resources_in_use.remove(resource);
-        }
+        guard.resources_in_use.retain(|resource| !exclusive.contains(resource));
         changed.notify_all();
     }
 }
 
 impl<'a> SchedulerState<'a> {
     fn take_job(&mut self, capacity: MachineCapacity) -> Option<ScheduledJob<'a>> {
-        let has_resource =
-            |job: &ScheduledJob<'_>| job.exclusive.is_none_or(|one| !self.resources_in_use.contains(one));
+        let has_resource = |job: &ScheduledJob<'_>| job.exclusive.is_disjoint(&self.resources_in_use);
         let fits = |job: &ScheduledJob<'_>| job.weight.min(capacity.0) <= self.free && has_resource(job);
         let (first, index) = (self.waiting.iter().position(has_resource)?, self.waiting.iter().position(fits)?);
         if index != first && self.overtaken == MAX_OVERTAKEN {
@@ -86,7 +83,7 @@ impl<'a> SchedulerState<'a> {
         self.overtaken = if index == first { 0 } else { self.overtaken + 1 };
         let job = self.waiting.remove(index);
         self.free -= job.weight.min(capacity.0);
-        self.resources_in_use.extend(job.exclusive);
+        self.resources_in_use.extend(&job.exclusive);
         Some(job)
     }
 }
@@ -108,7 +105,7 @@ mod tests {
                 current.fetch_sub(*weight, Ordering::SeqCst);
                 done.fetch_add(1, Ordering::SeqCst);
             });
-            ScheduledJob { weight: *weight, exclusive, run }
+            ScheduledJob { weight: *weight, exclusive: exclusive.into_iter().collect(), run }
         });
         run(jobs.collect(), MachineCapacity(capacity));
         assert_eq!(done.load(Ordering::SeqCst) as usize, weights.len());
@@ -123,7 +120,7 @@ mod tests {
 
     #[test]
     fn lighter_jobs_do_not_overtake_a_heavy_one_for_ever() {
-        let job = |weight| ScheduledJob { weight, exclusive: None, run: Box::new(|| {}) };
+        let job = |weight| ScheduledJob { weight, exclusive: BTreeSet::new(), run: Box::new(|| {}) };
         let waiting = [3, 1, 1, 1, 1, 1, 1].map(job).into();
         let mut state = SchedulerState { waiting, overtaken: 0, free: 1, resources_in_use: BTreeSet::new() };
         for _ in 0..MAX_OVERTAKEN {

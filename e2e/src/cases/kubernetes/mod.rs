@@ -14,7 +14,7 @@ mod signer;
 
 use anyhow::Result;
 
-use crate::harness::case::{CaseTag, TestCase};
+use crate::harness::case::{CaseTag, KUBERNETES, RELEASE_BUILD, TestCase};
 use crate::kubernetes::MemoryUse;
 use crate::kubernetes::kafka::KafkaPods;
 
@@ -53,7 +53,8 @@ fn case(name: &'static str, pods: &'static [&'static str], body: fn(&mut KafkaPo
             kafka.delete()
         })
     })
-    .exclusive("kubernetes")
+    .exclusive(KUBERNETES)
+    .exclusive(RELEASE_BUILD)
 }
 
 fn verify_system_memory(kafka: &KafkaPods<'_>) -> Result<()> {
