@@ -42,22 +42,23 @@ pub fn cases() -> Vec<TestCase> {
     ];
     let mut cases = Vec::new();
     let latest = ClusterSpec { release: "4.4.0", ..dedicated.clone() };
-    for (spec, in_default_run) in [(&dedicated, true), (&combined, true), (&latest, false)] {
-        let (name, spec) = (format!("kafka/sick-nodes/young-cluster/{spec}"), spec.clone());
+    let in_suite = |case: TestCase, spec: &ClusterSpec| if *spec == combined { case } else { case.only_in_all() };
+    for spec in [&dedicated, &combined, &latest] {
+        let (name, own_spec) = (format!("kafka/sick-nodes/young-cluster/{spec}"), spec.clone());
         let case = TestCase::standalone(CaseTag::Kafka, name, spec.nodes() + 1, move |context| {
-            starting_cluster(context, &spec)
+            starting_cluster(context, &own_spec)
         });
-        cases.push(if in_default_run { case } else { case.only_in_all() });
+        cases.push(in_suite(case, spec));
     }
     for (spec, name, scenario) in scenarios {
-        let (case_name, spec) = (format!("kafka/sick-nodes/{name}/{spec}"), spec.clone());
+        let (case_name, own_spec) = (format!("kafka/sick-nodes/{name}/{spec}"), spec.clone());
         let case = TestCase::shared(case_name, spec.clone(), move |context, cluster| {
-            let mut test = FaultyNodesTest::start(context, cluster, &spec, name)?;
+            let mut test = FaultyNodesTest::start(context, cluster, &own_spec, name)?;
             let from = test.agents.position();
             scenario(&mut test)?;
             test.agents.verify_others_unaffected(from)
         });
-        cases.push(if name == "disk-emptied" { case.breaks_cluster() } else { case });
+        cases.push(in_suite(if name == "disk-emptied" { case.breaks_cluster() } else { case }, spec));
     }
     cases
 }

@@ -24,7 +24,7 @@ const TOPIC: &str = "moved";
 const RECORDS: u32 = 1_000;
 
 pub fn cases() -> Vec<TestCase> {
-    vec![case("4.4.0"), case("3.9.2").only_in_all()]
+    ["4.4.0", "3.9.2"].map(case).map(TestCase::only_in_all).into()
 }
 
 fn case(release: &'static str) -> TestCase {
