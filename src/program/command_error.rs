@@ -25,7 +25,8 @@ pub enum Exit {
 pub struct CommandError {
     exit: Exit,
     messages: Vec<(String, &'static str)>,
-    advice: Option<String>,
+    /// Lines after the errors: warnings, or what to try.
+    notes: Vec<String>,
 }
 
 /// The output of a command that has run to its end.
@@ -54,12 +55,12 @@ impl Exit {
 
 impl CommandError {
     pub fn new(exit: Exit, reason: &'static str, message: impl fmt::Display) -> Self {
-        Self { exit, messages: vec![(message.to_string(), reason)], advice: None }
+        Self { exit, messages: vec![(message.to_string(), reason)], notes: Vec::new() }
     }
 
     /// An error with several messages and their reasons; `None` if there are none.
     pub fn from_messages(exit: Exit, messages: Vec<(String, &'static str)>) -> Option<Self> {
-        (!messages.is_empty()).then_some(Self { exit, messages, advice: None })
+        (!messages.is_empty()).then_some(Self { exit, messages, notes: Vec::new() })
     }
 
     /// An error whose message is `error` with its sources, joined by `": "`.
@@ -84,11 +85,15 @@ impl CommandError {
             self.exit = other.exit;
         }
         self.messages.extend(other.messages);
-        self
+        self.with_notes(other.notes)
     }
 
-    pub fn with_advice(mut self, advice: &str) -> Self {
-        self.advice = Some(advice.to_owned());
+    pub fn with_advice(self, advice: &str) -> Self {
+        self.with_notes(vec![format!("try: {advice}")])
+    }
+
+    pub fn with_notes(mut self, notes: Vec<String>) -> Self {
+        self.notes.extend(notes);
         self
     }
 
@@ -114,18 +119,10 @@ impl From<TemplateError> for CommandError {
 
 impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, (message, reason)) in self.messages.iter().enumerate() {
-            if index > 0 {
-                writeln!(f)?;
-            }
-            // A message may quote a certificate or a file, so control characters are removed, except for line ends.
-            let message = message.replace(|char: char| char.is_control() && char != '\n', " ");
-            write!(f, "error: {message} [{reason}]")?;
-        }
-        if let Some(advice) = &self.advice {
-            write!(f, "\ntry: {advice}")?;
-        }
-        Ok(())
+        let errors = self.messages.iter().map(|(message, reason)| format!("error: {message} [{reason}]"));
+        let text = errors.chain(self.notes.iter().cloned()).collect::<Vec<_>>().join("\n");
+        // A message may quote a certificate or a file, so control characters are removed, except for line ends.
+        f.write_str(&text.replace(|char: char| char.is_control() && char != '\n', " "))
     }
 }
 

@@ -114,7 +114,12 @@ pub fn server_properties(
     let mut violations = kafka_rules::violations(&server.lines, node.pool.roles, version);
     violations.extend(kafka_rules::rejected(&server.lines, version, strict));
     let violations = violations.into_iter().map(|message| (message, "PropertiesInvalid")).collect();
-    CommandError::from_messages(Exit::Usage, violations).map_or(Ok(server), Err)
+    match CommandError::from_messages(Exit::Usage, violations) {
+        None => Ok(server),
+        Some(error) if strict => Err(error),
+        // With the warnings, so that one edit can correct all lines.
+        Some(error) => Err(error.with_notes(kafka_rules::ignored(&server.lines, version))),
+    }
 }
 
 /// The pod that the command runs in, or that `--pod-name` selects.

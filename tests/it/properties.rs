@@ -26,7 +26,8 @@ fn values_that_kafka_rejects_are_refused() {
     let variable_error = format!("num.io.threads (env KAFKA_NUM_IO_THREADS): the value is \"0\"; {wanted}");
     let refused = cluster.init(&[POD_VARIABLE, ("KAFKA_NUM_IO_THREADS", "0")]);
     assert_exit(&refused, 64, &["the value is \"three\"", &variable_error, "min.insync.replicas (file ", wanted]);
-    assert!(!text(&refused.stderr).contains("log.retention"), "ignored keys must not be errors");
+    assert_exit(&refused, 64, &IGNORED);
+    assert_exit(&refused, 64, &["\nwarning: log.retention.hour (", "\nnote: my.plugin.setting ("]);
     assert!(cluster.files("pods").is_empty());
 }
 
