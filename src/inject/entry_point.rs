@@ -209,11 +209,12 @@ fn property_key(variable: &str, profile: ImageProfile, listeners: &[Listener]) -
     // Confluent documents `__` for a hyphen and `___` for an underscore, but its images do the reverse
     // (confluentinc/kafka-images#358). Users write both; the names of listeners and mechanisms show which is meant.
     let as_documented = read(&name, "-", "_");
-    // The name of a listener has no dots.
+    // The name of a listener has no dots. It is often the name of its protocol.
     let is_of_listener = |key: &str| {
         let parts = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'));
         parts.is_some_and(|(name, rest)| {
-            !rest.contains('_') && listeners.iter().any(|one| one.name.eq_ignore_ascii_case(name))
+            let mut known = listeners.iter().map(|one| one.name.as_str()).chain(["SASL_SSL", "SASL_PLAINTEXT"]);
+            !rest.contains('_') && known.any(|one| one.eq_ignore_ascii_case(name))
         })
     };
     Some(if is_of_listener(&as_documented) && !is_of_listener(&key) { as_documented } else { key })
@@ -273,6 +274,8 @@ mod tests {
             check(profile, &[two_three, ("KAFKA_FOO__BAR", "1")], Ok(&["foo_bar=1", scram[0]]));
         }
         check(ImageProfile::Confluent, &[three_two], Ok(&scram));
+        let not_in_settings = ("KAFKA_LISTENER_NAME_SASL___PLAINTEXT_A", "x");
+        check(ImageProfile::Confluent, &[not_in_settings], Ok(&["listener.name.sasl_plaintext.a=x"]));
         check(ImageProfile::Apache, &[three_two], Ok(&["listener.name.sasl-ssl.scram_sha_256.sasl.jaas.config=x"]));
         check(ImageProfile::Bitnami, &[bitnami], Ok(&scram));
         let retention = [("KAFKA_CFG_LOG_RETENTION_HOURS", "9")];
