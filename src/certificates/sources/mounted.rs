@@ -58,7 +58,8 @@ impl MountedFolder {
             Err(error @ (SmallFileError::Missing | SmallFileError::Empty)) if errors.is_empty() => {
                 let message = format!(
                     "{} {error}; want a CA certificate in it or, where the issuer provides none (ACME, Vault), in a \
-                     file that the setting certificates.<name>.trust lists",
+                     file that the setting certificates.<name>.trust lists (mount a ConfigMap, a Bundle of trust-manager \
+                     or a ClusterTrustBundle in Kafka's container)",
                     ca.display()
                 );
                 Err(SourceError::retryable(error.reason(), message))
@@ -183,7 +184,8 @@ mod tests {
         filled(home.path());
         write(home.path(), "ca.crt", "");
         let advice = "want a CA certificate in it or, where the issuer provides none (ACME, Vault), in a file that the \
-                         setting certificates.<name>.trust lists";
+                      setting certificates.<name>.trust lists (mount a ConfigMap, a Bundle of trust-manager or a \
+                      ClusterTrustBundle in Kafka's container)";
         check(&format!("DIR/ca.crt is empty; {advice}"), "FileEmpty", true);
         fs::remove_file(home.path().join("ca.crt")).unwrap();
         check(&format!("DIR/ca.crt is missing; {advice}"), "FileMissing", true);
