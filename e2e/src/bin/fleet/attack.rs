@@ -1,10 +1,12 @@
 //! Sends valid requests while other clients open connections, and do not complete their handshakes or requests.
 
+use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use kraftlet_e2e::bench::percentile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
@@ -56,6 +58,7 @@ const ATTACKER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// Prints a line for each attack: server, attack, number of valid requests, number of valid responses, the 99th
 /// percentile of the response time in milliseconds, and the server's peak memory in kB.
 pub(crate) async fn measure(request: &ValidRequest) -> Result<()> {
+    verify_renegotiation_refused(&*ServerProcess::start(request.server)?)?;
     for (attack, connections) in ATTACKS {
         let server = ServerProcess::start(request.server)?;
         let (stop, stopped) = oneshot::channel::<()>();
@@ -84,6 +87,20 @@ pub(crate) async fn measure(request: &ValidRequest) -> Result<()> {
         let (responses, p99, memory_kb) = (times.len(), percentile(&times, 99), server.peak_memory_kb()?);
         println!("{}\t{attack:?}\t{REQUESTS}\t{responses}\t{p99:.1}\t{memory_kb}", request.server);
     }
+    Ok(())
+}
+
+/// With TLS 1.2, a client can ask for another handshake on an open connection, which no limit of connections counts.
+/// rustls cannot send this request, so openssl does.
+fn verify_renegotiation_refused(server: &ServerProcess) -> Result<()> {
+    let mut openssl = Command::new("openssl");
+    openssl.args(["s_client", "-tls1_2", "-connect", &server.address().to_string()]);
+    let mut client = openssl.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    // Stays open, because openssl would not wait for the response after the end of its input.
+    let mut input = client.stdin.take().context("openssl was started without a pipe")?;
+    input.write_all(b"R\n")?;
+    let errors = String::from_utf8(client.wait_with_output()?.stderr)?;
+    ensure!(errors.contains("no renegotiation"), "the server did not refuse a renegotiation: {errors}");
     Ok(())
 }
 
