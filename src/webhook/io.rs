@@ -29,6 +29,7 @@ use crate::inject::{admission, admission_review, agent_containers, annotations, 
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::Resource;
+use crate::pki::chain;
 use crate::program::https_server::{response, text_response};
 use crate::program::lock;
 use crate::webhook::memory_estimate;
@@ -115,6 +116,11 @@ impl Webhook {
         let path = Resource::CONFIG_MAPS.named(self.api.namespace(), annotations::SERVING_CA_CONFIG_MAP)?;
         let config_map: Option<Value> = self.api.find(&path).await?;
         let signer_ca = config_map.and_then(|found| found.pointer("/data/ca.crt")?.as_str().map(str::to_owned));
+        // The text is copied into every pod.
+        if let Some(Err(error)) = signer_ca.as_deref().map(|pem| chain::parse_public_pem(pem.as_bytes())) {
+            tracing::error!(reason = error.reason(), "the signer's CA is ignored: {}", error_chain(&error));
+            return Ok(());
+        }
         lock(&self.injection_config).signer_ca = signer_ca;
         Ok(())
     }
@@ -323,6 +329,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::pki::stores::certificate_pem;
+    use crate::pki::testing;
 
     const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
         clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
@@ -468,5 +476,16 @@ mod tests {
         }
         let reads = reads.load(Ordering::Relaxed);
         assert!((2..250).contains(&reads), "{reads} reads");
+    }
+
+    #[tokio::test]
+    async fn signer_ca_with_a_private_key_is_not_injected() {
+        let ca = testing::root("ca");
+        let (public, key) = (certificate_pem(&ca.certificate), ca.key_pair.serialize_pem());
+        for (pem, want) in [(public.clone(), Some(public.clone())), (public + &key, None)] {
+            let (webhook, _) = start_with_data(json!({"ca.crt": pem}));
+            webhook.refresh_signer_ca().await.unwrap();
+            assert_eq!(webhook.injection_config().signer_ca, want);
+        }
     }
 }

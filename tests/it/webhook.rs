@@ -1,4 +1,4 @@
-//! The webhook over real sockets on loopback: what it takes, and what it does not make anything of.
+//! The webhook on a real socket: its limits, and the client certificate check.
 #![allow(clippy::unwrap_used, reason = "a test stops loudly")]
 
 use std::net::Ipv4Addr;
@@ -11,14 +11,19 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use kraftlet::health::connections::io as connections;
-use kraftlet::health::connections::io::HttpPort;
+use kraftlet::health::connections::io::{Encryption, HttpPort};
+use kraftlet::health::connections::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
 use kraftlet::inject::agent_containers::InjectionConfig;
 use kraftlet::kubernetes::io::ApiClient;
 use kraftlet::webhook::io::{BOUNDS, REVIEW_PATH, Webhook};
+use kraftlet::webhook::serving_certificate::io::client_verifier;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+use tokio_rustls::TlsConnector;
+
+use crate::fake_kafka::TestCa;
 
 /// What the webhook says to a request with this body, and this length if it is another than the body's.
 async fn send_review(port: u16, body: &[u8], length: Option<usize>) -> (u16, String) {
@@ -129,4 +134,42 @@ async fn oversized_review_is_rejected_before_it_is_parsed() {
         let (code, said) = send_review(at, &large, None).await;
         assert!(code == 200 && said.contains("\"allowed\":true"), "{code} {said}");
     }
+}
+
+#[tokio::test]
+async fn only_clients_of_the_client_ca_get_a_review() {
+    let (serving, api_servers, strangers) = (TestCa::new(), TestCa::new(), TestCa::new());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, api_servers.pem()).unwrap();
+    let tls = watch::channel(serving.server_with_verifier(client_verifier(file.path()).unwrap())).1;
+    let api = ApiClient::new("127.0.0.1", "1", Path::new("/nowhere"), "kraftlet-system");
+    let mut webhook = Webhook::new(api, InjectionConfig::default());
+    webhook.requires_certificate = true;
+    let webhook = Arc::new(webhook);
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let encryption = Encryption::Required(tls, HandshakeLimiter::new(SERVICE_RATES));
+    let port = HttpPort { encryption, ..HttpPort::plain(listener, Duration::from_secs(10)) };
+    let (_end, ended) = watch::channel(());
+    tokio::spawn(connections::serve(port, move |request| Arc::clone(&webhook).handle(request), ended));
+    let body = String::from_utf8(review(&Value::Null)).unwrap();
+    let request = format!("POST /admit HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    // With a certificate of another CA, the server ends the connection without a response.
+    for (issuer, want) in [(Some(&api_servers), Some("200")), (None, Some("403")), (Some(&strangers), None)] {
+        let tls = serving.client(issuer, "kafka-0.kafka");
+        let stream = TcpStream::connect(address).await.unwrap();
+        let mut stream = TlsConnector::from(tls.client.handshake().0).connect(tls.server_name, stream).await.unwrap();
+        let mut response = String::new();
+        let _ = stream.write_all(request.as_bytes()).await;
+        let _ = stream.read_to_string(&mut response).await;
+        assert_eq!(response.split(' ').nth(1), want, "{response}");
+    }
+}
+
+#[test]
+fn client_ca_with_a_private_key_is_refused() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, TestCa::new().pem() + &rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    let error = client_verifier(file.path()).unwrap_err();
+    assert!(error.contains("a private key in a file of public certificates"), "{error}");
 }

@@ -367,7 +367,7 @@ fn certificates(name: &str, field: &str, encoded: &str) -> Result<Vec<Certificat
     let pem = STANDARD.decode(encoded).map_err(|error| {
         SourceError::new("CertificateInvalid", format!("{content} is not valid base64")).with_source(&error)
     })?;
-    chain::parse_pem(&pem).map_err(|error| error.context(format!("{content} cannot be read")))
+    chain::parse_public_pem(&pem).map_err(|error| error.context(format!("{content} cannot be read")))
 }
 
 #[cfg(test)]

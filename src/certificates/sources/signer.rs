@@ -294,7 +294,7 @@ fn trust_anchors(response: &SignerApiResponse) -> Result<Vec<Certificate>, Sourc
 }
 
 fn certificates(pem: &str, what: &str) -> Result<Vec<Certificate>, SourceError> {
-    chain::parse_pem(pem.as_bytes()).map_err(|error| error.context(format!("{what} cannot be read")))
+    chain::parse_public_pem(pem.as_bytes()).map_err(|error| error.context(format!("{what} cannot be read")))
 }
 
 #[cfg(test)]

@@ -90,7 +90,7 @@ impl WebhookCertificate {
 /// a handshake without one succeeds; reviews are refused then ([`crate::webhook::io::Webhook`]).
 pub fn client_verifier(file: &Path) -> Result<WebhookClientVerifier, String> {
     let mut roots = RootCertStore::empty();
-    for anchor in read_pem(file, chain::parse_pem)? {
+    for anchor in read_pem(file, chain::parse_public_pem)? {
         roots.add(anchor.der().clone()).map_err(|error| invalid_file(file, &error))?;
     }
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), crypto_provider());
