@@ -494,4 +494,28 @@ mod tests {
         assert_eq!(refused("10.9.9.9").await, "RequestLimitExceeded");
         assert_eq!(refused("10.1.2.3").await, "PodOwnerMissing");
     }
+
+    #[tokio::test]
+    async fn one_address_causes_few_token_reviews() {
+        let service = service("");
+        let claims = json!({"aud": TOKEN_AUDIENCE, "exp": u64::MAX}).to_string();
+        let token = format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims));
+        let is_reviewed = async |last: u8| service.authenticate(Some(&token), [10, 0, 0, last].into()).await.is_ok();
+        let mut reviews = 0;
+        for _ in 0..900 {
+            reviews += u32::from(is_reviewed(1).await);
+        }
+        assert!((64..450).contains(&reviews), "{reviews} reviews");
+        assert!(is_reviewed(2).await);
+    }
+
+    #[tokio::test]
+    async fn refusals_of_strangers_are_counted_and_few_are_logged() {
+        let service = service("");
+        for _ in 0..1000 {
+            service.respond(None, [10, 0, 0, 1].into(), "node", None).await.unwrap_err();
+        }
+        assert!(service.metrics().contains("{reason=\"TokenMissing\"} 1000\n"), "{}", service.metrics());
+        assert!((0..1000).filter_map(|_| service.take_log_permit()).count() < 100);
+    }
 }

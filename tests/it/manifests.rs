@@ -226,3 +226,23 @@ fn system_priority_class_has_a_quota() {
     let kustomization = fs::read_to_string("manifests/chart/objects/kustomization.yaml").unwrap();
     assert!(kustomization.contains("priority-quota.yaml"));
 }
+
+#[test]
+fn network_policies_restrict_agents_webhook_and_signer() {
+    let policies = objects().into_iter().filter(|(_, object)| object["kind"] == "NetworkPolicy");
+    let mut installed = Vec::new();
+    for (file, policy) in policies {
+        let kustomization = fs::read_to_string(file.with_file_name("kustomization.yaml")).unwrap();
+        assert!(kustomization.contains(file.file_name().unwrap().to_str().unwrap()), "{} is unused", file.display());
+        for rule in policy["spec"]["ingress"].as_array().unwrap() {
+            let ports: Vec<&Value> = rule["ports"].as_array().unwrap().iter().map(|port| &port["port"]).collect();
+            assert!(!ports.contains(&&Value::from(9641)), "{}: the orders port is open", file.display());
+            let is_open = ports.contains(&&Value::from(9640)) && rule["from"].is_null();
+            assert!(!is_open, "{}: the read port is open to all pods", file.display());
+        }
+        installed.push(file.strip_prefix(env!("CARGO_MANIFEST_DIR")).unwrap().display().to_string());
+    }
+    for part in ["/webhook.yaml", "/signer.yaml", "/combined/", "/dedicated/"] {
+        assert!(installed.iter().any(|file| file.contains(part)), "no policy in {part}: {installed:?}");
+    }
+}

@@ -55,3 +55,24 @@ impl fmt::Display for AgentTarget {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::parse;
+    use crate::pki::io::tls_client;
+    use crate::pki::testing;
+
+    #[test]
+    fn peers_must_present_the_name_of_their_pod() {
+        let settings = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
+            clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
+            pools: [{statefulSet: events, roles: [broker, controller], replicas: 1}]\n";
+        let cluster = parse::parse("cluster.yaml", settings.as_bytes()).unwrap();
+        let ca = testing::root("ca");
+        let client = tls_client(&ca.private_key(), [&ca.certificate], std::slice::from_ref(&ca.certificate)).unwrap();
+        let target = AgentTarget::between_nodes(&cluster, &cluster.nodes(Some("prod"))[0], Some(&client));
+        let name = if let Some(AgentTarget::Tls { tls, .. }) = &target { Some(tls.server_name.to_str()) } else { None };
+        assert_eq!(name.as_deref(), Some("events-0.events.prod.svc.cluster.local"), "{target:?}");
+    }
+}

@@ -487,4 +487,30 @@ mod tests {
         });
         assert_eq!(paths.last().map(String::as_str), Some("/metrics"), "{paths:?}");
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn incomplete_requests_end_at_their_deadline() {
+        let tls = ServerConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions().unwrap();
+        let tls = Arc::new(tls.with_no_client_auth().with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new())));
+        let head = "POST / HTTP/1.1\r\nhost: localhost\r\n";
+        let half_body = format!("{head}content-length: 8\r\n\r\n1234");
+        for sent in ["", "\x16\x03\x01", head, &half_body] {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+            let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            std::io::Write::write_all(&mut client, sent.as_bytes()).unwrap();
+            let (stream, from) = listener.accept().await.unwrap();
+            let handshakes = HandshakeLimiter::new([Rate { burst: 1, every: MAX_AGE }; 2]);
+            let server = Arc::new(HttpServer {
+                answer: Box::new(|_| Box::pin(std::future::pending())),
+                response_timeout: READ_TIMEOUT,
+                encryption: Encryption::Optional(watch::channel(Some(Arc::clone(&tls))).1, handshakes),
+                table: Mutex::new(ConnectionTable::new(AGENT_LIMITS)),
+            });
+            let number = server.table().open(from.ip(), oneshot::channel().0);
+            let (_stop, stopped) = watch::channel(());
+            let served = serve_connection(stream, ConnectionEntry { server, number, source: from.ip() }, stopped);
+            // The clock is paused, and advances to the next deadline whenever the runtime is idle.
+            assert!(timeout(MAX_AGE / 2, served).await.is_ok(), "{sent:?}");
+        }
+    }
 }

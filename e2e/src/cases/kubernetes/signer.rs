@@ -154,9 +154,16 @@ fn is_denied(kafka: &KafkaPods<'_>, name: &str) -> Result<bool> {
 /// The signer's role permits it to create any ConfigMap and Secret. Admission policies must restrict it to its own.
 fn signer_writes_only_its_objects(kafka: &KafkaPods<'_>) -> Result<()> {
     let account = "--as=system:serviceaccount:kraftlet-system:kraftlet-signer";
-    let others: [(&[&str], &str); 2] = [
+    let bundle = serde_json::json!({
+        "apiVersion": "certificates.k8s.io/v1", "kind": "ClusterTrustBundle", "metadata": {"name": "other"},
+        "spec": {"trustBundle": kafka.field("configmap", "kube-root-ca.crt", "{.data.ca\\.crt}")?},
+    });
+    let file = kafka.context.folder.join("bundle.json");
+    std::fs::write(&file, bundle.to_string())?;
+    let others: [(&[&str], &str); 3] = [
         (&["-n", &kafka.namespace, "create", "configmap", "other"], "the signer may write only the ConfigMaps"),
         (&["-n", "kraftlet-ca", "create", "secret", "generic", "other"], "the signer may write only the Secrets"),
+        (&["create", "-f", &file.display().to_string()], "the signer may write only its own ClusterTrustBundles"),
     ];
     for (arguments, message) in others {
         let finished = kafka.cluster.kubectl_with(&[arguments, &[account][..]].concat(), "")?;
