@@ -383,8 +383,9 @@ fn simulate_cluster(plan: &FleetPlan, cluster: u64, counted: &mut FleetCounts) {
 }
 
 #[test]
-fn leaves_of_10000_pods_stay_valid_for_ten_years() {
-    let daily = FleetPlan { duration: 10 * YEAR, ..DEFAULT_FLEET };
+fn leaves_stay_valid_for_ten_years() {
+    let nodes = if is_full_size() { DEFAULT_FLEET.nodes } else { 1_400 };
+    let daily = FleetPlan { nodes, duration: 10 * YEAR, ..DEFAULT_FLEET };
     let quarterly = FleetPlan { lifetime: 90 * DAY, max_source_outage: HOUR / 3, ..daily };
     let plans = seeds().into_iter().map(|seed| FleetPlan { seed, ..quarterly });
     // With leaves of a day, these are 76 million renewals. The next test has a year of them for every seed.
