@@ -33,6 +33,13 @@ pub struct Checkpoint {
     pub records: Vec<MetadataRecord>,
 }
 
+#[derive(Clone, Copy)]
+enum CheckpointStage {
+    BeforeHeader,
+    BeforeFooter,
+    Complete,
+}
+
 /// Encodes `bootstrap.checkpoint`: a batch each for the header (with timestamp 0), the records and the footer.
 pub fn encode_bootstrap_checkpoint(records: &[MetadataRecord], now_ms: i64) -> Vec<u8> {
     encode(&[ControlRecord::SnapshotHeader(0)], records, now_ms)
@@ -66,7 +73,8 @@ pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, ReportedError> {
         let defect = format!("is cut off at byte {}: it does not end in a snapshot footer", bytes.len());
         ReportedError::new("CheckpointTruncated", format!("the checkpoint {defect}"))
     };
-    let mut decoder = CheckpointDecoder::default();
+    let mut checkpoint = Checkpoint::default();
+    let mut stage = CheckpointStage::BeforeHeader;
     let mut reader = WireReader::new(bytes);
     while !reader.rest().is_empty() {
         let at = bytes.len() - reader.rest().len();
@@ -75,11 +83,28 @@ pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, ReportedError> {
             RecordBatchError::Unsupported { .. } => newer(&error),
             _ => corrupt(format!("is damaged at byte {at}")).with_source(&error),
         })?;
+        let damaged = |error| match error {
+            MetadataRecordError::Unsupported { .. } => newer(&error),
+            _ => corrupt(format!("is damaged in the batch at byte {at}")).with_source(&error),
+        };
         for record in &batch.records {
-            decoder.add_record(batch.kind, record, at)?;
+            let control = (batch.kind == BatchKind::Control).then(|| ControlRecord::decode(record));
+            match (stage, control.transpose().map_err(damaged)?) {
+                (CheckpointStage::BeforeHeader, Some(ControlRecord::SnapshotHeader(_))) => {
+                    stage = CheckpointStage::BeforeFooter;
+                }
+                (CheckpointStage::BeforeHeader, _) => return Err(corrupt("has no snapshot header at its start")),
+                (CheckpointStage::Complete, _) => return Err(corrupt("has records after its footer")),
+                (_, None) => checkpoint.records.push(MetadataRecord::decode(record).map_err(damaged)?),
+                (_, Some(ControlRecord::SnapshotFooter)) => stage = CheckpointStage::Complete,
+                (_, Some(ControlRecord::KRaftVersion(level))) => checkpoint.kraft_version = Some(level),
+                (_, Some(ControlRecord::Voters(voters))) => checkpoint.voters = Some(voters),
+                (_, Some(ControlRecord::SnapshotHeader(_))) => return Err(corrupt("has two snapshot headers")),
+                (_, Some(ControlRecord::Other(_))) => {}
+            }
         }
     }
-    if matches!(decoder.stage, CheckpointStage::Complete) { Ok(decoder.checkpoint) } else { Err(truncated()) }
+    if matches!(stage, CheckpointStage::Complete) { Ok(checkpoint) } else { Err(truncated()) }
 }
 
 fn corrupt(defect: impl fmt::Display) -> ReportedError {
@@ -121,50 +146,6 @@ fn in_kafkas_order(voters: &[InitialVoter]) -> Vec<InitialVoter> {
         (hash & (copy_buckets - 1), hash & (first_buckets - 1), id)
     });
     ordered
-}
-
-/// Collects the records of a checkpoint and checks their order: header first, footer last.
-#[derive(Default)]
-struct CheckpointDecoder {
-    stage: CheckpointStage,
-    checkpoint: Checkpoint,
-}
-
-#[derive(Clone, Copy, Default)]
-enum CheckpointStage {
-    #[default]
-    BeforeHeader,
-    BeforeFooter,
-    Complete,
-}
-
-impl CheckpointDecoder {
-    fn add_record(&mut self, kind: BatchKind, record: &Record, at: usize) -> Result<(), ReportedError> {
-        let damaged = |error| match error {
-            MetadataRecordError::Unsupported { .. } => newer(&error),
-            _ => corrupt(format!("is damaged in the batch at byte {at}")).with_source(&error),
-        };
-        let control = match kind {
-            BatchKind::Control => Some(ControlRecord::decode(record).map_err(damaged)?),
-            BatchKind::Data => None,
-        };
-        match (self.stage, control) {
-            (CheckpointStage::BeforeHeader, Some(ControlRecord::SnapshotHeader(_))) => {
-                self.stage = CheckpointStage::BeforeFooter;
-            }
-            (CheckpointStage::BeforeHeader, _) => return Err(corrupt("has no snapshot header at its start")),
-            (CheckpointStage::Complete, _) => return Err(corrupt("has records after its footer")),
-            (CheckpointStage::BeforeFooter, control) => match control {
-                None => self.checkpoint.records.push(MetadataRecord::decode(record).map_err(damaged)?),
-                Some(ControlRecord::SnapshotFooter) => self.stage = CheckpointStage::Complete,
-                Some(ControlRecord::KRaftVersion(level)) => self.checkpoint.kraft_version = Some(level),
-                Some(ControlRecord::Voters(voters)) => self.checkpoint.voters = Some(voters),
-                Some(ControlRecord::SnapshotHeader(_)) => return Err(corrupt("has two snapshot headers")),
-                Some(ControlRecord::Other(_)) => {}
-            },
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

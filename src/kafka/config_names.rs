@@ -102,7 +102,7 @@ pub fn config_line_effect(version: KafkaVersion, key: &str, value: &str) -> Conf
 }
 
 pub fn supported_keys(version: KafkaVersion) -> impl Iterator<Item = ConfigKey> {
-    all_definitions().filter(move |key| key.is_defined_in(version))
+    TABLE.lines().map(parse_definition).filter(move |key| key.is_defined_in(version))
 }
 
 impl ConfigKey {
@@ -131,10 +131,6 @@ fn effect_of_name(version: KafkaVersion, name: &str, value: &str) -> ConfigLineE
         return ConfigLineEffect::Removed { release: last.until, instead };
     }
     most_similar_key(version, name).map_or(ConfigLineEffect::Unknown, |key| ConfigLineEffect::Misspelt(key.to_owned()))
-}
-
-fn all_definitions() -> impl Iterator<Item = ConfigKey> {
-    TABLE.lines().map(parse_definition)
 }
 
 fn parse_definition(line: &'static str) -> ConfigKey {
@@ -249,7 +245,7 @@ mod tests {
         check("3.7.2", "group.coordinator.append.linger.ms=5", ConfigLineEffect::NeedsRelease("3.8"));
         for (removed, _) in REPLACEMENTS {
             let is_removed = |key: ConfigKey| key.name.starts_with(removed) && !key.until.is_empty();
-            assert!(all_definitions().any(is_removed), "{removed}");
+            assert!(TABLE.lines().map(parse_definition).any(is_removed), "{removed}");
         }
     }
 

@@ -52,18 +52,15 @@ pub fn encode_alter_config(resource: ConfigResource<'_>, key: &str, value: Optio
         None => body.i8(DELETE).null(),
     };
     // Not `validateOnly`, which would reload nothing.
-    body.no_tagged_fields().no_tagged_fields().i8(0).no_tagged_fields();
-    body
+    body.no_tagged_fields().no_tagged_fields().i8(0).end_body()
 }
 
 /// Success means that the change was accepted; the nodes apply it later.
 pub fn decode_alter_config(mut reader: WireReader<'_>, wanted: ConfigResource<'_>) -> Result<(), ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let outcomes = reader.compact_array(|reader| {
-        let code = reader.i16()?;
-        let outcome = check_error_code(code, reader.compact_nullable_string()?);
+    let outcomes = reader.compact_structs(|reader| {
+        let outcome = check_error_code(reader.i16()?, reader.compact_nullable_string()?);
         let resource = (reader.i8()?, reader.compact_string()?);
-        reader.skip_tagged_fields()?;
         Ok::<_, ResponseError>((resource, outcome))
     })?;
     let (resource_type, name) = wanted.type_and_name();
@@ -75,12 +72,10 @@ pub fn encode_topic_configs(topics: &[&str], key: &str) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(topics.len());
     for topic in topics {
-        body.i8(TOPIC).compact_string(topic);
-        body.compact_length(1).compact_string(key).no_tagged_fields();
+        body.i8(TOPIC).compact_string(topic).compact_length(1).compact_string(key).no_tagged_fields();
     }
     // `includeSynonyms` no, `includeDocumentation` no.
-    body.i8(0).i8(0).no_tagged_fields();
-    body
+    body.i8(0).i8(0).end_body()
 }
 
 /// The value of `key` for each topic, converted by `parse`. Omits topics that no longer exist.
@@ -91,12 +86,10 @@ pub fn decode_topic_configs<T>(
     parse: fn(&str) -> Result<T, ResponseError>,
 ) -> Result<BTreeMap<String, T>, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let outcomes = reader.compact_array(|reader| {
-        let code = reader.i16()?;
-        let outcome = check_error_code(code, reader.compact_nullable_string()?);
+    let outcomes = reader.compact_structs(|reader| {
+        let outcome = check_error_code(reader.i16()?, reader.compact_nullable_string()?);
         let resource = (reader.i8()?, reader.compact_string()?);
-        let values = reader.compact_array(|reader| decode_value(reader, key))?;
-        reader.skip_tagged_fields()?;
+        let values = reader.compact_structs(|reader| decode_value(reader, key))?;
         Ok::<_, ResponseError>((resource, outcome.map(|()| values.into_iter().flatten().next())))
     })?;
     let mut outcomes: BTreeMap<_, _> = outcomes.into_iter().collect();
@@ -116,12 +109,11 @@ pub fn decode_topic_configs<T>(
 fn decode_value<'a>(reader: &mut WireReader<'a>, wanted: &str) -> Result<Option<&'a str>, ResponseError> {
     let (key, value) = (reader.compact_string()?, reader.compact_nullable_string()?);
     let (_read_only, _source, _is_sensitive) = (reader.i8()?, reader.i8()?, reader.i8()?);
-    let _synonyms = reader.compact_array(|reader| {
+    let _synonyms = reader.compact_structs(|reader| {
         let (_name, _value, _source) = (reader.compact_string()?, reader.compact_nullable_string()?, reader.i8()?);
-        reader.skip_tagged_fields()
+        Ok::<_, ResponseError>(())
     })?;
     let (_type, _documentation) = (reader.i8()?, reader.compact_nullable_string()?);
-    reader.skip_tagged_fields()?;
     Ok(value.filter(|_| key == wanted))
 }
 

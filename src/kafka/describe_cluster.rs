@@ -1,8 +1,7 @@
 //! DescribeCluster: the registered brokers and which of them are fenced, or the registered controllers.
 //!
 //! Request 60, versions 0 to 2 (`DescribeClusterRequest.json`, `DescribeClusterResponse.json`; KIP-700, KIP-919,
-//! KIP-1073).
-//! Up to version 1 the response lists only unfenced brokers. Version 2 (Kafka 4.0) lists fenced ones on request.
+//! KIP-1073). Only version 2 (Kafka 4.0) lists fenced brokers, on request.
 
 use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::{ResponseError, check_error_code, read_node_id};
@@ -38,24 +37,21 @@ pub fn encode_describe_cluster(version: i16, nodes: EndpointType) -> WireWriter 
         // `includeFencedBrokers`.
         body.i8((nodes == EndpointType::Brokers).into());
     }
-    body.no_tagged_fields();
-    body
+    body.end_body()
 }
 
 pub fn decode_describe_cluster(mut reader: WireReader<'_>, version: i16) -> Result<Vec<ListedBroker>, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let code = reader.i16()?;
-    check_error_code(code, reader.compact_nullable_string()?)?;
+    check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
     if version >= 1 {
         let _endpoint_type = reader.i8()?;
     }
     let (_cluster_id, _controller_id) = (reader.compact_string()?, reader.i32()?);
-    reader.compact_array(|reader| {
+    reader.compact_structs(|reader| {
         let node_id = read_node_id(reader, "brokerId")?;
         let address = broker_address(reader.compact_string()?, reader.i32()?)?;
         let rack = reader.compact_nullable_string()?.map(sanitize_peer_text);
         let is_fenced = version >= 2 && reader.i8()? != 0;
-        reader.skip_tagged_fields()?;
         Ok(ListedBroker { node_id, address, rack, is_fenced })
     })
 }

@@ -47,25 +47,19 @@ pub fn encode_describe_quorum() -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(1).compact_string(METADATA_TOPIC);
     body.compact_length(1).i32(0).no_tagged_fields();
-    body.no_tagged_fields().no_tagged_fields();
-    body
+    body.no_tagged_fields().end_body()
 }
 
 pub fn decode_describe_quorum(mut reader: WireReader<'_>, version: i16) -> Result<QuorumInfo, ResponseError> {
     let code = reader.i16()?;
     check_error_code(code, error_message(&mut reader, version)?)?;
-    let topics = reader.compact_array(|reader| {
+    let topics = reader.compact_structs(|reader| {
         let name = reader.compact_string()?;
-        let partitions = reader.compact_array(|reader| decode_partition(reader, version))?;
-        reader.skip_tagged_fields()?;
-        Ok::<_, ResponseError>((name, partitions))
+        Ok::<_, ResponseError>((name, reader.compact_structs(|reader| decode_partition(reader, version))?))
     })?;
     // In version 2 the voters' endpoints follow. They are not used.
-    let partition = topics
-        .into_iter()
-        .filter(|(name, _)| *name == METADATA_TOPIC)
-        .flat_map(|(_, partitions)| partitions)
-        .find(|(index, _)| *index == 0);
+    let metadata_topics = topics.into_iter().filter(|(name, _)| *name == METADATA_TOPIC);
+    let partition = metadata_topics.flat_map(|(_, partitions)| partitions).find(|(index, _)| *index == 0);
     partition.ok_or_else(|| ResponseError::missing("__cluster_metadata-0"))?.1
 }
 
@@ -82,7 +76,6 @@ fn decode_partition(reader: &mut WireReader<'_>, version: i16) -> Result<QuorumP
         voters: decode_replicas(reader, version, "number of voters", MAX_VOTERS)?,
         observers: decode_replicas(reader, version, "number of observers", MAX_OBSERVERS)?,
     };
-    reader.skip_tagged_fields()?;
     Ok((index, check_error_code(code, message).map(|()| quorum)))
 }
 
@@ -94,26 +87,20 @@ fn decode_replicas(
     max: i64,
 ) -> Result<Vec<ReplicaState>, ResponseError> {
     let mut count = 0;
-    reader.compact_array(|reader| {
+    reader.compact_structs(|reader| {
         count += 1;
         if count > max {
             return Err(ResponseError::invalid_field(field, count));
         }
-        decode_replica(reader, version)
+        Ok(ReplicaState {
+            replica_id: read_node_id(reader, "replicaId")?,
+            // All zero: the quorum is static, and the replica has not reported its directory id.
+            directory_id: if version >= 2 { Some(reader.uuid()?).filter(|id| id.0 != [0; 16]) } else { None },
+            log_end_offset: known(reader.i64()?),
+            last_fetch_timestamp_ms: if version >= 1 { known(reader.i64()?) } else { None },
+            last_caught_up_timestamp_ms: if version >= 1 { known(reader.i64()?) } else { None },
+        })
     })
-}
-
-fn decode_replica(reader: &mut WireReader<'_>, version: i16) -> Result<ReplicaState, ResponseError> {
-    let replica = ReplicaState {
-        replica_id: read_node_id(reader, "replicaId")?,
-        // All zero: the quorum is static, and the replica has not reported its directory id.
-        directory_id: if version >= 2 { Some(reader.uuid()?).filter(|id| id.0 != [0; 16]) } else { None },
-        log_end_offset: known(reader.i64()?),
-        last_fetch_timestamp_ms: if version >= 1 { known(reader.i64()?) } else { None },
-        last_caught_up_timestamp_ms: if version >= 1 { known(reader.i64()?) } else { None },
-    };
-    reader.skip_tagged_fields()?;
-    Ok(replica)
 }
 
 fn error_message<'a>(reader: &mut WireReader<'a>, version: i16) -> Result<Option<&'a str>, ResponseError> {

@@ -16,30 +16,23 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::error_chain::error_chain;
-use crate::kafka::configs;
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::{ConnectionError, classify_lookup_error};
 use crate::kafka::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster, encode_describe_cluster};
 use crate::kafka::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
 use crate::kafka::endpoint::Endpoint;
+use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::raft_voters::{decode_voter_change, encode_add_raft_voter, encode_remove_raft_voter};
-use crate::kafka::reassignments;
 use crate::kafka::reassignments::{OngoingReassignment, ReplicaAssignment};
-use crate::kafka::registrations::{
-    UnlimitedRegistration, decode_registration_change, encode_controller_registration, encode_unregister,
-};
-use crate::kafka::requests::{
-    ApiVersions, KafkaApi, MAX_RESPONSE_BYTES, ResponseError, decode_api_versions, encode_api_versions,
-};
-use crate::kafka::sasl;
+use crate::kafka::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
+use crate::kafka::requests::{ApiVersions, KafkaApi, MAX_RESPONSE_BYTES, ResponseError};
 use crate::kafka::sasl::{LoginMechanism, SaslLogin};
 use crate::kafka::scram::ScramClientFirst;
-use crate::kafka::topics;
 use crate::kafka::topics::{TopicCursor, TopicPage};
 use crate::kafka::update_features::{decode_update_features, encode_update_features};
 use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
 use crate::kafka::wire::{WireReader, WireWriter};
+use crate::kafka::{configs, raft_voters, reassignments, registrations, requests, sasl, topics};
 use crate::pki::handshake::PresentedCertificates;
 use crate::pki::reported_error::ReportedError;
 
@@ -98,7 +91,7 @@ impl KafkaConnection {
 
     /// Every listener answers this request, even before a login.
     pub async fn api_versions(&mut self) -> Result<ApiVersions, ConnectionError> {
-        self.send_request(KafkaApi::API_VERSIONS, encode_api_versions(), decode_api_versions).await
+        self.send_request(KafkaApi::API_VERSIONS, requests::encode_api_versions(), requests::decode_api_versions).await
     }
 
     /// Only the leader answers. Brokers forward the request to it.
@@ -178,9 +171,8 @@ impl KafkaConnection {
         broker: NodeId,
     ) -> Result<BTreeMap<(String, i32), OngoingReassignment>, ConnectionError> {
         let api = self.require_common_version(KafkaApi::LIST_REASSIGNMENTS).await?;
-        let request = reassignments::encode_list_reassignments();
         let decode = |reader: WireReader<'_>| reassignments::decode_list_reassignments(reader, broker);
-        self.send_request(api, request, decode).await
+        self.send_request(api, reassignments::encode_list_reassignments(), decode).await
     }
 
     /// The broker must have stopped: Kafka does not check this.
@@ -202,7 +194,7 @@ impl KafkaConnection {
     ) -> Result<(), ConnectionError> {
         let api = self.require_common_version(KafkaApi::REGISTER_CONTROLLER).await?;
         let incarnation_id = random_directory_id().map_err(ConnectionError::Other)?.uuid();
-        let request = encode_controller_registration(registration, incarnation_id);
+        let request = registrations::encode_controller_registration(registration, incarnation_id);
         self.send_request(api, request, decode_registration_change).await
     }
 
@@ -210,15 +202,11 @@ impl KafkaConnection {
     pub async fn add_raft_voter(
         &mut self,
         cluster_id: &ClusterId,
-        voter_id: NodeId,
-        directory_id: Uuid,
-        listener_name: &str,
-        host: &str,
-        port: u16,
+        voter: &InitialVoter,
     ) -> Result<(), ConnectionError> {
         let api = self.require_common_version(KafkaApi::ADD_RAFT_VOTER).await?;
-        let request = encode_add_raft_voter(api.version, cluster_id, voter_id, directory_id, listener_name, host, port);
-        self.send_request(api, request, decode_voter_change).await
+        let request = raft_voters::encode_add_raft_voter(api.version, cluster_id, voter);
+        self.send_request(api, request, raft_voters::decode_voter_change).await
     }
 
     /// Returns when the new set of voters is committed. Only the leader accepts this, and resigns if it is removed.
@@ -229,8 +217,8 @@ impl KafkaConnection {
         directory_id: Uuid,
     ) -> Result<(), ConnectionError> {
         let api = self.require_common_version(KafkaApi::REMOVE_RAFT_VOTER).await?;
-        let request = encode_remove_raft_voter(cluster_id, voter_id, directory_id);
-        self.send_request(api, request, decode_voter_change).await
+        let request = raft_voters::encode_remove_raft_voter(cluster_id, voter_id, directory_id);
+        self.send_request(api, request, raft_voters::decode_voter_change).await
     }
 
     /// Raises the finalized levels of features, or only checks whether that is possible. Only the leader accepts this.
@@ -279,9 +267,8 @@ impl KafkaConnection {
         match mechanism {
             LoginMechanism::Plain => self.authenticate(login, &sasl::plain_message(login)).await.map(drop),
             LoginMechanism::Scram(mechanism) => {
-                let random = random_bytes().map_err(|error| {
-                    ConnectionError::Other(error.context(format!("cannot log in at {}", self.address)))
-                })?;
+                let context = format!("cannot log in at {}", self.address);
+                let random = random_bytes().map_err(|error| ConnectionError::Other(error.context(context)))?;
                 let first = ScramClientFirst::new(mechanism, login.username(), login.password(), random);
                 let server_first = self.authenticate(login, &first.message()).await?;
                 let last = first.client_final(&server_first).map_err(|error| self.login_error(login, error))?;

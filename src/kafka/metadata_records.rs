@@ -173,7 +173,7 @@ impl ControlRecord {
             SNAPSHOT_HEADER => Self::SnapshotHeader(value.i64()?),
             SNAPSHOT_FOOTER => Self::SnapshotFooter,
             KRAFT_VERSION => Self::KRaftVersion(value.i16()?),
-            _ => Self::Voters(value.compact_array(InitialVoter::decode)?),
+            _ => Self::Voters(value.compact_structs(InitialVoter::decode)?),
         };
         value.skip_tagged_fields()?;
         value.finish()?;
@@ -195,10 +195,8 @@ impl InitialVoter {
         let node_id = NodeId::try_from(id)
             .map_err(|_| MetadataRecordError::InvalidField { field: "voterId", value: id.into() })?;
         let directory_id = value.uuid()?;
-        let mut endpoints = value.compact_array(|value| {
-            let endpoint = (value.compact_string()?, value.compact_string()?, value.u16()?);
-            value.skip_tagged_fields()?;
-            Ok::<_, WireError>(endpoint)
+        let mut endpoints = value.compact_structs(|value| {
+            Ok::<_, WireError>((value.compact_string()?, value.compact_string()?, value.u16()?))
         })?;
         let (Some((listener_name, host, port)), 0) = (endpoints.pop(), endpoints.len()) else {
             let value = i64::try_from(endpoints.len()).unwrap_or(i64::MAX).saturating_add(1);
@@ -206,9 +204,7 @@ impl InitialVoter {
         };
         let (_min_supported, _max_supported) = (value.i16()?, value.i16()?);
         value.skip_tagged_fields()?;
-        value.skip_tagged_fields()?;
-        let (listener_name, host) = (listener_name.to_owned(), host.to_owned());
-        Ok(Self { node_id, directory_id, listener_name, host, port })
+        Ok(Self { node_id, directory_id, listener_name: listener_name.to_owned(), host: host.to_owned(), port })
     }
 }
 

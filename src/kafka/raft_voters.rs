@@ -3,6 +3,7 @@
 //! Request 80, versions 0 and 1, and request 81, version 0 (KIP-853), from Kafka 3.9 on. Only the leader accepts them.
 //! If one times out, the change may still be committed. The principal needs ALTER on the cluster.
 
+use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::{ResponseError, check_error_code};
 use crate::kafka::uuid::{ClusterId, Uuid};
@@ -12,37 +13,26 @@ use crate::kafka::wire::{WireReader, WireWriter};
 const TIMEOUT_MS: i32 = 2000;
 
 /// The listener must be the first of `controller.listener.names`, with the address that the controller advertises.
-pub fn encode_add_raft_voter(
-    version: i16,
-    cluster_id: &ClusterId,
-    voter_id: NodeId,
-    directory_id: Uuid,
-    listener_name: &str,
-    host: &str,
-    port: u16,
-) -> WireWriter {
+pub fn encode_add_raft_voter(version: i16, cluster_id: &ClusterId, voter: &InitialVoter) -> WireWriter {
+    let InitialVoter { node_id, directory_id, listener_name, host, port } = voter;
     let mut body = WireWriter::new();
-    body.compact_string(cluster_id.as_str()).i32(TIMEOUT_MS).i32(voter_id.get()).uuid(directory_id);
-    body.compact_length(1).compact_string(listener_name).compact_string(host).u16(port).no_tagged_fields();
+    body.compact_string(cluster_id.as_str()).i32(TIMEOUT_MS).i32(node_id.get()).uuid(*directory_id);
+    body.compact_length(1).compact_string(listener_name).compact_string(host).u16(*port).no_tagged_fields();
     if version >= 1 {
         // `ackWhenCommitted`, as always in version 0.
         body.i8(1);
     }
-    body.no_tagged_fields();
-    body
+    body.end_body()
 }
 
 pub fn encode_remove_raft_voter(cluster_id: &ClusterId, voter_id: NodeId, directory_id: Uuid) -> WireWriter {
-    let mut body = WireWriter::new();
-    body.compact_string(cluster_id.as_str()).i32(voter_id.get()).uuid(directory_id).no_tagged_fields();
-    body
+    WireWriter::new().compact_string(cluster_id.as_str()).i32(voter_id.get()).uuid(directory_id).end_body()
 }
 
 /// Decodes the response of either request. Kafka 3.9 sends a message even on success.
 pub fn decode_voter_change(mut reader: WireReader<'_>) -> Result<(), ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let code = reader.i16()?;
-    check_error_code(code, reader.compact_nullable_string()?)
+    check_error_code(reader.i16()?, reader.compact_nullable_string()?)
 }
 
 #[cfg(test)]
@@ -65,9 +55,9 @@ mod tests {
         let directory_id = Uuid(300_u128.to_be_bytes());
         let same_id = "00000000-0000-0000-0000-00000000012c".parse().unwrap();
 
-        let encode_add = |version| {
-            encode_add_raft_voter(version, &cluster_id, voter_id, directory_id, "CONTROLLER", "kafka-4.kafka", 9093)
-        };
+        let (listener_name, host) = ("CONTROLLER".to_owned(), "kafka-4.kafka".to_owned());
+        let voter = InitialVoter { node_id: voter_id, directory_id, listener_name, host, port: 9093 };
+        let encode_add = |version| encode_add_raft_voter(version, &cluster_id, &voter);
         let listener =
             Listener::default().with_name(text("CONTROLLER")).with_host(text("kafka-4.kafka")).with_port(9093);
         let body = AddRaftVoterRequest::default()

@@ -54,8 +54,7 @@ pub fn encode_alter_reassignments(version: i16, assignments: &[ReplicaAssignment
         // The ends of the partition and of the topic.
         body.no_tagged_fields().no_tagged_fields();
     }
-    body.no_tagged_fields();
-    body
+    body.end_body()
 }
 
 /// Returns the first error of a partition. The reassignments of the others have begun nevertheless.
@@ -64,33 +63,27 @@ pub fn decode_alter_reassignments(mut reader: WireReader<'_>, version: i16) -> R
     if version >= 1 {
         let _allows_replication_factor_change = reader.i8()?;
     }
-    let code = reader.i16()?;
-    check_error_code(code, reader.compact_nullable_string()?)?;
-    reader.compact_array(|reader| {
+    check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
+    reader.compact_structs(|reader| {
         let topic = reader.compact_string()?;
         reader.compact_array(|reader| {
             let (partition, code) = (reader.i32()?, reader.i16()?);
             let message = reader.compact_nullable_string()?.filter(|text| !text.is_empty());
             reader.skip_tagged_fields()?;
-            match ErrorCode(code) {
-                // The topic may have been deleted since its replicas were read.
-                ErrorCode::NONE | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Ok(()),
-                _ => {
-                    let cause = message.map(|text| format!(": {text}")).unwrap_or_default();
-                    check_error_code(code, Some(&format!("{topic}-{partition}{cause}")))
-                }
+            // The topic may have been deleted since its replicas were read.
+            if matches!(ErrorCode(code), ErrorCode::NONE | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
+                return Ok(());
             }
-        })?;
-        reader.skip_tagged_fields().map_err(ResponseError::from)
+            let cause = message.map(|text| format!(": {text}")).unwrap_or_default();
+            check_error_code(code, Some(&format!("{topic}-{partition}{cause}")))
+        })
     })?;
     Ok(())
 }
 
 /// Requests the reassignments of all topics.
 pub fn encode_list_reassignments() -> WireWriter {
-    let mut body = WireWriter::new();
-    body.i32(TIMEOUT_MS).null().no_tagged_fields();
-    body
+    WireWriter::new().i32(TIMEOUT_MS).null().end_body()
 }
 
 /// Returns the reassignments of partitions with a replica on `broker`, by topic and partition. Another tool may reassign
@@ -100,10 +93,9 @@ pub fn decode_list_reassignments(
     broker: NodeId,
 ) -> Result<BTreeMap<(String, i32), OngoingReassignment>, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let code = reader.i16()?;
-    check_error_code(code, reader.compact_nullable_string()?)?;
+    check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
     let mut reassignments = BTreeMap::new();
-    reader.compact_array(|reader| {
+    reader.compact_structs(|reader| {
         let topic = reader.compact_string()?;
         // Each partition gets a copy of the name. With a long one, a short response could need gigabytes.
         if topic.len() > MAX_TOPIC_BYTES {
@@ -122,9 +114,8 @@ pub fn decode_list_reassignments(
                 let message = format!("more than {MAX_REASSIGNMENTS} partitions of broker {broker} are reassigned");
                 return Err(ResponseError::Invalid(message));
             }
-            Ok::<_, ResponseError>(())
-        })?;
-        reader.skip_tagged_fields().map_err(ResponseError::from)
+            Ok(())
+        })
     })?;
     Ok(reassignments)
 }

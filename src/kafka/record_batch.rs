@@ -92,17 +92,12 @@ impl RecordBatch {
         let (base_offset, length) = (prefix.i64()?, prefix.i32()?);
         let bad_length = RecordBatchError::InvalidField { field: "batchLength", value: length.into() };
         let length = usize::try_from(length).ok().filter(|length| *length >= UNCHECKED_BYTES).ok_or(bad_length)?;
-        let mut content = WireReader::new(reader.take(length).map_err(|_| RecordBatchError::Truncated)?);
-        let (_leader_epoch, _magic, found) = (content.i32()?, content.i8()?, content.u32()?);
-        let computed = crc32c::crc32c(content.rest());
+        let mut body = WireReader::new(reader.take(length).map_err(|_| RecordBatchError::Truncated)?);
+        let (_leader_epoch, _magic, found) = (body.i32()?, body.i8()?, body.u32()?);
+        let computed = crc32c::crc32c(body.rest());
         if found != computed {
             return Err(RecordBatchError::Checksum { found, computed });
         }
-        Self::decode_checked(base_offset, content)
-    }
-
-    /// Reads the part that the checksum covers.
-    fn decode_checked(base_offset: i64, mut body: WireReader<'_>) -> Result<Self, RecordBatchError> {
         let attributes = body.i16()?;
         if attributes & ATTRIBUTE_COMPRESSION != 0 {
             let value = (attributes & ATTRIBUTE_COMPRESSION).into();

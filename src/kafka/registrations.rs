@@ -28,9 +28,7 @@ const SSL: i16 = 1;
 
 /// The body of UnregisterBroker and of UnregisterController.
 pub fn encode_unregister(node_id: NodeId) -> WireWriter {
-    let mut body = WireWriter::new();
-    body.i32(node_id.get()).no_tagged_fields();
-    body
+    WireWriter::new().i32(node_id.get()).end_body()
 }
 
 pub fn encode_controller_registration(registration: &UnlimitedRegistration<'_>, incarnation_id: Uuid) -> WireWriter {
@@ -43,8 +41,7 @@ pub fn encode_controller_registration(registration: &UnlimitedRegistration<'_>, 
     for name in *features {
         body.compact_string(name).i16(0).i16(i16::MAX).no_tagged_fields();
     }
-    body.no_tagged_fields();
-    body
+    body.end_body()
 }
 
 /// The response to all three requests. A node that is not registered is no error, so that a request can be repeated.

@@ -193,17 +193,14 @@ pub fn read_node_id(reader: &mut WireReader<'_>, field: &str) -> Result<NodeId, 
 }
 
 pub fn encode_api_versions() -> WireWriter {
-    let mut body = WireWriter::new();
-    body.compact_string(env!("CARGO_PKG_NAME")).compact_string(env!("CARGO_PKG_VERSION")).no_tagged_fields();
-    body
+    WireWriter::new().compact_string(env!("CARGO_PKG_NAME")).compact_string(env!("CARGO_PKG_VERSION")).end_body()
 }
 
 /// An error response has the format of version 0, so only its error code is read.
 pub fn decode_api_versions(mut reader: WireReader<'_>) -> Result<ApiVersions, ResponseError> {
     check_error_code(reader.i16()?, None)?;
-    let ranges = reader.compact_array(|reader| {
+    let ranges = reader.compact_structs(|reader| {
         let (api_key, min, max) = (reader.i16()?, reader.i16()?, reader.i16()?);
-        reader.skip_tagged_fields()?;
         Ok::<_, WireError>((api_key, (min, max)))
     })?;
     let _throttle_time_ms = reader.i32()?;
@@ -226,10 +223,8 @@ const MAX_FEATURES: usize = 100;
 
 /// The higher of the two levels of each feature. Those of a finalized one are equal.
 fn read_features(mut reader: WireReader<'_>) -> Result<BTreeMap<String, i16>, WireError> {
-    let features = reader.compact_array(|reader| {
-        let feature = (reader.compact_string()?.to_owned(), reader.i16()?.max(reader.i16()?));
-        reader.skip_tagged_fields()?;
-        Ok::<_, WireError>(feature)
+    let features = reader.compact_structs(|reader| {
+        Ok::<_, WireError>((reader.compact_string()?.to_owned(), reader.i16()?.max(reader.i16()?)))
     })?;
     Ok(features.into_iter().take(MAX_FEATURES).collect())
 }

@@ -108,14 +108,12 @@ pub fn decode_sasl_handshake(mut reader: WireReader<'_>) -> Result<Option<String
 pub fn encode_sasl_authenticate(message: &[u8]) -> WireWriter {
     // With capacity for the longest varint, so that the buffer never grows and the only copy of the message is wiped.
     let mut body = WireWriter::with_capacity(message.len() + 6);
-    body.compact_bytes(message).no_tagged_fields();
-    body
+    body.compact_bytes(message).end_body()
 }
 
 /// Returns the server's message of the mechanism.
 pub fn decode_sasl_authenticate(mut reader: WireReader<'_>) -> Result<Vec<u8>, ResponseError> {
-    let code = reader.i16()?;
-    check_error_code(code, reader.compact_nullable_string()?)?;
+    check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
     // The session lifetime follows. kraftlet's connections are shorter.
     Ok(reader.compact_bytes()?.to_vec())
 }

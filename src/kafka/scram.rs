@@ -126,11 +126,9 @@ impl ScramClientFinal {
         let signature = first.strip_prefix("v=").and_then(|text| BASE64_STANDARD.decode(text).ok());
         let signature = signature.ok_or_else(unreadable)?;
         let server_key = hmac::Key::new(self.keys.hmac, &self.keys.server_key);
-        if hmac::verify(&server_key, self.auth_message.as_bytes(), &signature).is_ok() {
-            return Ok(());
-        }
         let message = "the server's SCRAM signature is wrong, so the server is not authenticated";
-        Err(ReportedError::new("ServerNotAuthenticated", message))
+        hmac::verify(&server_key, self.auth_message.as_bytes(), &signature)
+            .map_err(|_| ReportedError::new("ServerNotAuthenticated", message))
     }
 }
 
@@ -163,15 +161,9 @@ impl ScramCredential {
         salt: &[u8],
         iterations: u32,
     ) -> Result<Self, ReportedError> {
-        let keys = ScramKeys::derive(mechanism, password, salt, iterations)?;
-        Ok(Self {
-            mechanism,
-            name: name.to_owned(),
-            salt: salt.to_vec(),
-            stored_key: keys.stored_key,
-            server_key: keys.server_key,
-            iterations: iterations.cast_signed(),
-        })
+        let ScramKeys { stored_key, server_key, .. } = ScramKeys::derive(mechanism, password, salt, iterations)?;
+        let (name, salt) = (name.to_owned(), salt.to_vec());
+        Ok(Self { mechanism, name, salt, stored_key, server_key, iterations: iterations.cast_signed() })
     }
 }
 

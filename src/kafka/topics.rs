@@ -51,8 +51,7 @@ pub fn encode_describe_topic_partitions(cursor: Option<&TopicCursor>) -> WireWri
         None => body.i8(-1),
         Some(cursor) => body.i8(1).compact_string(&cursor.topic).i32(cursor.index).no_tagged_fields(),
     };
-    body.no_tagged_fields();
-    body
+    body.end_body()
 }
 
 /// Decodes the page that begins at `cursor`. The next page must begin after it, so that there is no endless loop.
@@ -61,13 +60,7 @@ pub fn decode_describe_topic_partitions(
     cursor: Option<&TopicCursor>,
 ) -> Result<TopicPage, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let topics = decode_topics(&mut reader, |reader| {
-        let partition = decode_replicas(reader)?;
-        for _eligible_or_last_known_leaders in 0..2 {
-            reader.compact_nullable_array(|reader| reader.i32().map(drop))?;
-        }
-        Ok(partition)
-    })?;
+    let topics = decode_topics(&mut reader, true)?;
     let next = match reader.i8()? {
         -1 => None,
         _ => Some(TopicCursor { topic: reader.compact_string()?.to_owned(), index: reader.i32()? }),
@@ -79,51 +72,46 @@ pub fn decode_describe_topic_partitions(
 }
 
 pub fn encode_metadata() -> WireWriter {
-    let mut body = WireWriter::new();
     // All topics, `allowAutoTopicCreation` no, `includeTopicAuthorizedOperations` no.
-    body.null().i8(0).i8(0).no_tagged_fields();
-    body
+    WireWriter::new().null().i8(0).i8(0).end_body()
 }
 
 pub fn decode_metadata(mut reader: WireReader<'_>) -> Result<TopicPage, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let _brokers = reader.compact_array(|reader| {
+    let _brokers = reader.compact_structs(|reader| {
         let (_id, _host, _port) = (reader.i32()?, reader.compact_string()?, reader.i32()?);
-        let _rack = reader.compact_nullable_string()?;
-        reader.skip_tagged_fields()
+        reader.compact_nullable_string().map(|_rack| ())
     })?;
     let (_cluster_id, _controller_id) = (reader.compact_nullable_string()?, reader.i32()?);
-    Ok(TopicPage { topics: decode_topics(&mut reader, decode_replicas)?, next: None })
+    Ok(TopicPage { topics: decode_topics(&mut reader, false)?, next: None })
 }
 
-fn decode_topics(
-    reader: &mut WireReader<'_>,
-    mut partition: impl FnMut(&mut WireReader<'_>) -> Result<TopicPartitionInfo, ResponseError>,
-) -> Result<Vec<TopicDescription>, ResponseError> {
-    reader.compact_array(|reader| {
+/// Only DescribeTopicPartitions has the eligible leader replicas.
+fn decode_topics(reader: &mut WireReader<'_>, has_eligible: bool) -> Result<Vec<TopicDescription>, ResponseError> {
+    reader.compact_structs(|reader| {
         let (code, name) = (reader.i16()?, reader.compact_nullable_string()?);
         // A request for all topics returns existing topics only. After an error the list would be incomplete.
         check_error_code(code, name)?;
         let name = name.unwrap_or_default().to_owned();
         let (_topic_id, _is_internal) = (reader.uuid()?, reader.i8()?);
-        let partitions = reader.compact_array(|reader| {
-            let partition = partition(reader)?;
-            let _offline_replicas = reader.compact_array(|reader| reader.i32().map(drop))?;
-            reader.skip_tagged_fields()?;
-            Ok::<_, ResponseError>(partition)
-        })?;
+        let partitions = reader.compact_structs(|reader| decode_partition(reader, has_eligible))?;
         let _authorized_operations = reader.i32()?;
-        reader.skip_tagged_fields()?;
         Ok(TopicDescription { name, partitions })
     })
 }
 
-/// Decodes the first fields of a partition, which both responses share. The error code only reports a missing leader.
-fn decode_replicas(reader: &mut WireReader<'_>) -> Result<TopicPartitionInfo, ResponseError> {
-    let _code = reader.i16()?;
-    let (index, leader, _leader_epoch) = (reader.i32()?, reader.i32()?, reader.i32()?);
+/// The error code only reports a missing leader.
+fn decode_partition(reader: &mut WireReader<'_>, has_eligible: bool) -> Result<TopicPartitionInfo, ResponseError> {
+    let (_code, index, leader, _leader_epoch) = (reader.i16()?, reader.i32()?, reader.i32()?, reader.i32()?);
     let mut node_ids = || reader.compact_array(|reader| read_node_id(reader, "replicaNodes"));
     let (replicas, isr) = (node_ids()?, node_ids()?);
+    if has_eligible {
+        for _eligible_or_last_known_leaders in 0..2 {
+            let count = reader.compact_length()?.unwrap_or(0);
+            reader.elements(count, |reader| reader.i32().map(drop))?;
+        }
+    }
+    let _offline_replicas = reader.compact_array(|reader| reader.i32().map(drop))?;
     Ok(TopicPartitionInfo { index, leader: NodeId::try_from(leader).ok(), replicas, isr })
 }
 

@@ -19,21 +19,18 @@ pub fn encode_update_features(levels: &[(&str, i16)], validate_only: bool) -> Wi
     for (name, level) in levels {
         body.compact_string(name).i16(*level).i8(UPGRADE).no_tagged_fields();
     }
-    body.i8(validate_only.into()).no_tagged_fields();
-    body
+    body.i8(validate_only.into()).end_body()
 }
 
 /// Version 1 (before Kafka 4.0) has an error for each feature, and applies the others. This does no harm, because
 /// releases before 4.0 have no other feature than `metadata.version` by default.
 pub fn decode_update_features(mut reader: WireReader<'_>, version: i16) -> Result<(), ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let code = reader.i16()?;
-    check_error_code(code, reader.compact_nullable_string()?)?;
+    check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
     if version < 2 {
-        reader.compact_array(|reader| {
+        reader.compact_structs(|reader| {
             let (_feature, code) = (reader.compact_string()?, reader.i16()?);
-            check_error_code(code, reader.compact_nullable_string()?)?;
-            reader.skip_tagged_fields().map_err(ResponseError::from)
+            check_error_code(code, reader.compact_nullable_string()?)
         })?;
     }
     Ok(())

@@ -59,16 +59,14 @@ impl KafkaVersion {
     pub fn check_metadata_version(self, wanted: MetadataVersion) -> Result<(), String> {
         let oldest = MetadataVersion(if self.is_at_least(4, 0) { 7 } else { 4 });
         let newest = self.default_metadata_version();
-        if wanted > newest {
-            return Err(format!(
-                "metadata version {wanted} is newer than Kafka {self} supports; want {newest} at most"
-            ));
-        }
-        if wanted < oldest {
-            let defect = format!("is too old for a new cluster of Kafka {self}; want {oldest} at least");
-            return Err(format!("metadata version {wanted} {defect}"));
-        }
-        Ok(())
+        let defect = if wanted > newest {
+            format!("is newer than Kafka {self} supports; want {newest} at most")
+        } else if wanted < oldest {
+            format!("is too old for a new cluster of Kafka {self}; want {oldest} at least")
+        } else {
+            return Ok(());
+        };
+        Err(format!("metadata version {wanted} {defect}"))
     }
 }
 
@@ -144,13 +142,11 @@ fn unsupported(what: &str, text: &str, want: &str) -> ReportedError {
 
 /// Major and minor number, and the patch number if there is one.
 fn numbers(text: &str) -> Option<((u8, u8), Option<u16>)> {
-    let mut parts = text.splitn(3, '.');
-    let release = (number(parts.next()?)?, number(parts.next()?)?);
-    let patch = match parts.next() {
-        Some(patch) => Some(number(patch)?),
-        None => None,
-    };
-    Some((release, patch))
+    let (major, rest) = text.split_once('.')?;
+    match rest.split_once('.') {
+        Some((minor, patch)) => Some(((number(major)?, number(minor)?), Some(number(patch)?))),
+        None => Some(((number(major)?, number(rest)?), None)),
+    }
 }
 
 /// Digits only and no leading zero, so that `Display` prints the text that was parsed.

@@ -4,6 +4,8 @@
 //! request a gigabyte. The encoding is that of `org.apache.kafka.common.protocol.types` and `common.utils.ByteUtils`;
 //! "compact" types are those of KIP-482.
 
+use std::mem;
+
 use crate::kafka::uuid::Uuid;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -81,8 +83,7 @@ impl<'a> WireReader<'a> {
 
     fn base_128(&mut self, bits: u32) -> Result<u64, WireError> {
         let mut value = 0;
-        let mut shift = 0;
-        while shift < bits {
+        for shift in (0..bits).step_by(7) {
             let [byte] = self.array()?;
             let septet = u64::from(byte & 0x7f);
             // The last septet may only have the bits that are left of the number.
@@ -93,14 +94,12 @@ impl<'a> WireReader<'a> {
             if byte & 0x80 == 0 {
                 return Ok(value);
             }
-            shift += 7;
         }
         Err(WireError::VarintTooLong)
     }
 
     pub fn unsigned_varint(&mut self) -> Result<u32, WireError> {
-        let value = self.base_128(32)?;
-        u32::try_from(value).map_err(|_| WireError::VarintTooLong)
+        u32::try_from(self.base_128(32)?).map_err(|_| WireError::VarintTooLong)
     }
 
     /// A zigzag varint of 32 bits.
@@ -123,9 +122,9 @@ impl<'a> WireReader<'a> {
         }
     }
 
-    fn compact_length(&mut self) -> Result<Option<usize>, WireError> {
-        let length_plus_one = self.unsigned_varint()?;
-        Ok(length_plus_one.checked_sub(1).and_then(|length| usize::try_from(length).ok()))
+    /// `None` for null.
+    pub fn compact_length(&mut self) -> Result<Option<usize>, WireError> {
+        Ok((self.unsigned_varint()? as usize).checked_sub(1))
     }
 
     pub fn compact_bytes(&mut self) -> Result<&'a [u8], WireError> {
@@ -138,27 +137,28 @@ impl<'a> WireReader<'a> {
     }
 
     pub fn compact_nullable_string(&mut self) -> Result<Option<&'a str>, WireError> {
-        match self.compact_length()? {
-            None => Ok(None),
-            Some(length) => std::str::from_utf8(self.take(length)?).map(Some).map_err(|_| WireError::NotUtf8),
-        }
+        let Some(length) = self.compact_length()? else { return Ok(None) };
+        std::str::from_utf8(self.take(length)?).map(Some).map_err(|_| WireError::NotUtf8)
     }
 
     pub fn compact_array<T, E: From<WireError>>(
         &mut self,
         element: impl FnMut(&mut Self) -> Result<T, E>,
     ) -> Result<Vec<T>, E> {
-        self.compact_nullable_array(element)?.ok_or(WireError::NoLength.into())
+        let count = self.compact_length()?.ok_or(WireError::NoLength)?;
+        self.elements(count, element)
     }
 
-    pub fn compact_nullable_array<T, E: From<WireError>>(
+    /// An array of structures. The tagged fields with which each of them ends are skipped.
+    pub fn compact_structs<T, E: From<WireError>>(
         &mut self,
-        element: impl FnMut(&mut Self) -> Result<T, E>,
-    ) -> Result<Option<Vec<T>>, E> {
-        match self.compact_length()? {
-            None => Ok(None),
-            Some(count) => self.elements(count, element).map(Some),
-        }
+        mut fields: impl FnMut(&mut Self) -> Result<T, E>,
+    ) -> Result<Vec<T>, E> {
+        self.compact_array(|reader| {
+            let element = fields(reader)?;
+            reader.skip_tagged_fields()?;
+            Ok(element)
+        })
     }
 
     /// A string as in versions before KIP-482.
@@ -192,8 +192,7 @@ impl<'a> WireReader<'a> {
     ) -> Result<(), WireError> {
         for _ in 0..self.unsigned_varint()? {
             let (tag, length) = (self.unsigned_varint()?, self.unsigned_varint()?);
-            let value = self.take(usize::try_from(length).map_err(|_| WireError::NoLength)?)?;
-            read(tag, WireReader::new(value))?;
+            read(tag, WireReader::new(self.take(length as usize)?))?;
         }
         Ok(())
     }
@@ -276,6 +275,11 @@ impl WireWriter {
     /// An empty list of tagged fields, with which a structure ends.
     pub fn no_tagged_fields(&mut self) -> &mut Self {
         self.unsigned_varint(0)
+    }
+
+    /// Ends the body of a request with an empty list of tagged fields, and moves it out of this writer.
+    pub fn end_body(&mut self) -> Self {
+        mem::take(self.no_tagged_fields())
     }
 }
 

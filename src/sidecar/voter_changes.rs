@@ -14,6 +14,7 @@ use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_quorum::QuorumInfo;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
+use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
@@ -122,8 +123,10 @@ async fn send(endpoint: &Endpoint, cluster_id: &ClusterId, change: &VoterChange)
     let mut connection = KafkaConnection::open(endpoint, (Instant::now() + CHANGE_TIMEOUT).into()).await?;
     let result = match change {
         VoterChange::Add { controller, directory_id } => {
-            let (name, host) = (&controller.listener_name, &controller.host);
-            connection.add_raft_voter(cluster_id, controller.node_id, *directory_id, name, host, controller.port).await
+            let (node_id, directory_id, port) = (controller.node_id, *directory_id, controller.port);
+            let (listener_name, host) = (controller.listener_name.clone(), controller.host.clone());
+            let voter = InitialVoter { node_id, directory_id, listener_name, host, port };
+            connection.add_raft_voter(cluster_id, &voter).await
         }
         VoterChange::Remove { node_id, directory_id } => {
             connection.remove_raft_voter(cluster_id, *node_id, *directory_id).await
