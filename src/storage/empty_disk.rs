@@ -65,7 +65,8 @@ pub struct QuorumQueryResponse {
 }
 
 /// Why a controller did not return the state of the quorum, with a message.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub enum QuorumQueryError {
     /// Kafka is certainly not running there.
     NotRunning(String),
@@ -157,16 +158,9 @@ fn evaluate_new_cluster(responses: &[QuorumQueryResponse]) -> Result<EmptyDiskSt
 }
 
 fn render_responses(responses: &[QuorumQueryResponse]) -> String {
-    let render = |response: &QuorumQueryResponse| {
-        let message = match &response.result {
-            Ok(_) => "reports no leader",
-            Err(
-                QuorumQueryError::NotRunning(message)
-                | QuorumQueryError::NotLeader(message)
-                | QuorumQueryError::MayBeRunning(message),
-            ) => message.as_str(),
-        };
-        format!("controller {}: {message}", response.node_id)
+    let render = |QuorumQueryResponse { node_id, result }: &QuorumQueryResponse| match result {
+        Ok(_) => format!("controller {node_id}: reports no leader"),
+        Err(error) => format!("controller {node_id}: {error}"),
     };
     let rendered: Vec<String> = responses.iter().map(render).collect();
     if rendered.is_empty() { "none was queried".to_owned() } else { rendered.join("; ") }
@@ -226,10 +220,9 @@ fn evaluate_formed_cluster(
             return Ok(EmptyDiskStart::AsConfigured);
         }
         let voters: Vec<String> = info.voters.iter().map(|voter| voter.replica_id.to_string()).collect();
-        let message = format!(
-            "leader {leader} reports the voters {}; want this node among them, as in its settings",
-            voters.join(", ")
-        );
+        let voters = voters.join(", ");
+        let message =
+            format!("leader {leader} reports the voters {voters}; want this node among them, as in its settings");
         return Err(StorageRefusal::new("EmptyDiskControllerNotVoter", message));
     }
     let epoch = info.leader_epoch;

@@ -80,8 +80,7 @@ fn topic(name: &str) -> Option<&str> {
     };
     let (topic, number) = partition_name.rsplit_once('-')?;
     // As `Integer.parseInt`. The text after the last dash cannot have a minus sign.
-    let is_number = number.parse::<i32>().is_ok();
-    (!topic.is_empty() && is_number).then_some(topic)
+    (!topic.is_empty() && number.parse::<i32>().is_ok()).then_some(topic)
 }
 
 #[cfg(test)]

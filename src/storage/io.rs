@@ -115,11 +115,7 @@ fn observe_contents(path: &Path, metadata: &fs::Metadata) -> io::Result<LogDirCo
 
 /// As `File.isDirectory`, which follows links.
 fn is_dir(entry: &fs::DirEntry) -> bool {
-    match entry.file_type() {
-        Ok(kind) if kind.is_symlink() => entry.path().is_dir(),
-        Ok(kind) => kind.is_dir(),
-        Err(_) => false,
-    }
+    entry.file_type().is_ok_and(|kind| if kind.is_symlink() { entry.path().is_dir() } else { kind.is_dir() })
 }
 
 fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {

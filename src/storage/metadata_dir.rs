@@ -133,30 +133,27 @@ fn formation_evidence(
     log_dirs: &[InspectedLogDir<'_>],
     metadata: &InspectedLogDir<'_>,
 ) -> FormationEvidence {
-    let evidence = match desired.formation {
-        ClusterFormation::FormedAndLossAccepted => return FormationEvidence::LossAccepted,
-        ClusterFormation::Formed => Some("the cluster has formed according to the settings"),
-        ClusterFormation::LeaderSeen => Some("the cluster has formed, as a leader has responded to this pod before"),
-        ClusterFormation::NeverFormed => None,
-    };
-    if let Some(files) = metadata.dir.contents().and_then(LogDirContents::lost_metadata_log) {
-        return FormationEvidence::Formed(format!(
-            "{METADATA_PARTITION} has {files}, which Kafka writes only beside a log segment (*.log), so its log was \
-             deleted"
-        ));
-    }
-    if let Some(evidence) = evidence {
-        return FormationEvidence::Formed(evidence.to_owned());
-    }
-    let used_dir = log_dirs.iter().find(|other| {
+    let is_used = |other: &&InspectedLogDir<'_>| {
         let has_partitions = other.dir.contents().is_some_and(|contents| !contents.partitions.is_empty());
         // The metadata log directory is always formatted first.
         let is_metadata_dir_lost = metadata.meta_properties().is_none() && other.meta_properties().is_some();
         has_partitions || is_metadata_dir_lost
-    });
-    used_dir.map_or(FormationEvidence::NoEvidence, |used_dir| {
-        let path = used_dir.dir.path.display();
-        FormationEvidence::Formed(format!("{path} of the same node has been in use, so the cluster has formed"))
+    };
+    let lost_log = metadata.dir.contents().and_then(LogDirContents::lost_metadata_log);
+    FormationEvidence::Formed(match (desired.formation, lost_log) {
+        (ClusterFormation::FormedAndLossAccepted, _) => return FormationEvidence::LossAccepted,
+        (_, Some(files)) => format!(
+            "{METADATA_PARTITION} has {files}, which Kafka writes only beside a log segment (*.log), so its log was \
+             deleted"
+        ),
+        (ClusterFormation::Formed, _) => "the cluster has formed according to the settings".into(),
+        (ClusterFormation::LeaderSeen, _) => {
+            "the cluster has formed, as a leader has responded to this pod before".into()
+        }
+        (ClusterFormation::NeverFormed, _) => {
+            let Some(used) = log_dirs.iter().find(is_used) else { return FormationEvidence::NoEvidence };
+            format!("{} of the same node has been in use, so the cluster has formed", used.dir.path.display())
+        }
     })
 }
 
@@ -221,8 +218,8 @@ fn add_notes_after_first_start(
         );
         check.note("QuorumStateFileMissing", message);
     }
-    if let (ClusterFormation::NeverFormed, Some(InitialVoters::Voters(voters))) =
-        (desired.formation, &desired.initial_voters)
+    if desired.formation == ClusterFormation::NeverFormed
+        && let Some(InitialVoters::Voters(voters)) = &desired.initial_voters
         && let Some(own) = voters.iter().find(|voter| voter.node_id == desired.node_id)
         && meta.directory_id != Some(own.directory_id)
     {
@@ -247,8 +244,6 @@ fn voter_ids(voters: &[InitialVoter]) -> Vec<(NodeId, Uuid)> {
 }
 
 fn render_voters(voters: &[(NodeId, Uuid)]) -> String {
-    if voters.is_empty() {
-        return "none".to_owned();
-    }
-    voters.iter().map(|(node_id, id)| format!("{node_id}@{id}")).collect::<Vec<_>>().join(",")
+    let rendered: Vec<_> = voters.iter().map(|(node_id, id)| format!("{node_id}@{id}")).collect();
+    if rendered.is_empty() { "none".to_owned() } else { rendered.join(",") }
 }

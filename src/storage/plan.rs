@@ -81,10 +81,8 @@ pub fn plan(
     let mut log_dirs = Vec::new();
     for (index, dir) in observed.dirs.iter().enumerate() {
         // A duplicate path has been refused, so the directory is only checked once.
-        if observed.dirs.iter().take(index).any(|earlier| is_same_directory(earlier, dir)) {
-            continue;
-        }
-        if let Some(status) = check.inspect(dir) {
+        let is_duplicate = observed.dirs.iter().take(index).any(|earlier| is_same_directory(earlier, dir));
+        if !is_duplicate && let Some(status) = check.inspect(dir) {
             log_dirs.push(InspectedLogDir { dir, status });
         }
     }
@@ -128,13 +126,8 @@ fn plan_format(
         _ if !desired.is_metadata_log_dir(&dir.path) => (fresh_id, None, DirectoryType::Data),
         None | Some(InitialVoters::Unknown) => (fresh_id, None, DirectoryType::Metadata),
         Some(InitialVoters::Standalone { listener_name, host, port }) => {
-            let voter = InitialVoter {
-                node_id: desired.node_id,
-                directory_id: fresh_id.uuid(),
-                listener_name: listener_name.clone(),
-                host: host.clone(),
-                port: *port,
-            };
+            let (node_id, listener_name, host) = (desired.node_id, listener_name.clone(), host.clone());
+            let voter = InitialVoter { node_id, directory_id: fresh_id.uuid(), listener_name, host, port: *port };
             (fresh_id, Some(vec![voter]), DirectoryType::DynamicMetadataVoter)
         }
         Some(InitialVoters::Voters(voters)) => {
@@ -150,18 +143,14 @@ fn plan_format(
 
 impl fmt::Display for PlannedLogDir {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let path = self.path.display();
+        write!(f, "{} ", self.path.display())?;
         match self.outcome {
-            LogDirOutcome::Kept { directory_id: Some(id) } => {
-                write!(f, "{path} is formatted, directory.id {id}; kept")
-            }
-            LogDirOutcome::Kept { directory_id: None } => {
-                write!(f, "{path} is formatted, without directory.id; kept")
-            }
+            LogDirOutcome::Kept { directory_id: Some(id) } => write!(f, "is formatted, directory.id {id}; kept"),
+            LogDirOutcome::Kept { directory_id: None } => write!(f, "is formatted, without directory.id; kept"),
             LogDirOutcome::Formatted { directory_id, directory_type } => {
-                write!(f, "{path} becomes a {directory_type} with directory.id {directory_id}")
+                write!(f, "becomes a {directory_type} with directory.id {directory_id}")
             }
-            LogDirOutcome::Skipped => write!(f, "{path} is on a broken disk; skipped"),
+            LogDirOutcome::Skipped => write!(f, "is on a broken disk; skipped"),
         }
     }
 }
@@ -194,12 +183,9 @@ fn check_paths(check: &mut StorageCheck<'_>) {
     for (index, first) in dirs.iter().enumerate() {
         for second in dirs.iter().skip(index + 1) {
             if is_same_directory(first, second) {
-                let message = format!(
-                    "log directories {} and {} are the same directory; Kafka compares paths as text and would use it \
-                     twice",
-                    first.path.display(),
-                    second.path.display()
-                );
+                let both = format!("log directories {} and {}", first.path.display(), second.path.display());
+                let message =
+                    format!("{both} are the same directory; Kafka compares paths as text and would use it twice");
                 check.refuse("LogDirDuplicate", message);
                 continue;
             }
