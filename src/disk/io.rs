@@ -49,22 +49,11 @@ impl DiskError {
 /// Whether an operation may succeed later without an intervention: disk space becomes free, a disk or network
 /// recovers, the load decreases. Owners, modes, file types and mounts do not change by themselves.
 pub fn is_transient(error: &io::Error) -> bool {
-    matches!(
-        error.raw_os_error().map(Errno::from_raw),
-        Some(
-            Errno::ENOSPC
-                | Errno::EDQUOT
-                | Errno::EIO
-                | Errno::EINTR
-                | Errno::EAGAIN
-                | Errno::EBUSY
-                | Errno::ETIMEDOUT
-                | Errno::ENOMEM
-                | Errno::ENOLCK
-                | Errno::EMFILE
-                | Errno::ENFILE
-        )
-    )
+    let Some(errno) = error.raw_os_error().map(Errno::from_raw) else { return false };
+    let is_disk_full = matches!(errno, Errno::ENOSPC | Errno::EDQUOT);
+    let is_disturbed = matches!(errno, Errno::EIO | Errno::EINTR | Errno::EAGAIN | Errno::EBUSY | Errno::ETIMEDOUT);
+    let is_overloaded = matches!(errno, Errno::ENOMEM | Errno::ENOLCK | Errno::EMFILE | Errno::ENFILE);
+    is_disk_full || is_disturbed || is_overloaded
 }
 
 /// Applies the steps in order and stops at the first error. A later call with the same steps completes them.
