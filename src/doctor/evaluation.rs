@@ -27,16 +27,8 @@ impl ClusterObservation<'_> {
         for (local, engines) in self.node_files.iter().zip(&self.engine_reports) {
             self.check_engines(local, engines, &mut report);
         }
-        match &self.quorum {
-            Some(quorum) => self.check_quorum(quorum, all, &mut report),
-            None => {
-                let cause = "not checked: no node here has a certificate that is usable for the controllers";
-                let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
-                report.add_check([quorum.unknown("QuorumNotQueried", cause)]);
-            }
-        }
-        let of_agents = agents::evaluate(&self.agents, &report.all, now);
-        report.add_checks(2 * self.agents.len(), of_agents);
+        self.check_quorum(all, &mut report);
+        report.add_checks(2 * self.agents.len(), agents::evaluate(&self.agents, &report.all, now));
         report
     }
 
@@ -75,20 +67,25 @@ impl ClusterObservation<'_> {
         }
     }
 
-    fn check_quorum(&self, observed: &ObservedQuorum, all: &[ClusterNode], report: &mut DoctorReport) {
-        let ObservedQuorum { observer_pod, observer, .. } = observed;
+    fn check_quorum(&self, all: &[ClusterNode], report: &mut DoctorReport) {
+        let Some(ObservedQuorum { observer_pod, observer, nodes, clock_sample }) = &self.quorum else {
+            let cause = "not checked: no node here has a certificate that is usable for the controllers";
+            let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
+            report.add_check([quorum.unknown("QuorumNotQueried", cause)]);
+            return;
+        };
         report.add_check(quorum::evaluate(observer));
         let has_leader = observer.history.current_report().is_some();
         let rejections = observer.history.rejections.iter();
         report.add_check(rejections.map(|one| quorum::evaluate_rejection(observer_pod, one, has_leader)));
-        for (local, node) in self.node_files.iter().zip(&observed.nodes) {
+        for (local, node) in self.node_files.iter().zip(nodes) {
             // A node that is down has a finding already.
             if node.config.roles.is_controller() && listeners::is_running(&self.handshakes, &local.pod) {
                 let controller = node.controller.as_ref();
                 report.add_check(controller.and_then(|one| quorum::evaluate_controller(&local.pod, one)));
             }
         }
-        if let Some((leader, sample)) = &observed.clock_sample {
+        if let Some((leader, sample)) = clock_sample {
             let pod = all.iter().find(|node| node.node_id == *leader).map(|node| node.pod.to_string());
             let leader = pod.unwrap_or_else(|| format!("node {leader}"));
             report.add_check(clock::evaluate(observer_pod, &leader, sample));

@@ -76,8 +76,7 @@ pub fn run(args: &DoctorArgs) -> Result<CommandOutput, CommandError> {
     let style = ProgressStyle::with_template("{spinner} {elapsed} {wide_msg}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
     let bar = ProgressBar::new_spinner().with_style(style);
-    let work = with_progress(&bar, check_nodes(args, &nodes, &bar));
-    let report = program::block_on(Exit::Undetermined, work)?;
+    let report = program::block_on(Exit::Undetermined, with_progress(&bar, check_nodes(args, &nodes, &bar)))?;
     bar.finish_and_clear();
     let (report, duration) = (report?, begun.elapsed());
     let view = DoctorView { report: &report, nodes: nodes.pod_names(), location: &nodes.location, duration };

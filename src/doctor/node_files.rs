@@ -1,7 +1,7 @@
 //! The checked nodes and their files: properties, stores, log directories, and the engine's jar.
 
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
@@ -24,6 +24,7 @@ use crate::kafka::meta_properties::MetaProperties;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
+use crate::quorum::node_config::NodeConfig;
 use crate::reload::channel::{NodeChannels, ReloadMethod};
 use crate::sidecar::controllers::Controllers;
 use crate::sidecar::reload::tls_client;
@@ -79,8 +80,7 @@ impl DoctorNodes {
             }
             local.push(inputs);
         }
-        let first = local.first();
-        let all = first.map(|one| one.cluster.nodes(one.facts.namespace.as_deref())).unwrap_or_default();
+        let all = local.first().map(|one| one.cluster.nodes(one.facts.namespace.as_deref())).unwrap_or_default();
         Ok(Self { local, all, location })
     }
 
@@ -100,7 +100,7 @@ impl<'a> NodeFiles<'a> {
         let required_storage = storage::required_storage(inputs)?;
         let observed_storage = storage::observe(&required_storage);
         let mut controllers = Controllers::from_settings(inputs, &properties, &channels)?;
-        set_identity(&required_storage, &observed_storage, &mut controllers);
+        set_identity(&required_storage, &observed_storage, &mut controllers.node_config);
         let uses_engine = ssl_engine::is_configured(&inputs.server_properties.lines);
         Ok(Self {
             inputs,
@@ -141,9 +141,7 @@ fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
         (Err(error), _) if error.kind() == io::ErrorKind::NotFound => CheckedFile::Missing,
         (Err(error), _) => CheckedFile::Unreadable(error.to_string()),
         (Ok(_), Err(error)) => CheckedFile::Unreadable(error_chain(&error)),
-        (Ok(metadata), Ok(bytes)) => {
-            CheckedFile::Present { content: FileContent(bytes), mode: metadata.permissions().mode() }
-        }
+        (Ok(metadata), Ok(bytes)) => CheckedFile::Present { content: FileContent(bytes), mode: metadata.mode() },
     };
     (path, found)
 }
@@ -180,15 +178,12 @@ fn read_stores(provisioner: CertificateProvisioner) -> CheckedStores {
 }
 
 /// Adds the directory id, and whether the quorum has ever had a leader: the metadata log has records then.
-fn set_identity(wanted: &DesiredStorage, found: &ObservedStorage, controllers: &mut Controllers) {
+fn set_identity(wanted: &DesiredStorage, found: &ObservedStorage, config: &mut NodeConfig) {
     for dir in found.dirs.iter().filter(|dir| wanted.is_metadata_log_dir(&dir.path)) {
         let LogDirState::Present(contents) = &dir.state else { continue };
         if let StorageFile::Read(bytes) = &contents.meta_properties {
-            controllers.node_config.directory_id =
-                MetaProperties::decode(bytes.bytes()).ok().and_then(|meta| meta.directory_id);
+            config.directory_id = MetaProperties::decode(bytes.bytes()).ok().and_then(|meta| meta.directory_id);
         }
-        if matches!(contents.metadata_log, MetadataLog::Present { has_records: true, .. }) {
-            controllers.node_config.formed = true;
-        }
+        config.formed |= matches!(contents.metadata_log, MetadataLog::Present { has_records: true, .. });
     }
 }

@@ -21,7 +21,6 @@ use crate::quorum::status::QuorumState;
 use crate::reload::io as reload_io;
 use crate::storage::observed::LogDirState;
 
-/// The observation of the cluster that the checks evaluate.
 pub struct ClusterObservation<'a> {
     pub node_files: Vec<NodeFiles<'a>>,
     /// In the order of `node_files`.

@@ -25,8 +25,7 @@ const DIMMED: Style = Style::new().dimmed();
 
 impl DoctorView<'_> {
     pub fn render(&self, output: OutputFormat) -> CommandOutput {
-        let text = output.render(|| self.table(), || self.json());
-        CommandOutput { text, exit_error: self.exit_error() }
+        CommandOutput { text: output.render(|| self.table(), || self.json()), exit_error: self.exit_error() }
     }
 
     /// The error for the exit code, from the most severe finding; `None` if there are only warnings.
@@ -79,8 +78,7 @@ impl DoctorView<'_> {
     }
 
     fn json(&self) -> Json {
-        let findings = self.report.findings();
-        let findings = findings.iter().map(|one| {
+        let findings = self.report.findings().into_iter().map(|one| {
             json!({
                 "severity": one.severity.to_string(),
                 "area": one.area.to_string(),
@@ -88,7 +86,7 @@ impl DoctorView<'_> {
                 "thing": one.subject,
                 "cause": one.cause,
                 "evidence": one.evidence,
-                "next": self.next_command(one),
+                "next": self.next_command(&one),
             })
         });
         json!({
@@ -106,7 +104,7 @@ impl DoctorView<'_> {
     }
 }
 
-fn pluralize(count: usize, what: &str) -> String {
+pub fn pluralize(count: usize, what: &str) -> String {
     if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 

@@ -79,10 +79,13 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
 
 /// The finding about an agent without a status.
 fn evaluate_query_error(agent: &CheckedObject, error: &AgentError) -> DoctorFinding {
-    let is_absent = match error {
-        AgentError::Unreachable(source) => source.is_peer_absent(),
-        AgentError::NotRunning(_) | AgentError::PortNotListening { .. } => true,
-        AgentError::TimedOut { .. } | AgentError::NotForwarded { .. } => false,
+    let absent = "no agent is running: this node's certificates are not renewed, and its probes fail";
+    let found = match error {
+        AgentError::Unreachable(source) if source.is_peer_absent() => agent.critical("AgentNotRunning", absent),
+        AgentError::NotRunning(_) | AgentError::PortNotListening { .. } => agent.critical("AgentNotRunning", absent),
+        AgentError::Unreachable(_) | AgentError::TimedOut { .. } | AgentError::NotForwarded { .. } => {
+            agent.unknown("AgentNotResponding", "the agent does not respond")
+        }
         AgentError::NotAnAgent { .. }
         | AgentError::NotAuthenticated { .. }
         | AgentError::Refused { .. }
@@ -90,12 +93,6 @@ fn evaluate_query_error(agent: &CheckedObject, error: &AgentError) -> DoctorFind
             let cause = "the response is not from a kraftlet agent, or from one of another release";
             return agent.unknown("AgentResponseInvalid", cause).with_evidence(error_chain(error));
         }
-    };
-    let found = if is_absent {
-        let cause = "no agent is running: this node's certificates are not renewed, and its probes fail";
-        agent.critical("AgentNotRunning", cause)
-    } else {
-        agent.unknown("AgentNotResponding", "the agent does not respond")
     };
     found.with_evidence(error_chain(error)).with_next(NextCommand::Describe)
 }

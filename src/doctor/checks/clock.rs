@@ -43,19 +43,14 @@ pub fn evaluate(pod: &str, leader: &str, sample: &ClockSample) -> Option<DoctorF
         return None;
     }
     let severity = if at_least >= HARMFUL_DIFFERENCE { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
+    let seconds = difference.as_secs_f64();
     let cause = format!(
-        "the clock is {:.1} s {direction} that of the leader, {leader}; certificates are verified with it",
-        difference.as_secs_f64()
+        "the clock is {seconds:.1} s {direction} that of the leader, {leader}; certificates are verified with it"
     );
-    let evidence = format!(
-        "this clock was at {:.3}, the leader's at {:.3}, within {} ms",
-        rfc3339(middle),
-        rfc3339(sample.leader_at),
-        tolerance.as_millis()
-    );
+    let (own_at, leader_at, tolerance_ms) = (rfc3339(middle), rfc3339(sample.leader_at), tolerance.as_millis());
+    let evidence = format!("this clock was at {own_at:.3}, the leader's at {leader_at:.3}, within {tolerance_ms} ms");
     let clock = CheckedObject::new(DoctorArea::Clock, format_args!("{pod}: clock"));
-    let found = clock.finding(severity, "ClockNotSynchronized", cause);
-    Some(found.with_evidence(evidence).with_next(NextCommand::Date))
+    Some(clock.finding(severity, "ClockNotSynchronized", cause).with_evidence(evidence).with_next(NextCommand::Date))
 }
 
 #[cfg(test)]

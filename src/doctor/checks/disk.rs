@@ -25,7 +25,7 @@ pub fn evaluate(
     let mut findings = Vec::new();
     for dir in &found.dirs {
         let log_dir = CheckedObject::new(DoctorArea::Disk, format_args!("{pod}: log directory {}", dir.path.display()));
-        let of_dir = evaluate_log_dir(&log_dir, wanted, found, dir);
+        let of_dir = evaluate_log_dir(&log_dir, StorageCheck::new(found, wanted, &[]), dir);
         findings.extend(of_dir.into_iter().map(|one| one.with_next(NextCommand::Explain)));
         if let LogDirState::Present(contents) = &dir.state {
             let access = &contents.access;
@@ -35,20 +35,14 @@ pub fn evaluate(
     findings
 }
 
-fn evaluate_log_dir(
-    log_dir: &CheckedObject,
-    wanted: &DesiredStorage,
-    found: &ObservedStorage,
-    dir: &ObservedLogDir,
-) -> Vec<DoctorFinding> {
-    let mut check = StorageCheck::new(found, wanted, &[]);
+fn evaluate_log_dir(log_dir: &CheckedObject, mut check: StorageCheck<'_>, dir: &ObservedLogDir) -> Vec<DoctorFinding> {
     match check.inspect(dir) {
         Some(LogDirStatus::Unformatted) => {
             let cause = "the directory is not formatted: `kraftlet init` has not run here, or the disk was replaced";
             vec![log_dir.critical("LogDirNotFormatted", cause)]
         }
         Some(LogDirStatus::Failing(error)) => {
-            vec![log_dir.critical("LogDirFailing", format_args!("the disk fails: {error}"))]
+            vec![log_dir.critical("LogDirFailing", format!("the disk fails: {error}"))]
         }
         Some(LogDirStatus::Formatted(_)) | None => {
             // The doctor may run with other permissions than Kafka.

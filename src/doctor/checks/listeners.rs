@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::health::text::rfc3339;
+use crate::doctor::checks::stores::describe_leaf;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::reload::verify::{HandshakeOutcome, ListenerHandshake};
 
@@ -73,10 +73,8 @@ pub fn is_closed(all: &[HandshakeResult], pod: &str, listener: &str) -> bool {
 }
 
 fn has_responded(one: &HandshakeResult) -> bool {
-    !matches!(
-        one.observation.outcome,
-        HandshakeOutcome::ConnectionRefused(_) | HandshakeOutcome::Unreachable(_) | HandshakeOutcome::TimedOut(_)
-    )
+    use HandshakeOutcome::{ConnectionRefused, TimedOut, Unreachable};
+    !matches!(one.observation.outcome, ConnectionRefused(_) | Unreachable(_) | TimedOut(_))
 }
 
 fn failure(one: &HandshakeResult, now: SystemTime) -> Option<FailedHandshake<'_>> {
@@ -102,25 +100,12 @@ fn failure(one: &HandshakeResult, now: SystemTime) -> Option<FailedHandshake<'_>
     Some((one, kind, message.clone()))
 }
 
-/// The presented leaves, without duplicates.
-fn describe_leaves(handshakes: &[(&HandshakeResult, &str)]) -> BTreeSet<String> {
-    let leaves = handshakes.iter().filter_map(|(one, _)| one.leaf.as_ref());
-    let line = |leaf: &Certificate| {
-        let (from, until) = (rfc3339(leaf.not_before()), rfc3339(leaf.not_after()));
-        let name = leaf.fingerprint().short();
-        format!("leaf {name} of {}, valid from {from:.0} until {until:.0}", leaf.subject())
-    };
-    leaves.map(line).collect()
-}
-
 /// Whether handshakes of this kind fail between the client and more nodes than between the listener's node and clients.
 fn is_caused_by_client(one: &HandshakeResult, kind: ListenerFinding, failed: &[FailedHandshake<'_>]) -> bool {
     let same_kind = || failed.iter().filter(|(_, other, _)| *other == kind).map(|(other, _, _)| *other);
-    let with_client = same_kind().filter(|other| other.client_pod == one.client_pod);
-    let with_node = same_kind().filter(|other| other.pod == one.pod);
-    let nodes: BTreeSet<&str> = with_client.map(|other| other.pod.as_str()).collect();
-    let clients: BTreeSet<&str> = with_node.map(|other| other.client_pod.as_str()).collect();
-    nodes.len() > clients.len()
+    let nodes = same_kind().filter(|other| other.client_pod == one.client_pod).map(|other| &other.pod);
+    let clients = same_kind().filter(|other| other.pod == one.pod).map(|other| &other.client_pod);
+    BTreeSet::from_iter(nodes).len() > BTreeSet::from_iter(clients).len()
 }
 
 /// Whether the client's truststore can be the cause of invalid leaves. A doctor in a pod has no other client to compare
@@ -149,64 +134,59 @@ fn group_finding(
         (false, false) if names.len() == 1 => format!("{pod}: listener {}", join_names(&names)),
         (false, false) => format!("{pod}: listeners {}", join_names(&names)),
     };
-    let (reason, cause) = reason_and_cause(kind, is_client_fault, is_whole_node);
-    let severity =
-        if kind == ListenerFinding::OldLeafPresented { DoctorSeverity::Warning } else { DoctorSeverity::Critical };
-    let next = match kind {
-        ListenerFinding::ConnectionRefused | ListenerFinding::NoResponse | ListenerFinding::Unreachable => {
-            NextCommand::Describe
-        }
-        ListenerFinding::NoLeafPresented | ListenerFinding::LeafExpired | ListenerFinding::OldLeafPresented => {
-            NextCommand::Renew
-        }
-        ListenerFinding::LeafNotYetValid => NextCommand::Date,
-        ListenerFinding::LeafInvalid | ListenerFinding::ClientRejected => NextCommand::Status,
-    };
-    CheckedObject::new(DoctorArea::Kafka, subject)
-        .finding(severity, reason, cause)
-        .with_evidence_lines(describe_leaves(handshakes))
-        .with_evidence_lines(evidence(handshakes))
-        .with_next(next)
+    let (reason, cause) = kind.reason_and_cause(is_client_fault, is_whole_node);
+    let is_warning = kind == ListenerFinding::OldLeafPresented;
+    let severity = if is_warning { DoctorSeverity::Warning } else { DoctorSeverity::Critical };
+    let leaves: BTreeSet<String> = handshakes.iter().flat_map(|(one, _)| &one.leaf).map(describe_leaf).collect();
+    let found = CheckedObject::new(DoctorArea::Kafka, subject).finding(severity, reason, cause);
+    found.with_evidence_lines(leaves).with_evidence_lines(evidence(handshakes)).with_next(kind.next_command())
 }
 
-fn reason_and_cause(kind: ListenerFinding, is_client_fault: bool, is_whole_node: bool) -> (&'static str, &'static str) {
-    match kind {
-        ListenerFinding::ConnectionRefused if is_whole_node => {
-            ("KafkaNotRunning", "Kafka is not running: all its listeners refuse connections")
+impl ListenerFinding {
+    fn reason_and_cause(self, is_client_fault: bool, is_whole_node: bool) -> (&'static str, &'static str) {
+        match self {
+            Self::ConnectionRefused if is_whole_node => {
+                ("KafkaNotRunning", "Kafka is not running: all its listeners refuse connections")
+            }
+            Self::ConnectionRefused => {
+                ("ListenerUnreachable", "the listener refuses connections, but others of the node accept them")
+            }
+            Self::NoResponse if is_whole_node => (
+                "KafkaNotResponding",
+                "Kafka does not respond on any listener: the process hangs, or the network drops its packets",
+            ),
+            Self::NoResponse => {
+                ("ListenerNotResponding", "the listener does not respond in time, but others of the node do")
+            }
+            Self::Unreachable => ("ListenerUnreachable", "the listener is unreachable, or closes the connection"),
+            Self::NoLeafPresented => (
+                "LeafNotPresented",
+                "the listener aborts the handshake without presenting a leaf: it has no usable certificate",
+            ),
+            Self::LeafExpired => ("LeafExpired", "the presented leaf has expired"),
+            Self::LeafNotYetValid => (
+                "LeafNotYetValid",
+                "the presented leaf is not valid yet: this machine's clock is behind, or the issuer's is ahead",
+            ),
+            Self::LeafInvalid if !is_client_fault => ("LeafInvalid", "the presented leaf is not valid for its peers"),
+            Self::ClientRejected if is_client_fault => {
+                ("LeafRejected", "its peers reject the leaf that it presents as a client")
+            }
+            Self::LeafInvalid | Self::ClientRejected => {
+                ("TruststoreMismatch", "the node rejects leaves that other nodes accept: its truststore differs")
+            }
+            Self::OldLeafPresented => {
+                ("LeafOutdated", "the presented leaf is not the installed one: Kafka has not reloaded")
+            }
         }
-        ListenerFinding::ConnectionRefused => {
-            ("ListenerUnreachable", "the listener refuses connections, but others of the node accept them")
-        }
-        ListenerFinding::NoResponse if is_whole_node => (
-            "KafkaNotResponding",
-            "Kafka does not respond on any listener: the process hangs, or the network drops its packets",
-        ),
-        ListenerFinding::NoResponse => {
-            ("ListenerNotResponding", "the listener does not respond in time, but others of the node do")
-        }
-        ListenerFinding::Unreachable => {
-            ("ListenerUnreachable", "the listener is unreachable, or closes the connection")
-        }
-        ListenerFinding::NoLeafPresented => (
-            "LeafNotPresented",
-            "the listener aborts the handshake without presenting a leaf: it has no usable certificate",
-        ),
-        ListenerFinding::LeafExpired => ("LeafExpired", "the presented leaf has expired"),
-        ListenerFinding::LeafNotYetValid => (
-            "LeafNotYetValid",
-            "the presented leaf is not valid yet: this machine's clock is behind, or the issuer's is ahead",
-        ),
-        ListenerFinding::LeafInvalid if !is_client_fault => {
-            ("LeafInvalid", "the presented leaf is not valid for its peers")
-        }
-        ListenerFinding::ClientRejected if is_client_fault => {
-            ("LeafRejected", "its peers reject the leaf that it presents as a client")
-        }
-        ListenerFinding::LeafInvalid | ListenerFinding::ClientRejected => {
-            ("TruststoreMismatch", "the node rejects leaves that other nodes accept: its truststore differs")
-        }
-        ListenerFinding::OldLeafPresented => {
-            ("LeafOutdated", "the presented leaf is not the installed one: Kafka has not reloaded")
+    }
+
+    fn next_command(self) -> NextCommand {
+        match self {
+            Self::ConnectionRefused | Self::NoResponse | Self::Unreachable => NextCommand::Describe,
+            Self::NoLeafPresented | Self::LeafExpired | Self::OldLeafPresented => NextCommand::Renew,
+            Self::LeafNotYetValid => NextCommand::Date,
+            Self::LeafInvalid | Self::ClientRejected => NextCommand::Status,
         }
     }
 }

@@ -13,12 +13,8 @@ pub enum DoctorLocation {
     Pod { pod: String, namespace: Option<String> },
     /// On the machine that runs all nodes, with the path of the settings file.
     Machine { settings: String },
-    /// Outside the cluster, with kubectl.
-    Cluster {
-        /// The kubectl flags for context and namespace, each with a leading space.
-        flags: String,
-        cluster: String,
-    },
+    /// Outside the cluster, with the kubectl flags for context and namespace. Each flag has a leading space.
+    Cluster { flags: String, cluster: String },
 }
 
 /// A shell argument, quoted if necessary.
@@ -27,44 +23,38 @@ pub struct ShellQuoted<'a>(pub &'a str);
 impl DoctorLocation {
     /// The command to run here. `pod` is the affected pod.
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
+        use NextCommand::{Date, Describe, Events, Explain, Renew, Restart, Status};
         let quoted = ShellQuoted(pod);
-        match (self, next) {
-            (_, NextCommand::Date) => "date --utc".to_owned(),
-            (Self::Pod { pod: own, .. }, NextCommand::Explain) if own == pod => "kraftlet explain".to_owned(),
-            (Self::Pod { pod: own, .. }, NextCommand::Renew) if own == pod => "kraftlet renew".to_owned(),
-            (Self::Pod { namespace, .. }, NextCommand::Describe | NextCommand::Explain | NextCommand::Renew) => {
+        match self {
+            Self::Pod { pod: own, namespace } => {
                 let flag = namespace.as_ref().map(|name| format!(" --namespace {}", ShellQuoted(name)));
-                format!("kubectl describe pod {quoted}{}", flag.unwrap_or_default())
+                let flag = flag.unwrap_or_default();
+                match next {
+                    Date => "date --utc".to_owned(),
+                    Explain if own == pod => "kraftlet explain".to_owned(),
+                    Renew if own == pod => "kraftlet renew".to_owned(),
+                    Describe | Explain | Renew => format!("kubectl describe pod {quoted}{flag}"),
+                    Events if namespace.is_some() => format!("kubectl events{flag}"),
+                    Status | Restart | Events => "kraftlet status --all".to_owned(),
+                }
             }
-            (Self::Pod { namespace: Some(namespace), .. }, NextCommand::Events) => {
-                format!("kubectl events --namespace {}", ShellQuoted(namespace))
-            }
-            (Self::Pod { .. }, NextCommand::Status | NextCommand::Restart | NextCommand::Events) => {
-                "kraftlet status --all".to_owned()
-            }
-            (Self::Machine { settings }, NextCommand::Describe | NextCommand::Explain) => {
-                format!("kraftlet explain --pod-name {quoted} --settings {}", ShellQuoted(settings))
-            }
-            (Self::Machine { settings }, NextCommand::Renew) => {
-                format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings))
-            }
-            (Self::Machine { settings }, NextCommand::Status | NextCommand::Restart | NextCommand::Events) => {
-                format!("kraftlet status --all --settings {}", ShellQuoted(settings))
-            }
-            (Self::Cluster { flags, cluster }, NextCommand::Status) => {
-                format!("kubectl kraftlet status{flags} --cluster {cluster}")
-            }
-            (Self::Cluster { flags, cluster }, NextCommand::Restart) => {
-                format!("kubectl kraftlet restart{flags} --cluster {cluster} --only-pending")
-            }
-            (Self::Cluster { flags, .. }, NextCommand::Events) => format!("kubectl events{flags}"),
-            (Self::Cluster { flags, .. }, NextCommand::Describe) => format!("kubectl describe pod {quoted}{flags}"),
-            (Self::Cluster { flags, cluster }, NextCommand::Explain) => {
-                format!("kubectl kraftlet explain{flags} --cluster {cluster} --pod {quoted}")
-            }
-            (Self::Cluster { flags, cluster }, NextCommand::Renew) => {
-                format!("kubectl kraftlet renew{flags} --cluster {cluster} --pod {quoted} --wait")
-            }
+            Self::Machine { settings } => match next {
+                Date => "date --utc".to_owned(),
+                Describe | Explain => {
+                    format!("kraftlet explain --pod-name {quoted} --settings {}", ShellQuoted(settings))
+                }
+                Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
+                Status | Restart | Events => format!("kraftlet status --all --settings {}", ShellQuoted(settings)),
+            },
+            Self::Cluster { flags, cluster } => match next {
+                Date => "date --utc".to_owned(),
+                Status => format!("kubectl kraftlet status{flags} --cluster {cluster}"),
+                Restart => format!("kubectl kraftlet restart{flags} --cluster {cluster} --only-pending"),
+                Events => format!("kubectl events{flags}"),
+                Describe => format!("kubectl describe pod {quoted}{flags}"),
+                Explain => format!("kubectl kraftlet explain{flags} --cluster {cluster} --pod {quoted}"),
+                Renew => format!("kubectl kraftlet renew{flags} --cluster {cluster} --pod {quoted} --wait"),
+            },
         }
     }
 }

@@ -7,9 +7,8 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, N
 use crate::doctor::checks::properties::difference_reason;
 use crate::error_chain::error_chain;
 use crate::health::probe;
-use crate::health::snapshot::Snapshot;
+use crate::health::snapshot::{NodeInfo, Snapshot};
 use crate::health::text::BoundedText;
-use crate::kafka::node_id::NodeId;
 use crate::kubernetes::error::ApiError;
 
 /// Checks all pods. `not_ready` has the pods that are not ready, each with the reason, and `missing` a message for each
@@ -39,7 +38,14 @@ pub fn evaluate(
         let found = CheckedObject::new(DoctorArea::Kafka, format_args!("{pod}: pod")).critical("PodNotReady", message);
         findings.push(found.with_evidence_lines(failed).with_next(NextCommand::Describe));
     }
-    findings.extend(duplicate_node_ids(snapshots));
+    // Pods with the same node id replace each other in the quorum.
+    for (node_id, pods) in group_pods(snapshots, |node| Some(node.node_id)) {
+        if pods.len() > 1 {
+            let cause = format!("these pods have the same node id {node_id}; want one pod for each node id");
+            let found = CheckedObject::new(DoctorArea::Quorum, pods.join(", ")).critical("NodeIdDuplicate", cause);
+            findings.push(found.with_next(NextCommand::Status));
+        }
+    }
     findings.extend(different_cluster_ids(snapshots));
     findings.extend(snapshots.iter().filter_map(|snapshot| pending_restart(snapshot)));
     findings
@@ -50,33 +56,23 @@ pub fn failed_checks(snapshot: &Snapshot, now: SystemTime) -> Vec<String> {
     probe::readyz(snapshot, now).failed().map(|one| format!("{}: {}", one.name, one.message)).collect()
 }
 
-/// Several pods with the same node id. They replace each other in the quorum.
-fn duplicate_node_ids(snapshots: &[&Snapshot]) -> Vec<DoctorFinding> {
-    let mut pods: BTreeMap<NodeId, Vec<&str>> = BTreeMap::new();
-    for snapshot in snapshots {
-        pods.entry(snapshot.node.node_id).or_default().push(snapshot.node.pod.as_str());
+/// The names of the pods, by a property of their nodes.
+fn group_pods<'a, K: Ord>(snapshots: &[&'a Snapshot], key: fn(&NodeInfo) -> Option<K>) -> BTreeMap<K, Vec<&'a str>> {
+    let mut groups: BTreeMap<K, Vec<&str>> = BTreeMap::new();
+    for Snapshot { node, .. } in snapshots {
+        if let Some(key) = key(node) {
+            groups.entry(key).or_default().push(node.pod.as_str());
+        }
     }
-    let finding = |(node_id, pods): (NodeId, Vec<&str>)| {
-        let cause = format!("these pods have the same node id {node_id}; want one pod for each node id");
-        let found = CheckedObject::new(DoctorArea::Quorum, pods.join(", ")).critical("NodeIdDuplicate", cause);
-        found.with_next(NextCommand::Status)
-    };
-    pods.into_iter().filter(|(_, pods)| pods.len() > 1).map(finding).collect()
+    groups
 }
 
 fn different_cluster_ids(snapshots: &[&Snapshot]) -> Option<DoctorFinding> {
-    let mut ids: BTreeMap<&BoundedText, Vec<&str>> = BTreeMap::new();
-    for snapshot in snapshots {
-        if let Some(id) = &snapshot.node.cluster_id {
-            ids.entry(id).or_default().push(snapshot.node.pod.as_str());
-        }
-    }
+    let ids = group_pods(snapshots, |node| node.cluster_id.clone());
     let cause = "the pods have different cluster ids, so they cannot form one cluster";
-    let found = CheckedObject::new(DoctorArea::Quorum, "cluster id")
-        .critical("ClusterIdMismatch", cause)
-        .with_evidence_lines(ids.iter().map(|(id, pods)| format!("{id}: {}", pods.join(", "))))
-        .with_next(NextCommand::Status);
-    (ids.len() > 1).then_some(found)
+    let found = CheckedObject::new(DoctorArea::Quorum, "cluster id").critical("ClusterIdMismatch", cause);
+    let evidence = ids.iter().map(|(id, pods)| format!("{id}: {}", pods.join(", ")));
+    (ids.len() > 1).then(|| found.with_evidence_lines(evidence).with_next(NextCommand::Status))
 }
 
 fn pending_restart(snapshot: &Snapshot) -> Option<DoctorFinding> {

@@ -30,10 +30,8 @@ pub fn is_observation_complete(observer: &QuorumEvaluator, first: Option<i64>, e
     }
     let has_advanced = quorum.high_watermark.is_some() && quorum.high_watermark != first;
     let is_idle = config.no_op_interval.is_none() && quorum.high_watermark.is_some();
-    matches!(quorum.state, QuorumState::Unstable | QuorumState::Wedged)
-        || has_advanced
-        || is_idle
-        || elapsed > config.wedged_after()
+    let has_failed = matches!(quorum.state, QuorumState::Unstable | QuorumState::Wedged);
+    has_failed || has_advanced || is_idle || elapsed > config.wedged_after()
 }
 
 /// The state of the quorum that a finding or an agent's condition reports; `None` if it is about something else. The

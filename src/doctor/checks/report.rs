@@ -100,8 +100,7 @@ impl DoctorReport {
         for one in &all {
             groups.entry(&first_cause(one, &all).reason).or_default().push(one.finding);
         }
-        let mut findings: Vec<DoctorFinding> =
-            groups.into_iter().filter_map(|(reason, group)| fold(reason, &group)).collect();
+        let mut findings: Vec<_> = groups.into_iter().filter_map(|(reason, group)| fold(reason, &group)).collect();
         findings.sort_by_key(|one| (one.severity, one.area));
         findings
     }
@@ -137,15 +136,14 @@ impl<'a> StagedFinding<'a> {
         // fails.
         let is_severe = self.finding.severity <= other.finding.severity.max(DoctorSeverity::Critical)
             || is_same_pod && self.finding.reason.as_str() == "PropertiesMismatch";
-        let is_in_order =
-            |stages: (Option<usize>, Option<usize>)| matches!(stages, (Some(cause), Some(other)) if cause < other);
+        let is_in_order = |stages| matches!(stages, (Some(cause), Some(other)) if cause < other);
         is_near && is_severe && self.stages.into_iter().zip(other.stages).any(is_in_order)
     }
 }
 
 /// One finding for the causes with this reason. It has a line of evidence for each other reason in the group.
 fn fold(reason: &ReasonText, group: &[&DoctorFinding]) -> Option<DoctorFinding> {
-    let (causes, mut consequences): (Vec<&DoctorFinding>, Vec<&DoctorFinding>) =
+    let (causes, mut consequences): (Vec<&DoctorFinding>, _) =
         group.iter().copied().partition(|one| one.reason == *reason);
     let first = *causes.first()?;
     let mut subjects: Vec<&str> = causes.iter().map(|one| one.subject.as_str()).collect();

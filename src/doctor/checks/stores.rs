@@ -12,6 +12,7 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, D
 use crate::doctor::checks::properties::{CheckedFile, exposed_secret};
 use crate::error_chain::error_chain;
 use crate::health::text::rfc3339;
+use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
 
 pub struct CheckedStores {
@@ -62,14 +63,7 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
         return findings;
     };
     let leaf = bundle.leaf();
-    let evidence = format!(
-        "leaf {} of {}, valid from {:.0} until {:.0}; now it is {:.0}",
-        leaf.fingerprint().short(),
-        leaf.subject(),
-        rfc3339(leaf.not_before()),
-        rfc3339(leaf.not_after()),
-        rfc3339(now)
-    );
+    let evidence = format!("{}; now it is {:.0}", describe_leaf(leaf), rfc3339(now));
     let anchors: Vec<String> = bundle.anchors().iter().map(subject_or_fingerprint).collect();
     let trusted = format!("{} has {}", truststore.display(), anchors.join(", "));
     // The leaf's approaching expiry is ignored: leaves may be short-lived, and the schedule shows late renewals.
@@ -88,6 +82,11 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
         findings.push(found.with_next(NextCommand::Renew));
     }
     findings
+}
+
+pub fn describe_leaf(leaf: &Certificate) -> String {
+    let (from, until) = (rfc3339(leaf.not_before()), rfc3339(leaf.not_after()));
+    format!("leaf {} of {}, valid from {from:.0} until {until:.0}", leaf.fingerprint().short(), leaf.subject())
 }
 
 #[cfg(test)]
