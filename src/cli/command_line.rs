@@ -103,8 +103,7 @@ pub fn main() -> ExitCode {
     if let Err(error) = protect_process_memory() {
         let _ = writeln!(io::stderr(), "warning: cannot disable core dumps, which may contain keys: {error}");
     }
-    let output =
-        run(&command).unwrap_or_else(|error| CommandOutput { exit_error: Some(error), ..CommandOutput::default() });
+    let output = run(&command).unwrap_or_else(|error| CommandOutput { text: String::new(), exit_error: Some(error) });
     let printed = print(&output.text);
     let Some(failure) = output.exit_error.or(printed.err()) else { return ExitCode::SUCCESS };
     let _ = writeln!(io::stderr(), "{failure}");

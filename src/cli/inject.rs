@@ -87,9 +87,7 @@ fn accepted<T>(files: &[PathBuf], results: Vec<ManifestFileResult<T>>) -> Result
                 warnings.iter().for_each(|warning| eprintln!("warning: {file}: {}", BoundedText::new(warning)));
                 accepted.push(result);
             }
-            Err(refusals) => {
-                refused.extend(refusals.iter().map(|one| (format!("{file}: {one}"), one.reason())));
-            }
+            Err(refusals) => refused.extend(refusals.iter().map(|one| (format!("{file}: {one}"), one.reason()))),
         }
     }
     CommandError::from_messages(Exit::Usage, refused).map_or(Ok(accepted), Err)

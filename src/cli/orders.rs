@@ -128,41 +128,31 @@ async fn send_to_one(
         return Ok(());
     };
     print_line(bar, &format!("{name}: order {number} ..."));
-    let OrderStatus { state, reason, message, .. } = wait_until_ended(agent, number, timeout, bar).await?;
-    let exit = match state {
-        OrderState::Done => {
-            print_line(bar, &format!("{name}: {reason}: {message}"));
-            return Ok(());
-        }
-        OrderState::Failed | OrderState::Running => Exit::Retryable,
-        OrderState::Refused => Exit::ActionRequired,
-    };
-    Err(CommandError::new(exit, "OrderFailed", format!("{name}: {message} ({reason})")))
-}
-
-/// Polls the order until it has ended. An agent may not respond for some time, so transient errors are retried.
-async fn wait_until_ended(
-    agent: &SelectedAgent,
-    number: u64,
-    timeout: Duration,
-    bar: &ProgressBar,
-) -> Result<OrderStatus, CommandError> {
-    let SelectedAgent { name, address } = agent;
     let deadline = Instant::now() + timeout;
     loop {
         // The last request gets its full time too, because the state of the order explains a timeout.
-        let response_deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let status = client::fetch_order_status(address, number, response_deadline).await;
+        let status = client::fetch_order_status(address, number, Instant::now() + RESPONSE_TIMEOUT).await;
         let is_last = Instant::now() + POLL_INTERVAL >= deadline;
         match status {
-            Ok(order) if order.state != OrderState::Running => return Ok(order),
-            Ok(OrderStatus { message, reason, .. }) if is_last => {
-                let message = format!("{name}: not done after {} s: {message} ({reason})", timeout.as_secs());
-                return Err(CommandError::new(Exit::Retryable, "OrderTimedOut", message));
+            Ok(OrderStatus { state, reason, message, .. }) => {
+                let failure = |exit| CommandError::new(exit, "OrderFailed", format!("{name}: {message} ({reason})"));
+                match state {
+                    OrderState::Done => {
+                        print_line(bar, &format!("{name}: {reason}: {message}"));
+                        return Ok(());
+                    }
+                    OrderState::Failed => return Err(failure(Exit::Retryable)),
+                    OrderState::Refused => return Err(failure(Exit::ActionRequired)),
+                    OrderState::Running if is_last => {
+                        let message = format!("{name}: not done after {} s: {message} ({reason})", timeout.as_secs());
+                        return Err(CommandError::new(Exit::Retryable, "OrderTimedOut", message));
+                    }
+                    OrderState::Running => bar.set_message(format!("{name}: {reason}")),
+                }
             }
-            Ok(order) => bar.set_message(format!("{name}: {}", order.reason)),
             Err(error @ AgentError::Refused { .. }) => return Err(agent_failure(name, &error)),
             Err(error) if is_last || !error.may_pass() => return Err(agent_failure(name, &error)),
+            // An agent may not respond for some time.
             Err(error) => bar.set_message(format!("{name}: {}", error.reason())),
         }
         bar.tick();

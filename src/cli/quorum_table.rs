@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use crate::cli::table;
 use crate::cli::table::{Cell, NONE, date, span, style_of};
 use crate::doctor::checks::pods::failed_checks;
+use crate::doctor::output::pluralize;
 use crate::health::page::node_status::{broker_label, controller_label};
 use crate::health::page::quorum::{state_label, voter_label};
 use crate::health::snapshot::Snapshot;
@@ -15,16 +16,14 @@ use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
 
 pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
     let mut text = String::new();
-    if let Some((snapshot, quorum)) = newest(snapshots) {
-        let style = style_of(state_label(quorum.state).0);
-        let _ = writeln!(
-            text,
-            "{BOLD}quorum{BOLD:#}: {style}{}{style:#} since {}, reported by {}: {}",
-            quorum.state,
-            date(quorum.since),
-            snapshot.node.pod,
-            quorum.message
-        );
+    // The report to show: one with a leader if there is any, then the highest epoch, then the latest observation.
+    let newest =
+        reports(snapshots).max_by_key(|(_, one)| (one.spare_voters.is_some(), one.epoch, one.leader_responded_at));
+    if let Some((snapshot, quorum)) = newest {
+        let QuorumEvaluation { state, message, .. } = quorum;
+        let (style, since, pod) = (style_of(state_label(*state).0), date(quorum.since), &snapshot.node.pod);
+        let _ =
+            writeln!(text, "{BOLD}quorum{BOLD:#}: {style}{state}{style:#} since {since}, reported by {pod}: {message}");
         if let (Some(leader), Some(epoch)) = (quorum.leader, quorum.epoch) {
             let offset = quorum.high_watermark.map(|offset| format!(", high watermark {offset}"));
             let (offset, voters) = (offset.unwrap_or_default(), voter_summary(quorum));
@@ -46,12 +45,11 @@ pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
 /// Returns a message if nodes report different quorums, and one for each node without a leader if another node
 /// reports one. During an election the reports can differ for about a second.
 pub fn disagreements(snapshots: &[&Snapshot]) -> Vec<String> {
-    let reports = || snapshots.iter().filter_map(|one| Some((*one, one.quorum.as_ref()?)));
-    let mut messages = Vec::from_iter(describe_disagreement(reports().map(|(one, quorum)| (one.node.node_id, quorum))));
-    if reports().any(|(_, quorum)| quorum.spare_voters.is_some()) {
-        for (snapshot, quorum) in reports().filter(|(_, quorum)| quorum.spare_voters.is_none()) {
-            let pod = &snapshot.node.pod;
-            messages.push(format!("{pod} reports no leader: {}: {}", quorum.state, quorum.message));
+    let by_node_id = reports(snapshots).map(|(one, quorum)| (one.node.node_id, quorum));
+    let mut messages = Vec::from_iter(describe_disagreement(by_node_id));
+    if reports(snapshots).any(|(_, quorum)| quorum.spare_voters.is_some()) {
+        for (snapshot, quorum) in reports(snapshots).filter(|(_, quorum)| quorum.spare_voters.is_none()) {
+            messages.push(format!("{} reports no leader: {}: {}", snapshot.node.pod, quorum.state, quorum.message));
         }
     }
     messages
@@ -62,15 +60,12 @@ pub fn reports_quorum(snapshot: &Snapshot) -> bool {
     snapshot.quorum.is_some() || snapshot.broker.is_some() || snapshot.startup.is_some()
 }
 
-/// The report to show: one with a leader if there is any, then the highest epoch, then the latest observation.
-fn newest<'a>(snapshots: &[&'a Snapshot]) -> Option<(&'a Snapshot, &'a QuorumEvaluation)> {
-    let reports = snapshots.iter().filter_map(|one| Some((*one, one.quorum.as_ref()?)));
-    reports.max_by_key(|(_, quorum)| (quorum.spare_voters.is_some(), quorum.epoch, quorum.leader_responded_at))
+fn reports<'a>(snapshots: &[&'a Snapshot]) -> impl Iterator<Item = (&'a Snapshot, &'a QuorumEvaluation)> {
+    snapshots.iter().filter_map(|one| Some((*one, one.quorum.as_ref()?)))
 }
 
 fn voter_summary(quorum: &QuorumEvaluation) -> String {
-    let count = quorum.voters.len();
-    let voters = if count == 1 { "1 voter".to_owned() } else { format!("{count} voters") };
+    let voters = pluralize(quorum.voters.len(), "voter");
     match quorum.spare_voters {
         None => voters,
         Some(0) => format!("{voters}, none may fail"),
@@ -90,17 +85,12 @@ fn voter_row(voter: &QuorumVoter) -> [Cell; 4] {
 fn node_row(snapshot: &Snapshot, now: SystemTime) -> [Cell; 4] {
     let controller = snapshot.controller.as_ref().map(|one| Cell::status(one.status, controller_label(one.status)));
     let broker = snapshot.broker.as_ref().map(|one| Cell::status(one.status, broker_label(one.status)));
-    let failed = failed_checks(snapshot, now);
-    [
-        Cell::plain(&snapshot.node.pod),
-        controller.unwrap_or_else(|| Cell::plain(NONE)),
-        broker.unwrap_or_else(|| Cell::plain(NONE)),
-        if failed.is_empty() {
-            Cell::styled("yes", GREEN)
-        } else {
-            Cell::styled(format!("no: {}", failed.join("; ")), RED)
-        },
-    ]
+    let ready = match failed_checks(snapshot, now).as_slice() {
+        [] => Cell::styled("yes", GREEN),
+        failed => Cell::styled(format!("no: {}", failed.join("; ")), RED),
+    };
+    let none = || Cell::plain(NONE);
+    [Cell::plain(&snapshot.node.pod), controller.unwrap_or_else(none), broker.unwrap_or_else(none), ready]
 }
 
 #[cfg(test)]

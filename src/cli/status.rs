@@ -56,8 +56,7 @@ pub type MissingPods = Result<Vec<String>, ApiError>;
 /// `missing` is `None` if there is no API server to query.
 pub fn show(responses: Vec<AgentResponse>, missing: Option<MissingPods>, output: OutputFormat) -> CommandOutput {
     let view = StatusView { responses, missing, now: SystemTime::now() };
-    let text = output.render(|| view.table(), || view.json());
-    CommandOutput { text, exit_error: view.failure() }
+    CommandOutput { text: output.render(|| view.table(), || view.json()), exit_error: view.failure() }
 }
 
 /// Reads the status of all agents. The responses are in the order of the agents.
@@ -76,8 +75,8 @@ struct StatusView {
 }
 
 impl StatusView {
-    fn snapshots(&self) -> impl Iterator<Item = &Snapshot> {
-        self.responses.iter().filter_map(|(_, status)| status.as_ref().ok())
+    fn snapshots(&self) -> Vec<&Snapshot> {
+        self.responses.iter().filter_map(|(_, status)| status.as_ref().ok()).collect()
     }
 
     /// If one node is not healthy and another one is unknown, the exit code is that of the first, which is certain.
@@ -108,28 +107,23 @@ impl StatusView {
 
     fn table(&self) -> String {
         let mut text = String::new();
-        for (agent, status) in &self.responses {
+        for (SelectedAgent { name, .. }, status) in &self.responses {
             let _ = match status {
                 Ok(snapshot) => writeln!(text, "{}", self.headline(snapshot)),
-                Err(error) => {
-                    let (name, message) = (&agent.name, error_chain(error));
-                    writeln!(text, "{BOLD}{name}{BOLD:#}: {RED}unknown{RED:#}, {message}")
-                }
+                Err(error) => writeln!(text, "{BOLD}{name}{BOLD:#}: {RED}unknown{RED:#}, {}", error_chain(error)),
             };
         }
         let _ = match &self.missing {
             Some(Err(error)) => writeln!(text, "{YELLOW}{}{YELLOW:#}", missing_pods_unknown(error)),
-            Some(Ok(missing)) => {
-                missing.iter().try_for_each(|one| writeln!(text, "{RED}pods are missing{RED:#}: {one}"))
-            }
+            Some(Ok(all)) => all.iter().try_for_each(|one| writeln!(text, "{RED}pods are missing{RED:#}: {one}")),
             None => Ok(()),
         };
-        let snapshots: Vec<_> = self.snapshots().collect();
+        let snapshots = self.snapshots();
         table::section(&mut text, &quorum_table::render(&snapshots, self.now));
-        let certificates = self.snapshots().flat_map(|one| one.certificates.iter().map(|it| self.certificate(one, it)));
+        let certificates = snapshots.iter().flat_map(|one| one.certificates.iter().map(|it| self.certificate(one, it)));
         let header = ["NODE", "CERTIFICATE", "STATE", "LEAF", "NEXT RENEWAL", "LAST RENEWAL"];
         table::section(&mut text, &table::render(header, &certificates.collect::<Vec<_>>()));
-        let channels = self.snapshots().flat_map(|one| one.channels.iter().map(|it| self.channel(one, it)));
+        let channels = snapshots.iter().flat_map(|one| one.channels.iter().map(|it| self.channel(one, it)));
         let header = ["NODE", "CHANNEL", "LEAF", "NOT AFTER", "LEFT", "STATUS"];
         table::section(&mut text, &table::render(header, &channels.collect::<Vec<_>>()));
         table::section(&mut text, &self.conditions());
@@ -158,14 +152,10 @@ impl StatusView {
             format!("{} {} ago{attempts}", last.reason, span(ago))
         });
         let style = if certificate.attempts == 0 { Style::new() } else { YELLOW };
-        [
-            Cell::plain(&snapshot.node.pod),
-            Cell::plain(&certificate.name),
-            Cell::plain(certificate.phase),
-            Cell::optional(leaf),
-            Cell::optional(certificate.next_renewal_at.map(date)),
-            Cell::styled(outcome.as_deref().unwrap_or(NONE), style),
-        ]
+        let last = Cell::styled(outcome.as_deref().unwrap_or(NONE), style);
+        let next = Cell::optional(certificate.next_renewal_at.map(date));
+        let (pod, name) = (Cell::plain(&snapshot.node.pod), Cell::plain(&certificate.name));
+        [pod, name, Cell::plain(certificate.phase), Cell::optional(leaf), next, last]
     }
 
     fn channel(&self, snapshot: &Snapshot, channel: &ChannelSnapshot) -> [Cell; 6] {
@@ -180,14 +170,8 @@ impl StatusView {
             Some(at) => Cell::styled(format!("{}, restart needed by {}", channel.status, date(at)), YELLOW),
             None => Cell::styled(channel.status, leaf_style(channel.status)),
         };
-        [
-            Cell::plain(&snapshot.node.pod),
-            Cell::plain(&channel.name),
-            Cell::optional(leaf),
-            Cell::optional(not_after.map(date)),
-            left,
-            status,
-        ]
+        let (pod, name) = (Cell::plain(&snapshot.node.pod), Cell::plain(&channel.name));
+        [pod, name, Cell::optional(leaf), Cell::optional(not_after.map(date)), left, status]
     }
 
     fn conditions(&self) -> String {
@@ -240,14 +224,13 @@ impl StatusView {
                 "error": {"reason": error.reason(), "message": error_chain(error)},
             }),
         });
-        let snapshots: Vec<_> = self.snapshots().collect();
         let missing = self.missing.as_ref().map(Result::as_ref);
         let error = missing.and_then(Result::err);
         json!({
             "nodes": nodes.collect::<Json>(),
             "missing": missing.and_then(Result::ok),
             "missingError": error.map(|one| json!({"reason": one.reason(), "message": missing_pods_unknown(one)})),
-            "disagreements": quorum_table::disagreements(&snapshots),
+            "disagreements": quorum_table::disagreements(&self.snapshots()),
         })
     }
 }
@@ -273,8 +256,5 @@ fn unhealthy_reasons(snapshot: &Snapshot, now: SystemTime) -> Vec<String> {
     let mut reasons: Vec<String> = conditions.map(|one| one.reason.to_string()).collect();
     reasons.extend(channels.map(|one| format!("{} uses an expired leaf", one.name)));
     reasons.extend(certificates.map(|one| format!("certificate {} has expired", one.name)));
-    if reasons.is_empty() {
-        reasons = failed_checks(snapshot, now);
-    }
-    reasons
+    if reasons.is_empty() { failed_checks(snapshot, now) } else { reasons }
 }

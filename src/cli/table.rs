@@ -55,8 +55,7 @@ pub fn render<const N: usize>(header: [&str; N], rows: &[[Cell; N]]) -> String {
     }
     let mut text = String::new();
     for row in all() {
-        for (index, (cell, width)) in row.iter().zip(widths).enumerate() {
-            let Cell { text: value, style } = cell;
+        for (index, (Cell { text: value, style }, width)) in row.iter().zip(widths).enumerate() {
             // The last column needs no padding.
             let width = if index + 1 == N { 0 } else { width };
             let gap = if index == 0 { "" } else { "  " };
