@@ -141,12 +141,7 @@ async fn issue(
          namespace: {namespace:?}\ndata:\n",
         args.name
     ));
-    for (file, text) in [
-        ("tls.crt", chain.as_str()),
-        ("tls.key", key.as_str()),
-        ("ca.crt", trust.as_str()),
-        ("client.properties", client.as_str()),
-    ] {
+    for (file, text) in [("tls.crt", &chain), ("tls.key", &key), ("ca.crt", &trust), ("client.properties", &client)] {
         let value = Zeroizing::new(BASE64_STANDARD.encode(text));
         manifest.extend(["  ", file, ": ", value.as_str(), "\n"]);
     }
@@ -158,10 +153,9 @@ async fn issue(
 fn certificate_listener(cluster: &Cluster) -> Result<&Listener, CommandError> {
     let for_clients = || cluster.listeners.iter().filter(|one| one.is_for_clients());
     for_clients().find(|one| one.client_auth != ClientAuth::None).ok_or_else(|| {
-        let found = for_clients()
-            .map(|one| format!("{} ({}, clientAuth: {})", one.name, one.security_protocol, one.client_auth))
-            .collect::<Vec<_>>()
-            .join(", ");
+        let describe =
+            |one: &Listener| format!("{} ({}, clientAuth: {})", one.name, one.security_protocol, one.client_auth);
+        let found = Vec::from_iter(for_clients().map(describe)).join(", ");
         let name = &cluster.settings.name;
         let want = "want one with TLS and clientAuth: required";
         let message = format!("cluster {name} has these listeners for clients: {found:?}; {want}");

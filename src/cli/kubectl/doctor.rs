@@ -45,13 +45,10 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
         report.add_unchecked("whether pods are missing: no permission to get StatefulSets");
     }
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
+    let evidence = "during an election, reports can differ for about a second";
     report.add_check(quorum_table::disagreements(&snapshots).into_iter().map(|message| {
-        quorum
-            .critical("QuorumReportsMismatch", message)
-            .with_evidence("during an election, reports can differ for about a second")
-            .with_next(NextCommand::Status)
+        quorum.critical("QuorumReportsMismatch", message).with_evidence(evidence).with_next(NextCommand::Status)
     }));
-    let of_agents = agents::evaluate(&responses, &report.all, now);
-    report.add_checks(2 * responses.len(), of_agents);
+    report.add_checks(2 * responses.len(), agents::evaluate(&responses, &report.all, now));
     report
 }

@@ -53,12 +53,7 @@ struct PodPropertiesView {
 }
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlExplainArgs) -> Result<String, CommandError> {
-    let view = with_cluster(cluster, CommandAccess::Change, async |session| {
-        let pod = session.pod_named(&args.pod)?;
-        let view = build_view(pod, session.api.namespace(), settings(&session, pod).await?)?;
-        let changed = session.fetch_status(pod).await.map(|snapshot| snapshot.changed_keys);
-        Ok(PodPropertiesView { changed, ..view })
-    })?;
+    let view = with_cluster(cluster, CommandAccess::Change, async |session| read_view(&session, &args.pod).await)?;
     Ok(args.output.render(|| view.table(), || view.json()))
 }
 
@@ -81,8 +76,10 @@ pub async fn settings(session: &ClusterSession, pod: &ClusterPod) -> Result<Clus
         .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))
 }
 
-fn build_view(pod: &ClusterPod, namespace: &str, cluster: Cluster) -> Result<PodPropertiesView, CommandError> {
-    let (environment, mut unknown) = pod.environment(namespace);
+async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesView, CommandError> {
+    let pod = session.pod_named(pod)?;
+    let cluster = settings(session, pod).await?;
+    let (environment, mut unknown) = pod.environment(session.api.namespace());
     let facts = metadata::parse(&environment, "", &BTreeMap::new()).map_err(CommandError::invalid_input)?;
     let node = cluster.node(&facts).map_err(CommandError::invalid_input)?;
     let variable = annotations::IMAGE_PROFILE_VARIABLE;
@@ -96,18 +93,16 @@ fn build_view(pod: &ClusterPod, namespace: &str, cluster: Cluster) -> Result<Pod
     if cluster.certificates.values().any(|one| one.store_type == StoreType::Pkcs12) {
         unknown.push("the passwords of PKCS12 stores".to_owned());
     }
-    Ok(PodPropertiesView { cluster, node, lines: server.lines, changed: Ok(None), unknown })
+    let changed = session.fetch_status(pod).await.map(|snapshot| snapshot.changed_keys);
+    Ok(PodPropertiesView { cluster, node, lines: server.lines, changed, unknown })
 }
 
 impl PodPropertiesView {
     fn table(&self) -> String {
-        let (node, version) = (&self.node, &self.cluster.kafka_version);
-        let mut text = format!(
-            "{BOLD}{}{BOLD:#}: node {}, {}, Kafka {version}\n\n{BOLD}server.properties{BOLD:#}\n",
-            node.pod, node.node_id, node.pool.roles
-        );
-        text.push_str(&explain::render_lines(&self.lines));
-        text.push_str(&explain::render_ignored_lines(&self.lines, *version));
+        let (ClusterNode { pod, node_id, pool, .. }, version) = (&self.node, self.cluster.kafka_version);
+        let mut text = format!("{BOLD}{pod}{BOLD:#}: node {node_id}, {}, Kafka {version}\n", pool.roles);
+        text.push_str(&format!("\n{BOLD}server.properties{BOLD:#}\n{}", explain::render_lines(&self.lines)));
+        text.push_str(&explain::render_ignored_lines(&self.lines, version));
         let pending = match &self.changed {
             Ok(Some(keys)) if keys.is_empty() => "Kafka was started with these lines.".to_owned(),
             Ok(Some(keys)) => {

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::io;
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, ChildStderr, Command, ExitCode, Stdio};
+use std::process::{Child, ChildStderr, Command, ExitCode, Output, Stdio};
 use std::sync::mpsc;
 use std::sync::mpsc::{Receiver, SyncSender};
 use std::time::{Duration, Instant};
@@ -98,14 +98,9 @@ impl KubectlProcess {
         Ok(Self { child, error_lines })
     }
 
-    /// Runs kubectl until it ends. Returns its output, or its error message.
-    pub fn output(arguments: &[OsString]) -> io::Result<Result<String, String>> {
-        let output = command(arguments)?.stderr(Stdio::piped()).output()?;
-        Ok(if output.status.success() {
-            Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
-        } else {
-            Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
-        })
+    /// Runs kubectl until it ends.
+    pub fn output(arguments: &[OsString]) -> io::Result<Output> {
+        command(arguments)?.stderr(Stdio::piped()).output()
     }
 
     /// Why kubectl has ended; `None` if it still runs. Only the first message has the lines of kubectl.

@@ -85,11 +85,10 @@ pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
 impl PageServer {
     async fn answer(&self, request: Request<Bytes>) -> HttpResponse {
         let location = self.token.locate(request.uri().query(), request.headers());
+        let advice = "open the address that `kubectl kraftlet page` printed";
+        let reject = |status, cause: &str| https_server::text_response(status, format!("{cause}; {advice}\n"));
         match (location, request.method(), request.uri().path()) {
-            (PageTokenLocation::Missing, ..) => https_server::text_response(
-                StatusCode::FORBIDDEN,
-                "no valid token; open the address that `kubectl kraftlet page` printed\n",
-            ),
+            (PageTokenLocation::Missing, ..) => reject(StatusCode::FORBIDDEN, "no valid token"),
             (PageTokenLocation::Query, &Method::GET, "/") => {
                 let mut response = https_server::text_response(StatusCode::SEE_OTHER, "");
                 let (path, cookie) = (self.token.path.clone(), self.token.set_cookie());
@@ -100,16 +99,12 @@ impl PageServer {
                 response
             }
             (PageTokenLocation::Cookie, &Method::GET, path) if path == self.token.path => {
-                let page = self.page().await;
-                let mut response = https_server::response(StatusCode::OK, page::CONTENT_TYPE, page);
+                let mut response = https_server::response(StatusCode::OK, page::CONTENT_TYPE, self.page().await);
                 let policy = HeaderValue::from_static(page::CONTENT_SECURITY_POLICY);
                 response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
                 response
             }
-            _ => https_server::text_response(
-                StatusCode::NOT_FOUND,
-                "not found; open the address that `kubectl kraftlet page` printed\n",
-            ),
+            _ => reject(StatusCode::NOT_FOUND, "not found"),
         }
     }
 

@@ -93,10 +93,12 @@ impl KubeconfigArgs {
         let path = "--output=jsonpath={.contexts[0].context.namespace}";
         arguments.extend(["config", "view", "--minify", path].map(OsString::from));
         let output = KubectlProcess::output(&arguments).map_err(|error| failure(error.to_string()))?;
-        let namespace = output.map_err(|error| {
-            let error = error.lines().next().unwrap_or_default().trim_start_matches("error: ");
-            failure(format!("`kubectl config view` reports {error:?}; want a context or --namespace"))
-        })?;
+        if !output.status.success() {
+            let error = String::from_utf8_lossy(&output.stderr);
+            let error = error.trim().lines().next().unwrap_or_default().trim_start_matches("error: ");
+            return Err(failure(format!("`kubectl config view` reports {error:?}; want a context or --namespace")));
+        }
+        let namespace = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         // The default for a context without a namespace (client-go, `DirectClientConfig.Namespace`).
         Ok(if namespace.is_empty() { "default".to_owned() } else { namespace })
     }
@@ -131,8 +133,7 @@ fn flag(name: &str, value: impl AsRef<OsStr>) -> OsString {
 }
 
 fn failure(message: String) -> CommandError {
-    let message = format!("kubectl proxy is not running: {message}");
-    CommandError::new(Exit::ActionRequired, "KubectlFailed", message)
+    CommandError::new(Exit::ActionRequired, "KubectlFailed", format!("kubectl proxy is not running: {message}"))
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 //! needed. To continue an interrupted restart, `--created-until` has the time when it began: restarted pods are
 //! younger. `--only-pending` finds the remaining pods without that time.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, R
 use crate::cli::orders::{parse_timeout, print_line, progress_bar};
 use crate::cli::table::span;
 use crate::doctor::checks::finding::NextCommand;
+use crate::doctor::output::pluralize;
 use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::Resource;
@@ -89,14 +89,14 @@ const EVICTION_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlRestartArgs) -> Result<(), CommandError> {
     // The command to print if an error or a signal interrupts the restart.
-    let command = RefCell::new(None);
+    let mut command = None;
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
-        let mut restart = RollingRestart { session, args, bar: progress_bar(0), resume_command: &command };
+        let mut restart = RollingRestart { session, args, bar: progress_bar(0), resume_command: &mut command };
         let result = restart.restart().await;
         restart.bar.finish_and_clear();
         result
     });
-    result.map_err(|failure| match command.take() {
+    result.map_err(|failure| match command {
         Some(command) => failure.with_advice(&format!("{command}  # continues this restart")),
         None => failure,
     })
@@ -107,7 +107,7 @@ struct RollingRestart<'a> {
     session: ClusterSession,
     args: &'a KubectlRestartArgs,
     bar: ProgressBar,
-    resume_command: &'a RefCell<Option<String>>,
+    resume_command: &'a mut Option<String>,
 }
 
 impl RollingRestart<'_> {
@@ -136,8 +136,7 @@ impl RollingRestart<'_> {
             remaining.remove(pod.name());
             self.bar.inc(1);
         }
-        let pods = if all == 1 { "1 pod".to_owned() } else { format!("{all} pods") };
-        let (cluster, time) = (&self.session.cluster, span(begun.elapsed()));
+        let (pods, cluster, time) = (pluralize(all, "pod"), &self.session.cluster, span(begun.elapsed()));
         print_line(&self.bar, &format!("{pods} of {cluster} restarted in {time}"));
         Ok(())
     }
@@ -168,10 +167,8 @@ impl RollingRestart<'_> {
             }
         }
         if self.args.only_pending {
-            let pending = self.retry_until("the pending restarts are not known", async || {
-                Ok(restart_order::pending_restarts(&remaining, &self.observe_pods().await?)?)
-            });
-            let pending = pending.await?;
+            let check = async || Ok(restart_order::pending_restarts(&remaining, &self.observe_pods().await?)?);
+            let pending = self.retry_until("the pending restarts are not known", check).await?;
             skipped.extend(remaining.difference(&pending).map(|name| format!("{name}: needs no restart")));
             remaining = pending;
         }
@@ -198,7 +195,7 @@ impl RollingRestart<'_> {
 
     /// Prepares the command to continue after an interruption. The API server sets creation times, so the restart
     /// begins at the creation time of the youngest pod, and not at the time of this machine's clock.
-    fn prepare_resume_command(&self) {
+    fn prepare_resume_command(&mut self) {
         let mut command = format!("kubectl kraftlet restart{} --cluster {}", self.session.flags, self.session.cluster);
         command.extend(self.args.pods.iter().map(|pod| format!(" --pod {pod}")));
         if self.args.only_pending {
@@ -207,14 +204,12 @@ impl RollingRestart<'_> {
         let youngest = || self.session.pods.iter().filter_map(ClusterPod::created_at).max();
         let began = self.args.created_until.or_else(youngest);
         command.extend(began.map(|began| format!(" --created-until {began}")));
-        self.resume_command.replace(Some(command));
+        *self.resume_command = Some(command);
     }
 
     async fn next_pod(&self, remaining: &BTreeSet<String>) -> Result<Option<ObservedPod>, CommandError> {
-        self.retry_until("the next pod is not known", async || {
-            Ok(restart_order::next_pod(remaining, &self.observe_pods().await?)?.cloned())
-        })
-        .await
+        let check = async || Ok(restart_order::next_pod(remaining, &self.observe_pods().await?)?.cloned());
+        self.retry_until("the next pod is not known", check).await
     }
 
     /// Evicts the pod as soon as it can stop. If it is deleted for another reason, that counts as its restart.
@@ -255,8 +250,7 @@ impl RollingRestart<'_> {
                 return Err(format!("no new pod was created yet; `{events}` may show why").into());
             };
             let status = self.session.fetch_status(&current).await;
-            let current = ObservedPod { pod: current, status };
-            Ok(restart_order::check_restarted(&current, &pod.metadata.uid)?)
+            Ok(restart_order::check_restarted(&ObservedPod { pod: current, status }, &pod.metadata.uid)?)
         })
         .await
     }
@@ -299,8 +293,7 @@ impl RollingRestart<'_> {
         let snapshot = self.session.fetch_status(pod).await?;
         let Some(refusal) = restart_order::settings_refusal(&snapshot) else { return Ok(()) };
         let message = format!("{} is not restarted: {refusal}", pod.name());
-        let failure = CommandError::new(Exit::ActionRequired, "SettingsRefused", message);
-        Err(RestartCheckError::Failed(failure))
+        Err(RestartCheckError::Failed(CommandError::new(Exit::ActionRequired, "SettingsRefused", message)))
     }
 
     /// Asks the pod's agent, which observes the quorum, the partitions and the other agents.

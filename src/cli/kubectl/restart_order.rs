@@ -45,10 +45,9 @@ pub fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) -> Resu
 /// Checks that all pods except `name` exist and are ready. `before` are the pods when the restart began.
 pub fn check_other_pods(name: &str, before: &[ClusterPod], pods: &[ClusterPod]) -> Result<(), String> {
     for other in before.iter().map(ClusterPod::name).filter(|other| *other != name) {
-        match pods.iter().find(|pod| pod.name() == other).map(ClusterPod::not_ready_reason) {
-            None => return Err(format!("pod {other} does not exist; its replacement was not created yet")),
-            Some(Some(message)) => return Err(format!("pod {other} is not ready: {message}")),
-            Some(None) => {}
+        let pod = pods.iter().find(|pod| pod.name() == other).ok_or_else(|| not_replaced(other))?;
+        if let Some(message) = pod.not_ready_reason() {
+            return Err(format!("pod {other} is not ready: {message}"));
         }
     }
     Ok(())
@@ -97,14 +96,16 @@ fn reported_snapshots<'a>(
 ) -> Result<Vec<(&'a ObservedPod, &'a Snapshot)>, String> {
     let mut reported = Vec::new();
     for name in names {
-        let one = found.iter().find(|one| one.pod.name() == name);
-        let missing = || format!("pod {name} does not exist; its replacement was not created yet");
-        let one = one.ok_or_else(missing)?;
+        let one = found.iter().find(|one| one.pod.name() == name).ok_or_else(|| not_replaced(name))?;
         let status = one.status.as_ref();
         let snapshot = status.map_err(|error| format!("the agent of {name} does not report a status: {error}"))?;
         reported.push((one, snapshot));
     }
     Ok(reported)
+}
+
+fn not_replaced(pod: &str) -> String {
+    format!("pod {pod} does not exist; its replacement was not created yet")
 }
 
 /// Refused settings are not compared, but they differ from those that Kafka was started with.

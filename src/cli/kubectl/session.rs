@@ -119,8 +119,7 @@ impl ClusterSession {
         let exit = if is_unknown { Exit::Undetermined } else { Exit::Usage };
         let (cluster, pods) = pods::choose_cluster(pods, args.cluster.as_deref(), &namespace)
             .map_err(|message| CommandError::new(exit, "ClusterNotFound", message))?;
-        let flags = args.kubeconfig.flags(&namespace);
-        Ok(Self { api, cluster, pods, flags })
+        Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace) })
     }
 
     pub async fn list_pods(&self) -> Result<Vec<ClusterPod>, ApiError> {
@@ -179,8 +178,7 @@ impl ClusterSession {
 
     /// The status that the pod's agent reports, or why there is none.
     pub async fn fetch_status(&self, pod: &ClusterPod) -> Result<Snapshot, String> {
-        let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let status = client::fetch_status(&self.status_port(pod).address, deadline).await;
+        let status = client::fetch_status(&self.status_port(pod).address, Instant::now() + RESPONSE_TIMEOUT).await;
         status.map_err(|error| error_chain(&error))
     }
 

@@ -30,11 +30,10 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
 
 pub fn run(cluster: &ClusterArgs, command: &KubectlSignerCommand) -> Result<String, CommandError> {
     let KubectlSignerCommand::Policy { output } = command;
-    let (cluster, policy) = with_cluster(cluster, CommandAccess::Change, async |session| {
+    with_cluster(cluster, CommandAccess::Change, async |session| {
         let policy = published_policy(&session).await?;
-        Ok((session.cluster, policy))
-    })?;
-    Ok(output.render(|| table(&cluster, &policy), || serde_json::json!(policy)))
+        Ok(output.render(|| table(&session.cluster, &policy), || serde_json::json!(policy)))
+    })
 }
 
 /// The trust anchors and policies that the signer has published in the namespace; empty before its first certificate.
@@ -42,9 +41,8 @@ pub async fn published_data(session: &ClusterSession) -> Result<BTreeMap<String,
     let name = annotations::TRUST_CONFIG_MAP;
     match session.config_map(name).await {
         Err(error) if error.is_not_found() => Ok(BTreeMap::new()),
-        read => {
-            read.map_err(|error| CommandAccess::Change.api_failure(&format!("cannot read ConfigMap {name}"), &error))
-        }
+        Err(error) => Err(CommandAccess::Change.api_failure(&format!("cannot read ConfigMap {name}"), &error)),
+        Ok(data) => Ok(data),
     }
 }
 
