@@ -16,55 +16,61 @@ use crate::kafka::version::KafkaVersion;
 /// A message for each rule that the lines violate, with the origin of the line.
 pub fn violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
     let lines = lines.iter().map(|line| (line.key.as_str(), line)).collect();
-    let check = KafkaRulesCheck { lines, roles, version };
-    [check.quorum(), check.listeners(), check.limits()].concat()
+    let mut check = KafkaRulesCheck { lines, roles, version, violations: Vec::new() };
+    check.quorum();
+    check.listeners();
+    // The numbers are Kafka's defaults (ReplicationConfigs, SocketServerConfigs).
+    check.at_most(("replica.fetch.wait.max.ms", 500), ("replica.socket.timeout.ms", 30_000), false);
+    check.at_most(("replica.fetch.wait.max.ms", 500), ("replica.lag.time.max.ms", 30_000), false);
+    check.at_most(("connection.failed.authentication.delay.ms", 100), ("connections.max.idle.ms", 600_000), true);
+    check.violations
 }
 
 struct KafkaRulesCheck<'a> {
     lines: BTreeMap<&'a str, &'a PropertyLine>,
     roles: ProcessRoles,
     version: KafkaVersion,
+    violations: Vec<String>,
 }
 
-impl KafkaRulesCheck<'_> {
-    fn value(&self, key: &str) -> &str {
+impl<'a> KafkaRulesCheck<'a> {
+    fn value(&self, key: &str) -> &'a str {
         self.lines.get(key).map_or("", |line| line.value.trim())
     }
 
-    fn list(&self, key: &str) -> Vec<&str> {
+    fn list(&self, key: &str) -> Vec<&'a str> {
         self.value(key).split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
     }
 
     /// The part of each item before `separator`.
-    fn names(&self, key: &str, separator: &str) -> Vec<&str> {
+    fn names(&self, key: &str, separator: &str) -> Vec<&'a str> {
         self.list(key).into_iter().filter_map(|item| Some(item.split_once(separator)?.0)).collect()
     }
 
-    fn quorum(&self) -> Vec<String> {
-        let mut violations = Vec::new();
-        let has_voters = !self.list("controller.quorum.voters").is_empty();
-        if !has_voters && !self.version.is_at_least(3, 9) {
-            violations.push("no controller.quorum.voters".to_owned());
-        } else if !has_voters && self.list("controller.quorum.bootstrap.servers").is_empty() {
-            violations.push("no controller.quorum.voters and no controller.quorum.bootstrap.servers".to_owned());
-        }
-        let node_id = self.value("node.id");
-        let votes = self.names("controller.quorum.voters", "@").contains(&node_id);
-        if has_voters && votes != self.roles.is_controller() {
-            let is = if votes { "is" } else { "is not" };
-            violations.push(format!("node {node_id} is {} and {is} in controller.quorum.voters", self.roles));
-        }
-        let auto_join = "controller.quorum.auto.join.enable";
-        if self.value(auto_join) == "true" && !self.roles.is_controller() {
-            violations.push(self.with_origin(auto_join, "only a controller may join the quorum"));
-        }
-        if self.list("log.dirs").is_empty() {
-            violations.push("log.dirs is empty".to_owned());
-        }
-        violations
+    fn add_if(&mut self, is_violated: bool, message: impl Into<String>) {
+        self.violations.extend(is_violated.then(|| message.into()));
     }
 
-    fn listeners(&self) -> Vec<String> {
+    fn quorum(&mut self) {
+        let (roles, node_id) = (self.roles, self.value("node.id"));
+        if self.list("controller.quorum.voters").is_empty() {
+            let may_be_dynamic = self.version.is_at_least(3, 9);
+            self.add_if(!may_be_dynamic, "no controller.quorum.voters");
+            let lacks_servers = may_be_dynamic && self.list("controller.quorum.bootstrap.servers").is_empty();
+            self.add_if(lacks_servers, "no controller.quorum.voters and no controller.quorum.bootstrap.servers");
+        } else {
+            let votes = self.names("controller.quorum.voters", "@").contains(&node_id);
+            let is = if votes { "is" } else { "is not" };
+            let message = format!("node {node_id} is {roles} and {is} in controller.quorum.voters");
+            self.add_if(votes != roles.is_controller(), message);
+        }
+        let auto_join = "controller.quorum.auto.join.enable";
+        let message = self.with_origin(auto_join, "only a controller may join the quorum");
+        self.add_if(self.value(auto_join) == "true" && !roles.is_controller(), message);
+        self.add_if(self.list("log.dirs").is_empty(), "log.dirs is empty");
+    }
+
+    fn listeners(&mut self) {
         let (listeners, advertised) = (self.names("listeners", "://"), self.names("advertised.listeners", "://"));
         let controllers = self.list("controller.listener.names");
         let (is_broker, is_controller) = (self.roles.is_broker(), self.roles.is_controller());
@@ -73,58 +79,36 @@ impl KafkaRulesCheck<'_> {
         let advertises_controllers = advertised.iter().any(|name| controllers.contains(name));
         let advertises_other = advertised.iter().any(|name| !controllers.contains(name));
         let advertises_unbound = advertised.iter().any(|name| !listeners.contains(name));
+        self.add_if(controllers.is_empty(), "controller.listener.names is empty");
+        self.add_if(is_controller && bound != controllers.len(), "a controller listener is not in listeners");
+        self.add_if(!is_controller && bound > 0, "a node that is not a controller has a controller listener");
+        self.add_if(!is_broker && has_other, "a node that is not a broker has a listener for brokers or clients");
+        self.add_if(is_broker && !advertises_other, "a broker advertises no listener");
+        self.add_if(advertises_unbound, "advertised.listeners has a name that is not in listeners");
+        let message = format!("Kafka {} must not advertise a controller listener", self.version);
+        self.add_if(!self.version.is_at_least(3, 9) && advertises_controllers, message);
         let inter_broker = self.value("inter.broker.listener.name");
-        let rules = [
-            (controllers.is_empty(), "controller.listener.names is empty"),
-            (is_controller && bound != controllers.len(), "a controller listener is not in listeners"),
-            (!is_controller && bound > 0, "a node that is not a controller has a controller listener"),
-            (!is_broker && has_other, "a node that is not a broker has a listener for brokers or clients"),
-            (is_broker && !advertises_other, "a broker advertises no listener"),
-            (advertises_unbound, "advertised.listeners has a name that is not in listeners"),
-        ];
-        let violated = rules.into_iter().filter(|(is_violated, _)| *is_violated);
-        let mut violations: Vec<String> = violated.map(|(_, message)| message.to_owned()).collect();
-        if !self.version.is_at_least(3, 9) && advertises_controllers {
-            violations.push(format!("Kafka {} must not advertise a controller listener", self.version));
-        }
-        if is_broker && !advertised.contains(&inter_broker) {
-            violations.push(format!("inter.broker.listener.name {inter_broker:?} is not advertised"));
-        }
-        if !is_broker && controllers.contains(&inter_broker) {
-            violations.push(format!("inter.broker.listener.name {inter_broker:?} is a controller listener"));
-        }
-        for one in self.list("advertised.listeners").iter().filter(|one| one.contains("://0.0.0.0:")) {
-            violations.push(format!("advertised listener {one} is not a reachable address"));
+        let setting = format!("inter.broker.listener.name {inter_broker:?}");
+        self.add_if(is_broker && !advertised.contains(&inter_broker), format!("{setting} is not advertised"));
+        self.add_if(!is_broker && controllers.contains(&inter_broker), format!("{setting} is a controller listener"));
+        for one in self.list("advertised.listeners") {
+            self.add_if(one.contains("://0.0.0.0:"), format!("advertised listener {one} is not a reachable address"));
         }
         let mapped = self.names("listener.security.protocol.map", ":");
-        let all: BTreeSet<&str> = listeners.iter().chain(&controllers).copied().collect();
-        for name in all.into_iter().filter(|name| !mapped.contains(name)) {
-            violations.push(format!("listener {name} has no security protocol"));
+        for name in listeners.iter().chain(&controllers).collect::<BTreeSet<_>>() {
+            self.add_if(!mapped.contains(name), format!("listener {name} has no security protocol"));
         }
-        violations
     }
 
-    /// Missing keys have Kafka's defaults (ReplicationConfigs, SocketServerConfigs).
-    fn limits(&self) -> Vec<String> {
-        let mut violations = Vec::new();
-        let mut at_most = |small: &str, of_small: i64, large: &str, of_large: i64, strict: bool| {
-            let number = |key: &str, default: i64| {
-                let value = self.value(key);
-                if value.is_empty() { Some(default) } else { value.parse::<i64>().ok() }
-            };
-            // `rejected` reports values that are not numbers. Kafka itself checks those of a config provider.
-            let (Some(a), Some(b)) = (number(small, of_small), number(large, of_large)) else { return };
-            if a > b || (strict && a == b) {
-                let want = if strict { "less than" } else { "at most" };
-                let key = if self.lines.contains_key(small) { small } else { large };
-                let message = format!("{small} is {a}, {large} is {b}; want the first {want} the second");
-                violations.push(self.with_origin(key, &message));
-            }
-        };
-        at_most("replica.fetch.wait.max.ms", 500, "replica.socket.timeout.ms", 30_000, false);
-        at_most("replica.fetch.wait.max.ms", 500, "replica.lag.time.max.ms", 30_000, false);
-        at_most("connection.failed.authentication.delay.ms", 100, "connections.max.idle.ms", 600_000, true);
-        violations
+    /// Compares the values of two keys, each with its default.
+    fn at_most(&mut self, (small, of_small): (&str, i64), (large, of_large): (&str, i64), strict: bool) {
+        let number = |value: &str, default| if value.is_empty() { Some(default) } else { value.parse::<i64>().ok() };
+        // `rejected` reports values that are not numbers. Kafka itself checks those of a config provider.
+        let Some((a, b)) = number(self.value(small), of_small).zip(number(self.value(large), of_large)) else { return };
+        let want = if strict { "less than" } else { "at most" };
+        let key = if self.lines.contains_key(small) { small } else { large };
+        let message = format!("{small} is {a}, {large} is {b}; want the first {want} the second");
+        self.add_if(a > b || (strict && a == b), self.with_origin(key, &message));
     }
 
     fn with_origin(&self, key: &str, message: &str) -> String {
@@ -145,8 +129,7 @@ pub fn rejected(lines: &[PropertyLine], version: KafkaVersion, strict_properties
         }
         ConfigLineEffect::Used | ConfigLineEffect::Unknown => false,
     };
-    let messages = messages(lines, version).filter(|(effect, _)| is_refused(effect));
-    messages.map(|(_, message)| message).collect()
+    messages(lines, version).filter(|(effect, _)| is_refused(effect)).map(|(_, message)| message).collect()
 }
 
 /// A warning or a note for each line that Kafka would ignore, with the line's origin.
