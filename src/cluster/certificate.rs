@@ -45,8 +45,7 @@ impl CertificateConfig {
             let want = "want 1 to 64 letters, digits, '-', '.' and '_'";
             findings.add("commonName", format!("common name {common_name:?}; {want}"));
         }
-        let names = settings.names.iter().filter_map(|name| findings.check("names", name.parse()));
-        let names: Vec<Template> = names.collect();
+        let names = settings.names.iter().filter_map(|name| findings.check("names", name.parse())).collect();
         let key_algorithm = findings.check("keyAlgorithm", settings.key_algorithm.parse::<KeyAlgorithm>());
         let lifetime = findings.check("lifetime", parse_lifetime(&settings.lifetime));
         let renew_point = RenewPoint::from_remaining_percent(settings.renew_before_percentage.into());
@@ -90,12 +89,10 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 pub(crate) fn parse_lifetime(text: &str) -> Result<Duration, String> {
-    let lifetime =
-        parse_duration(text).ok_or_else(|| format!("lifetime {text:?}; want a time such as 30d, 12h or 90m"))?;
-    if (sign::MIN_LIFETIME..=sign::MAX_LIFETIME).contains(&lifetime) {
-        Ok(lifetime)
-    } else {
-        Err(format!("lifetime {text}; want 1m to 3650d"))
+    match parse_duration(text) {
+        Some(lifetime) if (sign::MIN_LIFETIME..=sign::MAX_LIFETIME).contains(&lifetime) => Ok(lifetime),
+        Some(_) => Err(format!("lifetime {text}; want 1m to 3650d")),
+        None => Err(format!("lifetime {text:?}; want a time such as 30d, 12h or 90m")),
     }
 }
 

@@ -27,8 +27,8 @@ pub struct RenderContext<'a> {
 
 /// All derived lines, and kraftlet's defaults, which users can override (origin `Default`).
 pub fn lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Vec<PropertyLine>, TemplateError> {
-    let mut lines = identity_lines(cluster, context)?;
-    lines.extend(listener_lines(cluster, context)?);
+    let mut lines = identity_lines(cluster, context.node)?;
+    lines.extend(listener_lines(cluster, context.node)?);
     lines.extend(security_lines(cluster, context));
     lines.extend(replication_lines(cluster, context.node));
     Ok(lines)
@@ -39,8 +39,7 @@ pub fn host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-fn identity_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Vec<PropertyLine>, TemplateError> {
-    let node = context.node;
+fn identity_lines(cluster: &Cluster, node: &ClusterNode) -> Result<Vec<PropertyLine>, TemplateError> {
     let log_dirs = cluster.templates.log_dirs.iter().map(|template| cluster.render(template, node));
     let mut lines = vec![
         derived_line("node.id", node.node_id.to_string()),
@@ -73,8 +72,7 @@ fn identity_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Vec<
     Ok(lines)
 }
 
-fn listener_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Vec<PropertyLine>, TemplateError> {
-    let node = context.node;
+fn listener_lines(cluster: &Cluster, node: &ClusterNode) -> Result<Vec<PropertyLine>, TemplateError> {
     let bind_host = cluster.bind_host(node)?;
     let mut bound = Vec::new();
     let mut advertised = Vec::new();
@@ -120,13 +118,12 @@ fn security_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Vec<Propert
             continue;
         }
         if let Some(certificate) = cluster.certificate(listener) {
-            lines.extend(store_lines(context, certificate, |key| listener.property_key(key)));
+            lines.extend(store_lines(context, certificate, &listener.property_key("")));
             if cluster.settings.reload == ReloadSetting::Engine {
                 lines.extend(ssl_engine::lines(listener, context.run_folder));
             }
             if serves && listener.client_auth != ClientAuth::None {
-                let key = listener.property_key("ssl.client.auth");
-                lines.push(derived_line(key, listener.client_auth.to_string()));
+                lines.push(derived_line(listener.property_key("ssl.client.auth"), listener.client_auth.to_string()));
             }
         }
         if !listener.sasl_mechanisms.is_empty() {
@@ -156,12 +153,8 @@ pub fn super_users(cluster: &Cluster) -> Vec<String> {
     principals.filter(|principal| unique.insert(principal.clone())).collect()
 }
 
-/// The lines for the stores of a certificate. `key` adds the prefix of a listener, if any.
-fn store_lines(
-    context: &RenderContext<'_>,
-    certificate: &CertificateConfig,
-    key: impl Fn(&str) -> String,
-) -> Vec<PropertyLine> {
+/// The lines for the stores of a certificate. `prefix` is that of a listener, or empty.
+fn store_lines(context: &RenderContext<'_>, certificate: &CertificateConfig, prefix: &str) -> Vec<PropertyLine> {
     let (store_type, suffix) = match certificate.store_type {
         StoreType::Pem => ("PEM", "pem"),
         StoreType::Pkcs12 => ("PKCS12", "p12"),
@@ -170,10 +163,10 @@ fn store_lines(
     let mut lines = Vec::new();
     for store in ["keystore", "truststore"] {
         let location = folder.join(format!("{store}.{suffix}"));
-        lines.push(derived_line(key(&format!("ssl.{store}.type")), store_type));
-        lines.push(derived_line(key(&format!("ssl.{store}.location")), location.display().to_string()));
+        lines.push(derived_line(format!("{prefix}ssl.{store}.type"), store_type));
+        lines.push(derived_line(format!("{prefix}ssl.{store}.location"), location.display().to_string()));
         if let Some(password) = context.store_passwords.get(&certificate.name) {
-            lines.push(derived_line(key(&format!("ssl.{store}.password")), password.expose()));
+            lines.push(derived_line(format!("{prefix}ssl.{store}.password"), password.expose()));
         }
     }
     lines
@@ -232,12 +225,11 @@ pub fn client_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Ve
     if servers.is_empty() {
         return Ok(Vec::new());
     }
-    let protocol = listener.security_protocol.to_string();
-    let mut lines =
-        vec![derived_line("bootstrap.servers", servers.join(",")), derived_line("security.protocol", protocol)];
+    let mut lines = vec![derived_line("bootstrap.servers", servers.join(","))];
+    lines.push(derived_line("security.protocol", listener.security_protocol.to_string()));
     lines.extend(mechanism_line("sasl.mechanism", listener));
     if let Some(certificate) = cluster.certificate(listener) {
-        lines.extend(store_lines(context, certificate, str::to_owned));
+        lines.extend(store_lines(context, certificate, ""));
     }
     Ok(lines)
 }

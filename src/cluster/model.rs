@@ -3,7 +3,7 @@
 //! The node ids, names and voters of all nodes are calculated from it. A [`Cluster`] only exists if the settings had
 //! no findings, so its users need no further checks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::cluster::certificate::CertificateConfig;
@@ -76,9 +76,8 @@ impl Cluster {
         let set = pod.stateful_set();
         let error = |reason, message: String| ReportedError::new(reason, format!("POD_NAME: {message}"));
         let pool = self.pools.iter().find(|pool| pool.stateful_set == set).ok_or_else(|| {
-            let pools = self.pool_names();
-            let message = format!("pod {pod} is of StatefulSet {set:?}; the settings have pools for {pools}");
-            error("StatefulSetUnknown", message)
+            let known = format!("the settings have pools for {}", self.pool_names());
+            error("StatefulSetUnknown", format!("pod {pod} is of StatefulSet {set:?}; {known}"))
         })?;
         let node_id = pool.node_id(pod.ordinal()).ok_or_else(|| {
             let range = pool.node_id_range();
@@ -135,14 +134,9 @@ impl Cluster {
 
     /// The certificates that `node` needs: those of its own listeners, and that of its agent and its raft client.
     pub fn certificates_of(&self, node: &ClusterNode) -> Vec<&CertificateConfig> {
-        let mut needed: Vec<&CertificateConfig> = Vec::new();
+        let mut names = BTreeSet::new();
         let of_listeners = self.listeners_of(node).filter_map(|listener| self.certificate(listener));
-        for certificate in of_listeners.chain(self.agent_certificate()) {
-            if needed.iter().all(|other| other.name != certificate.name) {
-                needed.push(certificate);
-            }
-        }
-        needed
+        of_listeners.chain(self.agent_certificate()).filter(|one| names.insert(one.name.as_str())).collect()
     }
 
     /// The advertised host and port of `node` on `listener`. An IPv6 address has no brackets.
@@ -192,12 +186,9 @@ impl Cluster {
     fn render_host(&self, template: &Template, node: &ClusterNode) -> Result<String, TemplateError> {
         let text = self.render(template, node)?;
         let is_unspecified = |host: &Host| matches!(host, Host::Address(address) if address.is_unspecified());
-        match text.parse::<Host>() {
-            Ok(host) if !is_unspecified(&host) => Ok(text.trim_matches(['[', ']']).to_owned()),
-            _ => {
-                let want = "want a DNS name, or an IP address other than 0.0.0.0 and ::";
-                Err(template.error(&format!("gives {text:?}; {want}")))
-            }
+        if text.parse::<Host>().is_ok_and(|host| !is_unspecified(&host)) {
+            return Ok(text.trim_matches(['[', ']']).to_owned());
         }
+        Err(template.error(&format!("gives {text:?}; want a DNS name, or an IP address other than 0.0.0.0 and ::")))
     }
 }

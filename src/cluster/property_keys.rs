@@ -18,13 +18,9 @@ pub fn rejection(key: &str) -> Option<String> {
         return Some(format!("`{}` cannot be set here; its value comes from {origin}", shown()));
     }
     // AbstractConfig.resolveConfigVariables creates the providers before it resolves any value.
-    (key.starts_with("config.providers.") && is_secret(key)).then(|| {
-        format!(
-            "`{}` would be a secret in plain text in server.properties: a config provider cannot supply the \
-             settings of another",
-            shown()
-        )
-    })
+    let why = "a config provider cannot supply the settings of another";
+    (key.starts_with("config.providers.") && is_secret(key))
+        .then(|| format!("`{}` would be a secret in plain text in server.properties: {why}", shown()))
 }
 
 /// What kraftlet derives the value of a key from; `None` if users can set the key.

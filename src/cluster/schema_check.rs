@@ -85,11 +85,9 @@ impl<'a> SchemaCheck<'a> {
     }
 
     fn resolve(&self, schema: &'a Json) -> &'a Json {
-        let root = self.root;
         let nullable = || schema.get("anyOf")?.as_array()?.iter().find(|option| option.get("$ref").is_some());
         let reference = schema.get("$ref").or_else(|| nullable()?.get("$ref")).and_then(Json::as_str);
-        let target = reference.and_then(|path| root.pointer(path.strip_prefix('#')?));
-        target.unwrap_or(schema)
+        reference.and_then(|path| self.root.pointer(path.strip_prefix('#')?)).unwrap_or(schema)
     }
 
     fn add_finding(&mut self, position: SettingsPosition, message: String) {
@@ -160,8 +158,8 @@ fn describe_expected_value(schema: &Json) -> String {
         return values.join(" or ");
     }
     let kinds = [("object", "a mapping"), ("array", "a list"), ("boolean", "true or false"), ("string", "a string")];
-    match kinds.iter().find(|(kind, _)| allows(schema, kind)) {
-        Some((_, text)) => (*text).to_owned(),
+    match kinds.into_iter().find(|(kind, _)| allows(schema, kind)) {
+        Some((_, text)) => text.to_owned(),
         None => format!("a whole number from {} to {}", bounds(schema).start(), bounds(schema).end()),
     }
 }

@@ -67,12 +67,10 @@ pub fn from_files<'a>(
 /// Merges the lines. A later line overrides an earlier one with the same key, but derived lines cannot be overridden.
 /// Keys that users may not set have been rejected before.
 pub fn merge(run_folder: &Path, derived: Vec<PropertyLine>, overrides: Vec<PropertyLine>) -> ServerProperties {
+    let is_derived = |line: &PropertyLine| line.origin == PropertyOrigin::Derived;
+    let (derived, defaults): (Vec<_>, Vec<_>) = derived.into_iter().partition(is_derived);
     let mut by_key = BTreeMap::new();
-    let (derived, defaults): (Vec<_>, Vec<_>) =
-        derived.into_iter().partition(|line| line.origin == PropertyOrigin::Derived);
-    for line in defaults.into_iter().chain(overrides).chain(derived) {
-        by_key.insert(line.key.clone(), line);
-    }
+    by_key.extend(defaults.into_iter().chain(overrides).chain(derived).map(|line| (line.key.clone(), line)));
     let secrets = take_secrets(&mut by_key, run_folder);
     ServerProperties { lines: by_key.into_values().collect(), secrets }
 }

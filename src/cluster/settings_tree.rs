@@ -26,7 +26,6 @@ pub enum SettingsValue {
         /// Whether it is written without quotes, so that it may also be a number, a boolean or null.
         plain: bool,
     },
-    /// `- a`
     Sequence(Vec<SettingsNode>),
     /// In the order of the file.
     Mapping(Vec<SettingsEntry>),
@@ -56,8 +55,18 @@ pub fn parse(bytes: &[u8]) -> Result<SettingsNode, SettingsFinding> {
     }
     let text = std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?;
     let mut reader = SettingsTreeReader { parser: Parser::new_from_str(text), position: top, value_count: 0 };
-    let empty = "the settings are empty; want a mapping with `apiVersion`, `kind`, …";
-    reader.document()?.ok_or_else(|| SettingsFinding::new(top, empty))
+    let mut root = None;
+    loop {
+        match reader.next()? {
+            Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
+            Event::StreamEnd => break,
+            _ if root.is_some() => {
+                return Err(SettingsFinding::new(reader.position, "a second YAML document begins here; want one"));
+            }
+            event => root = Some(reader.node(event, 0)?),
+        }
+    }
+    root.ok_or_else(|| SettingsFinding::new(top, "the settings are empty; want a mapping with `apiVersion`, `kind`, …"))
 }
 
 impl SettingsNode {
@@ -75,12 +84,10 @@ impl SettingsNode {
         match &self.value {
             SettingsValue::Scalar { .. } => None,
             SettingsValue::Sequence(items) => {
-                let item = items.get(segment.parse::<usize>().ok()?)?;
-                Some((item.position, item))
+                items.get(segment.parse::<usize>().ok()?).map(|item| (item.position, item))
             }
             SettingsValue::Mapping(entries) => {
-                let found = entries.iter().find(|(_, key, _)| key == segment);
-                found.map(|(position, _, value)| (*position, value))
+                entries.iter().find(|(_, key, _)| key == segment).map(|(position, _, value)| (*position, value))
             }
         }
     }
@@ -93,21 +100,6 @@ struct SettingsTreeReader<'a> {
 }
 
 impl<'a> SettingsTreeReader<'a> {
-    fn document(&mut self) -> Result<Option<SettingsNode>, SettingsFinding> {
-        let mut root = None;
-        loop {
-            match self.next()? {
-                Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
-                Event::StreamEnd => return Ok(root),
-                _ if root.is_some() => {
-                    let message = "a second YAML document begins here; want one";
-                    return Err(SettingsFinding::new(self.position, message));
-                }
-                event => root = Some(self.node(event, 0)?),
-            }
-        }
-    }
-
     fn node(&mut self, event: Event<'a>, depth: usize) -> Result<SettingsNode, SettingsFinding> {
         let position = self.position;
         let refuse = |message: String| Err(SettingsFinding::new(position, message));
@@ -152,8 +144,7 @@ impl<'a> SettingsTreeReader<'a> {
                 event => self.node(event, depth + 1)?,
             };
             let SettingsValue::Scalar { text, .. } = key.value else {
-                let message = "want a string as the key, not a list or a mapping";
-                return Err(SettingsFinding::new(key.position, message));
+                return Err(SettingsFinding::new(key.position, "want a string as the key, not a list or a mapping"));
             };
             let event = self.next()?;
             entries.push((key.position, text, self.node(event, depth + 1)?));

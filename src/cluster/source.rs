@@ -125,14 +125,12 @@ impl ConfiguredSource {
             issuer.map(|one| parse_object_name(&one.name).map(|_| Self::CertManager(one.clone()))),
             local_ca.as_ref().map(|one| parse_folder(&one.folder).map(Self::LocalCa)),
         ];
-        let mut sources: Vec<_> = sources.into_iter().flatten().collect();
-        match sources.len() {
-            0 => parse_folder(&mounted_folder(name)).map(Self::Mounted),
-            1 => sources.remove(0),
-            found => Err(format!(
-                "{found} sources; want one of mounted, secret, signer, podCertificate, certManager, localCa"
-            )),
+        let count = sources.iter().flatten().count();
+        if count > 1 {
+            let want = "want one of mounted, secret, signer, podCertificate, certManager, localCa";
+            return Err(format!("{count} sources; {want}"));
         }
+        sources.into_iter().flatten().next().unwrap_or_else(|| parse_folder(&mounted_folder(name)).map(Self::Mounted))
     }
 }
 

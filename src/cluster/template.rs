@@ -78,7 +78,6 @@ impl TemplateError {
 }
 
 impl Template {
-    /// An error with the template and this problem.
     pub fn error(&self, problem: &str) -> TemplateError {
         TemplateError::new(format!("template {:?} {problem}", self.source))
     }
@@ -90,16 +89,14 @@ impl Template {
         node_id: i64,
         value: impl Fn(TemplateVariable) -> Result<String, TemplateError>,
     ) -> Result<String, TemplateError> {
+        let too_large = || TemplateError::new(format!("template {:?}: the number is too large", self.source));
         let mut text = String::new();
         for part in &*self.parts {
             match part {
                 TemplatePart::Text(fixed) => text.push_str(fixed),
                 TemplatePart::Variable(variable) => text.push_str(&value(*variable)?),
                 TemplatePart::Sum(terms) => {
-                    let sum = evaluate_sum(terms, ordinal, node_id).ok_or_else(|| {
-                        TemplateError::new(format!("template {:?}: the number is too large", self.source))
-                    })?;
-                    text.push_str(&sum.to_string());
+                    text.push_str(&evaluate_sum(terms, ordinal, node_id).ok_or_else(too_large)?.to_string());
                 }
             }
         }
@@ -108,16 +105,12 @@ impl Template {
 }
 
 fn evaluate_sum(terms: &[Vec<TemplateFactor>], ordinal: i64, node_id: i64) -> Option<i64> {
-    terms.iter().try_fold(0_i64, |sum, term| {
-        let product = term.iter().try_fold(1_i64, |product, factor| {
-            product.checked_mul(match factor {
-                TemplateFactor::Number(number) => *number,
-                TemplateFactor::Ordinal => ordinal,
-                TemplateFactor::NodeId => node_id,
-            })
-        })?;
-        sum.checked_add(product)
-    })
+    let value = |factor: &TemplateFactor| match factor {
+        TemplateFactor::Number(number) => *number,
+        TemplateFactor::Ordinal => ordinal,
+        TemplateFactor::NodeId => node_id,
+    };
+    terms.iter().try_fold(0_i64, |sum, term| sum.checked_add(term.iter().map(value).try_fold(1, i64::checked_mul)?))
 }
 
 fn parse_expression(text: &str) -> Result<TemplatePart, String> {

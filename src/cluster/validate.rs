@@ -77,12 +77,10 @@ impl SettingsValidator<'_> {
 
     /// The validated entry of a list or map, or `None` after its findings have been added.
     fn entry<T>(&mut self, list: &str, name: &str, entry: Result<T, EntryFindings>) -> Option<T> {
-        let add = |EntryFindings(findings)| {
-            for (key, message) in findings {
-                self.add_finding(&[list, name, key], message);
-            }
-        };
-        entry.map_err(add).ok()
+        for (key, message) in entry.as_ref().err().into_iter().flat_map(|findings| &findings.0) {
+            self.add_finding(&[list, name, key], message);
+        }
+        entry.ok()
     }
 
     fn versions(&mut self) -> Option<(KafkaVersion, MetadataVersion)> {
@@ -114,9 +112,8 @@ impl SettingsValidator<'_> {
                 if a == b {
                     add("statefulSet", format!("two pools are called {a}"));
                 } else if other.overlaps(&pool) {
-                    let (a, b) =
-                        (format!("{a} ({})", other.node_id_range()), format!("{b} ({})", pool.node_id_range()));
-                    add("nodeIds", format!("node ids of pools {a} and {b} overlap; want `nodeIds` apart"));
+                    let both = format!("{a} ({}) and {b} ({})", other.node_id_range(), pool.node_id_range());
+                    add("nodeIds", format!("node ids of pools {both} overlap; want `nodeIds` apart"));
                 }
             }
             pools.push(pool);
@@ -170,8 +167,7 @@ impl SettingsValidator<'_> {
             return QuorumVoters::Static;
         }
         if let Some(kafka) = kafka.filter(|kafka| !kafka.is_at_least(3, 9)) {
-            let message = format!("Kafka {kafka} has no dynamic quorum; want 3.9 or newer");
-            self.add_finding(&["quorum", "type"], message);
+            self.add_finding(&["quorum", "type"], format!("Kafka {kafka} has no dynamic quorum; want 3.9 or newer"));
         }
         let controllers = pools.iter().filter(|pool| pool.roles.is_controller()).flat_map(Pool::nodes);
         let controllers: Vec<NodeId> = controllers.map(|(_, node_id)| node_id).collect();
@@ -181,16 +177,14 @@ impl SettingsValidator<'_> {
             let index = index.to_string();
             let node_id_path = ["quorum", "initialControllers", &index, "nodeId"];
             let directory_path = ["quorum", "initialControllers", &index, "directoryId"];
-            let node_id = controllers.iter().copied().find(|id| u32::try_from(id.get()) == Ok(one.node_id));
-            let Some(node_id) = node_id else {
+            let Some(&node_id) = controllers.iter().find(|id| u32::try_from(id.get()) == Ok(one.node_id)) else {
                 // Once the cluster has formed the list has no use, and may name controllers that were removed.
                 if !self.settings.formed {
                     self.add_finding(&node_id_path, format!("no controller of any pool has node id {}", one.node_id));
                 }
                 continue;
             };
-            let directory = self.parse::<DirectoryId>(&directory_path, &one.directory_id);
-            let Some(directory) = directory else { continue };
+            let Some(directory) = self.parse::<DirectoryId>(&directory_path, &one.directory_id) else { continue };
             if !directories.insert(&one.directory_id) {
                 self.add_finding(&directory_path, format!("two controllers have directory id {}", one.directory_id));
             }
@@ -215,9 +209,8 @@ impl SettingsValidator<'_> {
         let storage = &settings.storage;
         let bind_host = self.parse(&["bindHost"], &settings.bind_host);
         let run_folder = self.path_template(&["runFolder"], &settings.run_folder);
-        let metadata_log_dir = storage.metadata_log_dir.as_ref();
-        let metadata_log_dir =
-            metadata_log_dir.and_then(|text| self.path_template(&["storage", "metadataLogDir"], text));
+        let path = ["storage", "metadataLogDir"];
+        let metadata_log_dir = storage.metadata_log_dir.as_ref().and_then(|text| self.path_template(&path, text));
         if storage.log_dirs.is_empty() {
             self.add_finding(&["storage", "logDirs"], "no log directory; want at least one");
         }
@@ -237,12 +230,9 @@ impl SettingsValidator<'_> {
     /// entries of `log.dirs`, or a colon, which ends a reference to a file config provider.
     fn path_template(&mut self, path: &[&str], text: &str) -> Option<Template> {
         let mut outside_braces = text.split('{').flat_map(|part| part.rsplit('}').next());
-        if !text.starts_with('/')
-            || text.trim() != text
-            || outside_braces.any(|part| part.contains([',', ':']) || part.contains(char::is_control))
-        {
-            let message = format!("path {text:?}; want an absolute path without ',', ':' and line breaks");
-            self.add_finding(path, message);
+        let has_separator = outside_braces.any(|part| part.contains([',', ':']) || part.contains(char::is_control));
+        if !text.starts_with('/') || text.trim() != text || has_separator {
+            self.add_finding(path, format!("path {text:?}; want an absolute path without ',', ':' and line breaks"));
             return None;
         }
         self.parse(path, text)
