@@ -1,6 +1,7 @@
 //! Injection into the text of manifests, with the same result as that of the webhook.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -57,15 +58,14 @@ pub fn report(files: &[&str], inputs: &ManifestInputs) -> Vec<String> {
 
 /// The settings in each ConfigMap of a file that has the key for them.
 pub fn settings_in(file: &str) -> Vec<SettingsResult> {
-    let documents: Vec<ManifestDocument<'_>> = tree::documents(file).into_iter().map(ManifestDocument::read).collect();
+    let documents = ManifestDocument::read_all(file);
     let objects = documents.iter().flat_map(ManifestDocument::objects).map(|object| object.value);
     objects.filter(|object| admission::settings_text(object).is_some()).map(admission::parse_settings).collect()
 }
 
 /// Collects the results that `plan` returns for each document of a file.
 fn plan_files<T>(files: &[&str], inputs: &ManifestInputs, plan: DocumentPlan<T>) -> Vec<ManifestFileResult<Vec<T>>> {
-    let files: Vec<Vec<ManifestDocument<'_>>> =
-        files.iter().map(|file| tree::documents(file).into_iter().map(ManifestDocument::read).collect()).collect();
+    let files: Vec<_> = files.iter().copied().map(ManifestDocument::read_all).collect();
     let context = ManifestContext::new(files.iter().flatten(), inputs);
     let plan_file = |documents: &Vec<ManifestDocument<'_>>| {
         let (mut planned, mut warnings, mut refused) = (Vec::new(), Vec::new(), Vec::new());
@@ -120,8 +120,7 @@ impl<'a> ManifestContext<'a> {
 
     /// The settings for a pod that refers to the ConfigMap `name`.
     fn settings(&self, namespace: &str, name: &str) -> SettingsResult {
-        let given = self.inputs.settings.clone().map(Ok);
-        let found = given.or_else(|| self.settings.get(&(namespace, name)).cloned());
+        let found = self.inputs.settings.clone().map(Ok).or_else(|| self.settings.get(&(namespace, name)).cloned());
         found.unwrap_or_else(|| Err(admission::settings_missing(namespace, name)))
     }
 }
@@ -138,8 +137,9 @@ struct ManifestObject<'a> {
 }
 
 impl<'a> ManifestDocument<'a> {
-    fn read(text: &'a str) -> Self {
-        Self { text, value: tree::parse(text).map(|tree| tree.map(|node| node.value())) }
+    fn read_all(file: &'a str) -> Vec<Self> {
+        let read = |text| Self { text, value: tree::parse(text).map(|tree| tree.map(|node| node.value())) };
+        tree::documents(file).into_iter().map(read).collect()
     }
 
     fn objects(&self) -> Vec<ManifestObject<'_>> {
@@ -156,40 +156,35 @@ impl<'a> ManifestDocument<'a> {
     fn inject(&self, context: &ManifestContext<'_>, warnings: &mut Vec<String>) -> Result<String, InjectionRefusal> {
         let mut text = self.text.to_owned();
         for object in self.objects() {
-            let name = object.name();
             let Some((root, plan)) = object.plan(context)? else {
-                warnings.extend(object.not_requested_warnings().iter().map(|warning| format!("{name}: {warning}")));
+                // The annotation `inject` may be misspelt.
+                let template = object.value.pointer("/spec/template");
+                let unknown = template.into_iter().flat_map(injection_request::unknown_annotation_warnings);
+                warnings.extend(unknown.map(|warning| object.about(warning)));
                 continue;
             };
-            warnings.extend(plan.warnings.iter().map(|warning| format!("{name}: {warning}")));
-            text = edit::apply(&text, &root, &plan.operations)
-                .map_err(|error| InjectionRefusal::new("ManifestInvalid", format!("{name}: {error}")))?;
+            warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
+            let edited = edit::apply(&text, &root, &plan.operations);
+            text = edited.map_err(|error| InjectionRefusal::new("ManifestInvalid", object.about(error)))?;
         }
         Ok(text)
     }
 }
 
 impl ManifestObject<'_> {
-    fn name(&self) -> String {
+    /// The message, after the kind and the name of this object.
+    fn about(&self, message: impl Display) -> String {
         let name = self.value.pointer("/metadata/name").and_then(Value::as_str).unwrap_or("without a name");
-        format!("{} {name}", text(self.value, "kind").unwrap_or("object"))
+        format!("{} {name}: {message}", text(self.value, "kind").unwrap_or("object"))
     }
 
     /// A warning if an object of another kind than StatefulSet or Pod requests kraftlet, such as a Deployment.
     fn unsupported_kind_warning(&self) -> Option<String> {
-        if matches!(text(self.value, "kind"), Some("StatefulSet" | "Pod")) {
-            return None;
-        }
-        let mut templates =
-            ["/spec/template", "/spec/jobTemplate/spec/template"].iter().filter_map(|at| self.value.pointer(at));
-        let requests =
-            |template: &Value| annotation(template, annotations::INJECT).is_some_and(|value| value != "false");
-        templates.any(requests).then(|| {
-            format!(
-                "{}: its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed",
-                self.name()
-            )
-        })
+        let is_supported = matches!(text(self.value, "kind"), Some("StatefulSet" | "Pod"));
+        let requests = |at| self.value.pointer(at).and_then(|template| annotation(template, annotations::INJECT));
+        let mut values = ["/spec/template", "/spec/jobTemplate/spec/template"].into_iter().filter_map(requests);
+        let message = "its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed";
+        (!is_supported && values.any(|value| value != "false")).then(|| self.about(message))
     }
 
     fn report_line(&self, context: &ManifestContext<'_>) -> Option<String> {
@@ -199,12 +194,7 @@ impl ManifestObject<'_> {
             (None, Some("StatefulSet" | "Pod")) => "skipped: its pods have no annotation kraftlet.dev/inject: \"true\"",
             (None, _) => self.value.pointer("/spec/template").and(Some("skipped: it is no StatefulSet or Pod"))?,
         };
-        Some(format!("{}: {result}", self.name()))
-    }
-
-    /// For an object that is not injected. Its annotation `inject` may be misspelt.
-    fn not_requested_warnings(&self) -> Vec<String> {
-        self.value.pointer("/spec/template").map(injection_request::unknown_annotation_warnings).unwrap_or_default()
+        Some(self.about(result))
     }
 
     /// The changes that a policy has to make to the pods of a StatefulSet.
@@ -214,27 +204,20 @@ impl ManifestObject<'_> {
         warnings: &mut Vec<String>,
     ) -> Result<Option<StatefulSetChanges>, InjectionRefusal> {
         let Some((_, plan)) = self.plan(context)? else { return Ok(None) };
-        let name = self.name();
         if plan.operations.is_empty() || text(self.value, "kind") != Some("StatefulSet") {
-            warnings
-                .push(format!("{name}: no policy is created; policies are for StatefulSets that are not injected yet"));
+            warnings.push(self.about("no policy is created; policies are for StatefulSets that are not injected yet"));
             return Ok(None);
         }
-        warnings.extend(plan.warnings.iter().map(|warning| format!("{name}: {warning}")));
+        warnings.extend(plan.warnings.iter().map(|warning| self.about(warning)));
         let namespace = context.namespace(self.value).to_owned();
         if namespace.is_empty() {
-            let message = format!("{name}: a policy is for the pods of one namespace; want --namespace");
+            let message = self.about("a policy is for the pods of one namespace; want --namespace");
             return Err(InjectionRefusal::new("NamespaceUnknown", message));
         }
-        let template = self.value.pointer("/spec/template").unwrap_or(&Value::Null);
-        let kafka_container = KafkaContainer::find(template)?;
-        Ok(Some(StatefulSetChanges {
-            namespace,
-            stateful_set: object_name(self.value).to_owned(),
-            container: kafka_container.name.to_owned(),
-            pointer: kafka_container.pointer,
-            operations: plan.operations,
-        }))
+        let kafka = KafkaContainer::find(self.value.pointer("/spec/template").unwrap_or(&Value::Null))?;
+        let stateful_set = object_name(self.value).to_owned();
+        let (container, pointer) = (kafka.name.to_owned(), kafka.pointer);
+        Ok(Some(StatefulSetChanges { namespace, stateful_set, container, pointer, operations: plan.operations }))
     }
 
     /// The plan for the pod in this object, and the JSON pointer to the pod; `None` if no pod requests kraftlet.
@@ -261,8 +244,7 @@ impl ManifestObject<'_> {
                 }
             }
         });
-        let with_name =
-            |refusal: InjectionRefusal| InjectionRefusal::new(refusal.reason(), format!("{}: {refusal}", self.name()));
+        let with_name = |refusal: InjectionRefusal| InjectionRefusal::new(refusal.reason(), self.about(refusal));
         Ok(plan.map_err(with_name)?.map(|plan| (format!("{}{template}", self.root), plan)))
     }
 }
