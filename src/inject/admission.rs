@@ -12,9 +12,10 @@ use serde_json::Value;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::parse;
 use crate::cluster::pool::Pool;
-use crate::cluster::settings::NodeRole;
+use crate::cluster::settings::{NodeRole, PoolSettings};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
+use crate::inject::annotations::SETTINGS_KEY;
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
 use crate::inject::kafka_container::{
     KafkaContainer, KafkaContainerMatch, annotation, annotation_lists, list, object_name, text,
@@ -28,14 +29,14 @@ pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;
 
 /// What a Pod or a StatefulSet requests. Settings are checked, and request nothing, as all other objects.
 pub fn requested(request: &AdmissionRequest) -> Result<InjectionRequest, InjectionRefusal> {
-    let pod = match request.resource.resource.as_str() {
-        "pods" | "statefulsets" => pod(request),
-        "configmaps" => {
-            check_settings(&request.object, &request.old_object)?;
-            return Ok(InjectionRequest::NotRequested);
-        }
-        _ => return Ok(InjectionRequest::NotRequested),
-    };
+    let resource = request.resource.resource.as_str();
+    if resource == "configmaps" {
+        check_settings(&request.object, &request.old_object)?;
+    }
+    if !matches!(resource, "pods" | "statefulsets") {
+        return Ok(InjectionRequest::NotRequested);
+    }
+    let pod = pod(request);
     let requested = injection_request::parse(pod)?;
     if requested != InjectionRequest::NotRequested {
         check_lists(pod.get("spec"))?;
@@ -107,24 +108,22 @@ pub fn plan_attached(request: &AdmissionRequest, attach: &AttachRequest, config:
 /// The refusal if a ConfigMap does not exist. `namespace` is empty if it is unknown, as in manifests.
 pub fn settings_missing(namespace: &str, name: &str) -> InjectionRefusal {
     let place = if namespace.is_empty() { String::new() } else { format!(" in namespace {namespace}") };
-    let message =
-        format!("there is no ConfigMap {name}{place} with the settings under the key {}", annotations::SETTINGS_KEY);
+    let message = format!("there is no ConfigMap {name}{place} with the settings under the key {SETTINGS_KEY}");
     InjectionRefusal::new("SettingsMissing", message)
 }
 
 pub fn settings_text(config_map: &Value) -> Option<&str> {
-    config_map.get("data").and_then(|data| text(data, annotations::SETTINGS_KEY))
+    config_map.get("data").and_then(|data| text(data, SETTINGS_KEY))
 }
 
 pub fn parse_settings(config_map: &Value) -> SettingsResult {
     let name = object_name(config_map);
     let Some(yaml) = settings_text(config_map) else {
-        let message = format!("ConfigMap {name} has no key {}; want the settings there", annotations::SETTINGS_KEY);
+        let message = format!("ConfigMap {name} has no key {SETTINGS_KEY}; want the settings there");
         return Err(InjectionRefusal::new("SettingsMissing", message));
     };
-    let file = format!("ConfigMap {name}, {}", annotations::SETTINGS_KEY);
     // The text of the settings is not in the message, because it may contain a password.
-    let parsed = parse::parse(&file, yaml.as_bytes()).map(Arc::new);
+    let parsed = parse::parse(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
     parsed.map_err(|error| InjectionRefusal::new("SettingsInvalid", error.without_snippets()))
 }
 
@@ -133,10 +132,8 @@ fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRef
     let now = parse_settings(config_map)?;
     let Ok(before) = parse_settings(before) else { return Ok(()) };
     if now.cluster_id != before.cluster_id {
-        let message = format!(
-            "clusterId would change from {} to {}; it is written on every disk and can never change",
-            before.cluster_id, now.cluster_id
-        );
+        let change = format!("clusterId would change from {} to {}", before.cluster_id, now.cluster_id);
+        let message = format!("{change}; it is written on every disk and can never change");
         return Err(InjectionRefusal::new("ClusterIdChanged", message));
     }
     let first_node_id = |pool: &Pool| pool.nodes().next().map_or_else(String::new, |(_, id)| id.to_string());
@@ -146,8 +143,10 @@ fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRef
         let (first, changed) = (first_node_id(pool), first_node_id(changed));
         if first != changed {
             let change = format!("pool {set}: the first node id would change from {first} to {changed}");
-            let message = format!("{change}; node ids are written on the disks");
-            return Err(InjectionRefusal::new("NodeIdsChanged", message));
+            return Err(InjectionRefusal::new(
+                "NodeIdsChanged",
+                format!("{change}; node ids are written on the disks"),
+            ));
         }
     }
     let (reason, accept) = ("QuorumTypeChanged", annotations::ACCEPT);
@@ -182,10 +181,8 @@ fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal>
     let changed = old + count(&new) - 2 * kept;
     let is_static = [now, before].iter().all(|cluster| cluster.quorum == QuorumVoters::Static);
     let message = if is_static && changed > 1 {
-        format!(
-            "{changed} controllers would be added or removed at once, and committed records could be lost; want one at \
-             a time"
-        )
+        let risk = "committed records could be lost";
+        format!("{changed} controllers would be added or removed at once, and {risk}; want one at a time")
     } else if !is_static && 2 * kept < old {
         format!("only {kept} of {old} controllers would remain; want at least half of them in each step")
     } else {
@@ -198,11 +195,8 @@ fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal>
 /// The ordinals of the controllers in each StatefulSet. There may be ten thousand, so their names are not compared.
 fn controller_ordinals(cluster: &Cluster) -> BTreeMap<&str, Range<u32>> {
     let pools = cluster.settings.pools.iter().filter(|pool| pool.roles.contains(&NodeRole::Controller));
-    let ordinals = pools.map(|pool| {
-        let end = pool.ordinals_start.saturating_add(pool.replicas);
-        (pool.stateful_set.as_str(), pool.ordinals_start..end)
-    });
-    ordinals.collect()
+    let ordinals = |pool: &PoolSettings| pool.ordinals_start..pool.ordinals_start.saturating_add(pool.replicas);
+    pools.map(|pool| (pool.stateful_set.as_str(), ordinals(pool))).collect()
 }
 
 /// The plan for the template of a StatefulSet, which also has to match its pool in the settings.
@@ -242,13 +236,9 @@ pub fn plan_template(set: &Value, namespace: Option<&str>, cluster: &Cluster, co
 
 /// A warning if Kafka's container is only recognised because webhooks have not added another one yet.
 fn assumed_container_warning(template: &Value) -> Option<String> {
-    let kafka = KafkaContainer::find(template).ok()?;
-    (kafka.matched_by == KafkaContainerMatch::OnlyContainer).then(|| {
-        format!(
-            "container {} is assumed to be Kafka's because it is the only one; if webhooks add containers to the pods, \
-             name it with the annotation {}",
-            kafka.name,
-            annotations::CONTAINER
-        )
-    })
+    let kafka =
+        KafkaContainer::find(template).ok().filter(|one| one.matched_by == KafkaContainerMatch::OnlyContainer)?;
+    let assumed = format!("container {} is assumed to be Kafka's because it is the only one", kafka.name);
+    let annotation = annotations::CONTAINER;
+    Some(format!("{assumed}; if webhooks add containers to the pods, name it with the annotation {annotation}"))
 }

@@ -97,11 +97,9 @@ const LISTS: [&str; 4] = ["volumes", "initContainers", "env", "volumeMounts"];
 
 fn cel_operation(one: &StatefulSetChanges, operation: &PatchOperation) -> String {
     let inner = operation.path.strip_prefix(&one.pointer).filter(|rest| rest.starts_with('/'));
+    let in_kafka = |rest| format!("\"/spec/containers/\" + string(variables.kafka) + {}", json!(rest));
     let (path, parent) = match inner {
-        Some(rest) => (
-            format!("\"/spec/containers/\" + string(variables.kafka) + {}", json!(rest)),
-            "object.spec.containers[variables.kafka]",
-        ),
+        Some(rest) => (in_kafka(rest), "object.spec.containers[variables.kafka]"),
         None => (json!(operation.path).to_string(), "object.spec"),
     };
     let key = operation.path.rsplit('/').next().unwrap_or_default();
@@ -119,9 +117,7 @@ fn cel_add(path: &str, value: &str) -> String {
 
 /// A value as a CEL literal. In Kubernetes, all items of a list and all values of a map have the same type in CEL.
 fn cel(value: &Value) -> String {
-    let element = |one: &Value, has_only_strings: bool| {
-        if has_only_strings { cel(one) } else { format!("dyn({})", cel(one)) }
-    };
+    let element = |one, has_only_strings| if has_only_strings { cel(one) } else { format!("dyn({})", cel(one)) };
     match value {
         Value::Array(items) => {
             let has_only_strings = items.iter().all(Value::is_string);

@@ -63,12 +63,10 @@ pub fn parse(bytes: &[u8]) -> Result<AdmissionRequest, String> {
     }
     // The webhook keeps the namespace in the keys of its rate limits, so its length matters.
     if !request.namespace.is_empty() && !is_dns_name(&request.namespace) {
-        let found = shown(&request.namespace);
-        return Err(format!("the AdmissionReview has namespace {found:?}; want a DNS name"));
+        return Err(format!("the AdmissionReview has namespace {:?}; want a DNS name", shown(&request.namespace)));
     }
     if api_version != API_VERSION {
-        let found = shown(&api_version);
-        return Err(format!("the AdmissionReview has apiVersion {found:?}; want {API_VERSION:?}"));
+        return Err(format!("the AdmissionReview has apiVersion {:?}; want {API_VERSION:?}", shown(&api_version)));
     }
     Ok(request)
 }

@@ -84,13 +84,12 @@ pub fn property_lines(
     let cluster_id = cluster.cluster_id.to_string();
     let (mut lines, mut findings) = (Vec::new(), Vec::new());
     for (variable, value) in environment {
-        let purpose = purpose(variable, value, profile);
-        match purpose {
+        match purpose(variable, value, profile) {
             VariablePurpose::ClusterId if !value.is_empty() && *value != cluster_id => {
                 let found = quoted(value);
                 findings.push(format!("{variable}: {found}; want {cluster_id}, the `clusterId` of the settings"));
             }
-            VariablePurpose::Property | VariablePurpose::EntryPoint => {
+            purpose @ (VariablePurpose::Property | VariablePurpose::EntryPoint) => {
                 let Some(key) = property_key(variable, profile, &cluster.listeners) else { continue };
                 match property_keys::rejection(&key) {
                     Some(problem) => findings.push(format!("{variable}: {problem}")),
@@ -120,18 +119,16 @@ pub fn used_by_init(variables: &[Value], profile: ImageProfile) -> Vec<&Value> {
     let is_used =
         |name: &&str| matches!(purpose(name, "", profile), VariablePurpose::Property | VariablePurpose::ClusterId);
     let mut next: Vec<&str> = variables.iter().filter_map(|one| text(one, "name")).filter(is_used).collect();
-    // Only these can lead to further variables. Most pods have none.
-    let with_references = variables.iter().filter(|one| text(one, "value").is_some_and(|value| value.contains('$')));
-    let mut by_name: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
-    for one in with_references {
-        by_name.entry(text(one, "name").unwrap_or_default()).or_default().push(one);
+    // Only values with a dollar sign can lead to further variables. Most pods have none.
+    let mut by_name: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for one in variables {
+        let Some(value) = text(one, "value").filter(|value| value.contains('$')) else { continue };
+        by_name.entry(text(one, "name").unwrap_or_default()).or_default().push(value);
     }
     let mut needed = BTreeSet::new();
     while let Some(name) = next.pop() {
-        if needed.insert(name)
-            && let Some(all) = by_name.get(name)
-        {
-            next.extend(all.iter().filter_map(|one| text(one, "value")).flat_map(references));
+        if needed.insert(name) {
+            next.extend(by_name.get(name).into_iter().flatten().copied().flat_map(references));
         }
     }
     variables.iter().filter(|one| text(one, "name").is_some_and(|name| needed.contains(name))).collect()
@@ -185,11 +182,9 @@ fn purpose(variable: &str, value: &str, profile: ImageProfile) -> VariablePurpos
         ("KAFKA_SSL_KEY_CREDENTIALS", ImageProfile::Confluent) => VariablePurpose::EntryPoint,
         (_, ImageProfile::Bitnami) if is_in(BITNAMI) => VariablePurpose::EntryPoint,
         _ if is_in(EVERY_IMAGE) => VariablePurpose::EntryPoint,
-        _ => match name {
-            Some(name) if name.starts_with("CFG_") && profile != ImageProfile::Bitnami => VariablePurpose::EntryPoint,
-            Some(_) => VariablePurpose::Property,
-            None => VariablePurpose::Other,
-        },
+        _ if variable.starts_with("KAFKA_CFG_") && profile != ImageProfile::Bitnami => VariablePurpose::EntryPoint,
+        _ if name.is_some() => VariablePurpose::Property,
+        _ => VariablePurpose::Other,
     }
 }
 
@@ -231,8 +226,7 @@ fn is_service_link(name: &str, value: &str) -> bool {
     let within = |suffix: &str| name == suffix || name.ends_with(&format!("_{suffix}"));
     let of_port = name.rsplit_once("PORT_").is_some_and(|(_, rest)| {
         let mut parts = rest.split('_');
-        let is_port = parts.next().is_some_and(digits);
-        is_port && parts.next().is_some_and(|protocol| matches!(protocol, "TCP" | "UDP" | "SCTP"))
+        parts.next().is_some_and(digits) && matches!(parts.next(), Some("TCP" | "UDP" | "SCTP"))
     });
     of_port
         || (within("SERVICE_HOST") && address(value))

@@ -24,8 +24,7 @@ pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), I
     let properties = format!("{run_folder}/server.properties");
     let command: Vec<&Value> = kafka.list("command").iter().chain(kafka.list("args")).collect();
     if command.is_empty() {
-        let command = json!([kafka.start_script()?, properties]);
-        kafka.patch.set(&kafka.pointer, "command", command);
+        kafka.patch.set(&kafka.pointer, "command", json!([kafka.start_script()?, properties]));
     } else if !command.iter().any(|word| word.as_str().is_some_and(|word| word.contains(&properties))) {
         let problem = format!("its command does not name {properties}, which Kafka must be started with");
         kafka.refuse_unless_accepted("CommandMismatch", format!("container {}: {problem}", kafka.name))?;
@@ -46,10 +45,8 @@ pub fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSettings,
     let (port, orders_port) = (agent.port, agent.orders_port);
     let KafkaContainer { patch, container, name, pointer, .. } = kafka;
     if patch.pod.pointer("/spec/hostNetwork") == Some(&Value::Bool(true)) {
-        patch.warnings.push(format!(
-            "the pod has hostNetwork: every process of its machine can order a stop or a renewal on port \
-             {orders_port}"
-        ));
+        let risk = "every process of its machine can order a stop or a renewal";
+        patch.warnings.push(format!("the pod has hostNetwork: {risk} on port {orders_port}"));
     }
     let ready = json!({"path": "/readyz", "port": port});
     match container.get("readinessProbe") {
@@ -121,11 +118,9 @@ fn add_engine_to_class_path(kafka: &mut KafkaContainer<'_>, run_folder: &str) ->
             kafka.patch.set(&format!("{}/env/{index}", kafka.pointer), "value", json!(both));
         }
         Some((_, None)) => {
-            let message = format!(
-                "container {}: {CLASS_PATH} has a valueFrom, so {jar} cannot be added to it; want a plain value, or \
-                 `reload: adminApi` in the settings",
-                kafka.name
-            );
+            let problem = format!("{CLASS_PATH} has a valueFrom, so {jar} cannot be added to it");
+            let want = "want a plain value, or `reload: adminApi` in the settings";
+            let message = format!("container {}: {problem}; {want}", kafka.name);
             return Err(InjectionRefusal::new("ClassPathUnsupported", message));
         }
     }

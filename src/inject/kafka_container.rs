@@ -40,10 +40,8 @@ impl<'a> KafkaContainer<'a> {
             let names = containers.iter().take(20).filter_map(|one| text(one, "name")).map(quoted);
             let names = names.collect::<Vec<_>>().join(", ");
             let name = quoted(annotation(pod, annotations::CONTAINER).unwrap_or(KAFKA_CONTAINER));
-            let message = format!(
-                "the pod has no container {name}, only [{names}]; name Kafka's container with the annotation {}",
-                annotations::CONTAINER
-            );
+            let advice = format!("name Kafka's container with the annotation {}", annotations::CONTAINER);
+            let message = format!("the pod has no container {name}, only [{names}]; {advice}");
             return Err(InjectionRefusal::new("ContainerNotFound", message));
         };
         let profile = match annotation(pod, annotations::IMAGE_PROFILE) {
@@ -72,9 +70,7 @@ impl<'a> KafkaContainer<'a> {
 
     /// Kafka's user, and a group that can write to the disks: from the container, the pod, or the image profile.
     pub fn user(&self) -> Result<(u64, u64), InjectionRefusal> {
-        let of = |owner: Option<&Value>, key: &str| {
-            owner.and_then(|one| one.get("securityContext")).and_then(|one| one.get(key)?.as_u64())
-        };
+        let of = |owner: Option<&Value>, key: &str| owner?.get("securityContext")?.get(key)?.as_u64();
         let spec = self.patch.pod.get("spec");
         let value = |key| of(Some(self.container), key).or_else(|| of(spec, key));
         let of_image = self.profile.map(ImageProfile::user_id);
@@ -125,13 +121,9 @@ impl<'a> KafkaContainer<'a> {
 
     fn unknown_image(&self, what: &str, instead: &str) -> InjectionRefusal {
         let image = quoted(text(self.container, "image").unwrap_or_default());
-        let message = format!(
-            "container {}: the image {image} has no known profile, so {what} is unknown; {instead}, or set the \
-             annotation {}",
-            self.name,
-            annotations::IMAGE_PROFILE
-        );
-        InjectionRefusal::new("ImageUnknown", message)
+        let problem = format!("the image {image} has no known profile, so {what} is unknown");
+        let advice = format!("{instead}, or set the annotation {}", annotations::IMAGE_PROFILE);
+        InjectionRefusal::new("ImageUnknown", format!("container {}: {problem}; {advice}", self.name))
     }
 }
 

@@ -41,10 +41,8 @@ impl AgentMounts {
     pub fn check_disks(&self, kafka: &mut KafkaContainer<'_>, is_formed_voter: bool) -> Result<(), InjectionRefusal> {
         for volume in self.disks.iter().filter_map(|mount| text(mount, "name")) {
             let Some(kind) = kafka.ephemeral_volume_kind(volume) else { continue };
-            let message = format!(
-                "container {} keeps Kafka's logs on the volume {volume}, an {kind}: they are deleted with the pod",
-                kafka.name
-            );
+            let logs = format!("container {} keeps Kafka's logs on the volume {volume}", kafka.name);
+            let message = format!("{logs}, an {kind}: they are deleted with the pod");
             if is_formed_voter {
                 kafka.refuse_unless_accepted("DiskEphemeral", message)?;
             } else {
@@ -98,11 +96,8 @@ fn add_mounts<'a>(
             return Err(InjectionRefusal::new("MountMissing", message));
         };
         if mount.get("subPathExpr").is_some() {
-            let message = format!(
-                "container {}: the mount of {path} has a `subPathExpr`, which cannot be used in another container",
-                kafka.name
-            );
-            return Err(InjectionRefusal::new("MountUnsupported", message));
+            let problem = format!("the mount of {path} has a `subPathExpr`, which cannot be used in another container");
+            return Err(InjectionRefusal::new("MountUnsupported", format!("container {}: {problem}", kafka.name)));
         }
         if added.insert(ptr::from_ref(mount)) {
             mounts.push(mount);

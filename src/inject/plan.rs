@@ -45,8 +45,7 @@ impl<'a> ControllingOwner<'a> {
                            StatefulSet, or another owner with pods <name>-<ordinal>";
             InjectionRefusal::new("PodOwnerMissing", message)
         })?;
-        let service = pod.pointer("/spec/subdomain").and_then(Value::as_str);
-        Ok(Self { name, service, namespace })
+        Ok(Self { name, service: pod.pointer("/spec/subdomain").and_then(Value::as_str), namespace })
     }
 }
 
@@ -58,7 +57,14 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     let mut kafka = KafkaContainer::find(pod)?;
     let (name, profile, settings) = (kafka.name, kafka.profile(), &cluster.settings);
     let pool = pool(set.name, cluster)?;
-    check_service(set, pool)?;
+    // Certificates and voters have names of the Service in the settings, so the StatefulSet needs the same Service.
+    let service = set.service.unwrap_or_default();
+    if service != pool.service {
+        let found = format!("StatefulSet {} has serviceName {}", set.name, quoted(service));
+        let message =
+            format!("{found}; the settings have {:?}, so the names of its pods would not resolve", pool.service);
+        return Err(InjectionRefusal::new("ServiceNameMismatch", message));
+    }
     if settings.run_folder.contains('{') {
         let found = &settings.run_folder;
         let message = format!("runFolder in the settings is {found:?}; want one path for all pods, without braces");
@@ -133,21 +139,6 @@ pub fn pool<'a>(set: &str, cluster: &'a Cluster) -> Result<&'a Pool, InjectionRe
     })
 }
 
-/// Certificates and voters have names of the Service in the settings, so the StatefulSet needs the same Service.
-fn check_service(set: ControllingOwner<'_>, pool: &Pool) -> Result<(), InjectionRefusal> {
-    let found = set.service.unwrap_or_default();
-    if found == pool.service {
-        return Ok(());
-    }
-    let message = format!(
-        "StatefulSet {} has serviceName {}; the settings have {:?}, so the names of its pods would not resolve",
-        set.name,
-        quoted(found),
-        pool.service
-    );
-    Err(InjectionRefusal::new("ServiceNameMismatch", message))
-}
-
 /// The pod has to allow each Secret: otherwise users who can write ConfigMaps could read any Secret of the namespace.
 fn check_secrets(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
     for certificate in cluster.certificates.values() {
@@ -178,18 +169,14 @@ fn release_warning(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Option<Stri
 fn add_cluster_label(patch: &mut PodPatch<'_>, cluster: &str) -> Result<(), InjectionRefusal> {
     let label = annotations::CLUSTER;
     match patch.pod.pointer("/metadata/labels").and_then(|labels| text(labels, label)) {
-        Some(found) if found != cluster => {
-            let found = quoted(found);
-            let message =
-                format!("label {label} is {found}; want {cluster:?}, the name of the cluster, or no such label");
-            Err(InjectionRefusal::new("LabelMismatch", message))
-        }
-        Some(_) => Ok(()),
-        None => {
-            patch.set("/metadata/labels", label, json!(cluster));
-            Ok(())
+        None => patch.set("/metadata/labels", label, json!(cluster)),
+        Some(found) if found == cluster => {}
+        Some(found) => {
+            let want = format!("want {cluster:?}, the name of the cluster, or no such label");
+            return Err(InjectionRefusal::new("LabelMismatch", format!("label {label} is {}; {want}", quoted(found))));
         }
     }
+    Ok(())
 }
 
 /// Sets the fields of the pod as a whole. `group` can write to the disks.

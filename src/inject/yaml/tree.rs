@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use serde_json::{Map, Number, Value};
+use serde_json::{Number, Value};
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, StrInput, StructureStyle};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -74,10 +74,7 @@ impl YamlNode {
         match &self.kind {
             YamlValue::Scalar(value) => value.clone(),
             YamlValue::Sequence(items) => Value::Array(items.iter().map(Self::value).collect()),
-            YamlValue::Mapping(entries) => {
-                let pairs = entries.iter().map(|(_, key, node)| (key.clone(), node.value()));
-                Value::Object(pairs.collect::<Map<_, _>>())
-            }
+            YamlValue::Mapping(entries) => entries.iter().map(|(_, key, node)| (key.clone(), node.value())).collect(),
         }
     }
 
@@ -130,8 +127,7 @@ impl<'a> YamlReader<'a> {
         loop {
             let (event, bytes) = self.next()?;
             if let Event::SequenceEnd = event {
-                let last = items.last().map_or(begin.end, |node| node.bytes.end);
-                let end = if is_flow { bytes.end } else { last };
+                let end = if is_flow { bytes.end } else { items.last().map_or(begin.end, |node| node.bytes.end) };
                 return Ok(YamlNode { bytes: begin.start..end, is_flow, kind: YamlValue::Sequence(items) });
             }
             items.push(self.node(event, bytes, depth + 1)?);
@@ -213,10 +209,8 @@ fn number(text: &str) -> Option<Number> {
     }
     let whole = text.strip_prefix("0o").map(|octal| i64::from_str_radix(octal, 8));
     let whole = whole.or_else(|| text.strip_prefix("0x").map(|hex| i64::from_str_radix(hex, 16)));
-    match whole.unwrap_or_else(|| text.parse::<i64>()) {
-        Ok(whole) => Some(whole.into()),
-        Err(_) => text.parse::<f64>().ok().and_then(Number::from_f64),
-    }
+    let whole = whole.unwrap_or_else(|| text.parse()).ok();
+    whole.map(Number::from).or_else(|| Number::from_f64(text.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -77,11 +77,8 @@ fn string_scalar(text: &str) -> String {
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
     // YAML 1.1, which kubectl reads, has more words for true and false.
     let reserved = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
-    if is_plain && !reserved.contains(&text.to_ascii_lowercase().as_str()) {
-        text.to_owned()
-    } else {
-        json(&Value::from(text))
-    }
+    let is_reserved = reserved.iter().any(|word| word.eq_ignore_ascii_case(text));
+    if is_plain && !is_reserved { text.to_owned() } else { json(&Value::from(text)) }
 }
 
 /// A value as JSON, which is valid YAML except for a few characters: those that YAML does not permit in a string
