@@ -59,7 +59,6 @@ pub enum StatusApiVersion {
 pub struct NodeInfo {
     /// The name of the pod, or of the host if there is no pod.
     pub pod: BoundedText,
-    #[serde(with = "json_format")]
     pub node_id: NodeId,
     #[serde(with = "json_format")]
     pub roles: ProcessRoles,

@@ -3,8 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
+use serde::{Deserialize, Serialize};
+
 /// A node id, 0 to 2147483647 (`KRaftConfigs.NODE_ID_CONFIG`, an `int` that is at least 0).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "i32")]
 pub struct NodeId(i32);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
 use crate::named_enum::NamedEnum;
 use crate::pki::certificate::Fingerprint;
@@ -94,18 +93,6 @@ impl JsonFormat for String {
 
     fn from_json(json: BoundedText) -> Result<Self, String> {
         Ok(json.to_string())
-    }
-}
-
-impl JsonFormat for NodeId {
-    type Json = i32;
-
-    fn to_json(&self) -> i32 {
-        self.get()
-    }
-
-    fn from_json(json: i32) -> Result<Self, String> {
-        Self::try_from(json).map_err(|error| error.to_string())
     }
 }
 

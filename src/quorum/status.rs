@@ -25,7 +25,6 @@ pub struct QuorumEvaluation {
     /// When a leader last responded. `leader`, `epoch`, `high_watermark` and `voters` are from that response.
     #[serde(default, with = "json_format")]
     pub leader_responded_at: Option<SystemTime>,
-    #[serde(default, with = "json_format")]
     pub leader: Option<NodeId>,
     pub epoch: Option<i32>,
     /// Epochs that began in the last minute.
@@ -65,7 +64,6 @@ pub enum QuorumState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QuorumVoter {
-    #[serde(with = "json_format")]
     pub node_id: NodeId,
     /// The id of its metadata directory, if the leader reports one.
     pub directory_id: Option<Uuid>,
