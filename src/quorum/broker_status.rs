@@ -58,22 +58,18 @@ impl BrokerStatusEvaluator {
                 (self.unresponsive_since, self.applied_offset) = (None, observation.applied_offset);
             }
         }
-        let is_frozen = |since: &TimelineMark| self.timeline.age(*since) >= config.frozen_after();
-        let frozen_since = self.unresponsive_since.filter(is_frozen);
+        let is_unresponsive = observation.own_listener == ListenerState::Unresponsive;
+        let is_frozen = |since: &TimelineMark| is_unresponsive && self.timeline.age(*since) >= config.frozen_after();
         let (status, from, message) = if observation.own_listener == ListenerState::Closed {
             (BrokerStatus::Starting, now, "its listeners are not open yet".to_owned())
-        } else if let Some(since) = frozen_since
-            && observation.own_listener == ListenerState::Unresponsive
-        {
+        } else if let Some(since) = self.unresponsive_since.filter(is_frozen) {
             let age = format_seconds(self.timeline.age(since));
-            let message = format!("its listener accepts connections but has not responded for {age}");
-            (BrokerStatus::Frozen, since, message)
+            (BrokerStatus::Frozen, since, format!("its listener accepts connections but has not responded for {age}"))
         } else {
             self.status_by_peers(&observation.listed_as_unfenced, history, config)
         };
         let since = update_since(&mut self.held, status, from);
-        let since = self.timeline.timestamp(since);
-        BrokerEvaluation { status, message, since, metadata_lag: self.lag(history) }
+        BrokerEvaluation { status, message, since: self.timeline.timestamp(since), metadata_lag: self.lag(history) }
     }
 
     fn status_by_peers(&mut self, listings: &[bool], history: &QuorumHistory, config: &NodeConfig) -> NewStatus {
@@ -103,8 +99,7 @@ impl BrokerStatusEvaluator {
             }
             (BrokerEvidence::Nothing, None) => {
                 self.fenced_since = None;
-                let message = "neither the leader nor another broker reports its status".to_owned();
-                (BrokerStatus::Unknown, now, message)
+                (BrokerStatus::Unknown, now, "neither the leader nor another broker reports its status".to_owned())
             }
         }
     }

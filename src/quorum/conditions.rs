@@ -9,6 +9,7 @@ use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
+use crate::quorum::voters::join_ids;
 
 /// A lasting state that needs attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,23 +70,18 @@ pub fn conditions(evaluator: &QuorumEvaluator) -> Vec<QuorumCondition> {
 
 /// How long the failure of one voter may last before it does harm.
 fn repair_time(evaluator: &QuorumEvaluator) -> Duration {
-    match evaluator.quorum.as_ref().and_then(|quorum| quorum.spare_voters) {
-        Some(1..) => DAY,
-        Some(0) | None => MAX_RESTART_TIME,
-    }
+    let spare_voters = evaluator.quorum.as_ref().and_then(|quorum| quorum.spare_voters);
+    if spare_voters.is_some_and(|spare| spare > 0) { DAY } else { MAX_RESTART_TIME }
 }
 
 fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let (quorum, history) = (evaluator.quorum.as_ref()?, &evaluator.history);
+    let grace = evaluator.config.election_grace();
     let (reason, after, remedy) = match quorum.state {
         QuorumState::Healthy => return None,
-        QuorumState::Unknown => {
-            // An agent that has just started has too few observations.
-            if history.timeline.age(history.leaderless_since?) < evaluator.config.election_grace() {
-                return None;
-            }
-            ("QuorumUnknown", Duration::ZERO, DOCTOR)
-        }
+        // An agent that has just started has too few observations.
+        QuorumState::Unknown if history.timeline.age(history.leaderless_since?) < grace => return None,
+        QuorumState::Unknown => ("QuorumUnknown", Duration::ZERO, DOCTOR),
         QuorumState::Forming => ("QuorumForming", MAX_FORMING_TIME, PODS),
         QuorumState::Degraded => ("QuorumDegraded", repair_time(evaluator), STATUS),
         QuorumState::MajorityLost => ("QuorumMajorityLost", Duration::ZERO, PODS),
@@ -130,11 +126,8 @@ fn broker_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
 }
 
 fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<QuorumCondition> {
-    let observed_at = evaluator.history.timeline.observed_at;
-    let is_current = |isr: &&BrokerPartitions| {
-        let age = observed_at.and_then(|now| now.duration_since(isr.observed_at).ok());
-        age.unwrap_or_default() <= MAX_PARTITIONS_AGE
-    };
+    let age = |at| evaluator.history.timeline.observed_at?.duration_since(at).ok();
+    let is_current = |isr: &&BrokerPartitions| age(isr.observed_at).unwrap_or_default() <= MAX_PARTITIONS_AGE;
     let Some(isr) = evaluator.partitions.as_ref().filter(is_current) else { return Vec::new() };
     let below = evaluator.under_min_isr_since.map(|since| {
         let message = format!("{}: fewer replicas in sync than min.insync.replicas", isr.under_min_isr);
@@ -165,12 +158,9 @@ fn two_leaders(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
 fn voters_differ(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let QuorumHistory { timeline, voters_differ_since, last_report, .. } = &evaluator.history;
     let since = voters_differ_since.filter(|since| timeline.age(*since) >= MAX_VOTER_CHANGE_TIME)?;
-    let settings: Vec<_> = evaluator.config.controllers.iter().map(ToString::to_string).collect();
-    let message = format!(
-        "{}, but the settings have controllers {}; a voter without a node counts as failed",
-        last_report.as_ref()?.describe_voters(),
-        settings.join(", ")
-    );
+    let (listed, settings) = (last_report.as_ref()?.describe_voters(), join_ids(&evaluator.config.controllers));
+    let message =
+        format!("{listed}, but the settings have controllers {settings}; a voter without a node counts as failed");
     Some(condition("VotersMismatch", message, timeline.timestamp(since), DAY, STATUS))
 }
 

@@ -50,15 +50,10 @@ impl ControllerStatusEvaluator {
     fn without_leader(&mut self, history: &QuorumHistory, config: &NodeConfig) -> NewStatus {
         let since = history.leaderless_since.unwrap_or(history.timeline.now);
         self.bad_since = None;
-        match &self.held {
-            Some(held) if history.timeline.age(since) < config.election_grace() => {
-                (held.value, held.since, "no leader responds now; the last one reported this status".to_owned())
-            }
-            Some(_) | None => {
-                let message = "no leader responds, and only a leader reports this status".to_owned();
-                (ControllerStatus::Unknown, since, message)
-            }
+        if let Some(held) = self.held.as_ref().filter(|_| history.timeline.age(since) < config.election_grace()) {
+            return (held.value, held.since, "no leader responds now; the last one reported this status".to_owned());
         }
+        (ControllerStatus::Unknown, since, "no leader responds, and only a leader reports this status".to_owned())
     }
 
     fn with_leader(&mut self, history: &QuorumHistory, config: &NodeConfig, report: &LeaderReport) -> NewStatus {
@@ -131,11 +126,9 @@ fn check_own_port(history: &QuorumHistory, config: &NodeConfig) -> Option<NewSta
         Some(voter) if voter.status == VoterStatus::Silent => (DAMPING, ", and the leader receives no fetches from it"),
         Some(_) | None => (config.frozen_after(), ""),
     };
-    let message = format!(
-        "the controller of node {} accepts connections but has not responded for {}{missed}",
-        config.node_id,
-        format_seconds(age)
-    );
+    let (node_id, lasted) = (config.node_id, format_seconds(age));
+    let message =
+        format!("the controller of node {node_id} accepts connections but has not responded for {lasted}{missed}");
     (age >= limit).then_some((ControllerStatus::Wedged, since, message))
 }
 

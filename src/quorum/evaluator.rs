@@ -13,6 +13,7 @@ use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::quorum_state::evaluate_quorum;
 use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, QuorumState};
 use crate::quorum::timeline::{TimelineMark, ValueSince};
+use crate::quorum::voters::join_ids;
 
 /// The results of all evaluations. Each is updated after an observation, and is `None` before the first.
 #[derive(Debug, Clone)]
@@ -86,20 +87,19 @@ impl QuorumEvaluator {
 /// controllers itself, and a leader has one epoch and one list of voters. If two agents each reach a leader and their
 /// reports differ for longer than an election takes, there are two quorums.
 pub fn describe_disagreement<'a>(nodes: impl Iterator<Item = (NodeId, &'a QuorumEvaluation)>) -> Option<String> {
-    let mut reports: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    let mut reports: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
     // Without a leader that responds now, a report is outdated.
     for (node_id, quorum) in nodes.filter(|(_, quorum)| quorum.spare_voters.is_some()) {
         let voters: Vec<_> = quorum.voters.iter().map(|voter| voter.node_id).collect();
-        reports.entry((quorum.leader, quorum.epoch, voters)).or_default().push(node_id.to_string());
+        reports.entry((quorum.leader, quorum.epoch, voters)).or_default().push(node_id);
     }
     let messages = reports.iter().take(MAX_QUORUMS).map(|((leader, epoch, voters), nodes)| {
         let leader = leader.map_or("no leader".to_owned(), |leader| format!("leader {leader}"));
-        let voters: Vec<_> = voters.iter().map(ToString::to_string).collect();
         let reported_by = match nodes.as_slice() {
             [one] => format!("node {one} reports"),
-            several => format!("nodes {} report", several.join(", ")),
+            several => format!("nodes {} report", join_ids(several)),
         };
-        format!("{reported_by} {leader} in epoch {} with voters {}", epoch.unwrap_or_default(), voters.join(", "))
+        format!("{reported_by} {leader} in epoch {} with voters {}", epoch.unwrap_or_default(), join_ids(voters))
     });
     (reports.len() > 1).then(|| messages.collect::<Vec<_>>().join("; "))
 }

@@ -36,14 +36,12 @@ impl HighWatermarkHistory {
             self.pending_since = None;
         }
         self.last = Some(current);
-        let is_after = |high_watermark: i64| report.log_end_offset.is_some_and(|end| end > high_watermark);
-        let is_pending = report.high_watermark.is_none_or(is_after);
+        let is_pending = report.high_watermark.is_none() || report.log_end_offset > report.high_watermark;
         self.pending_since = if is_pending { self.pending_since.or(Some(now)) } else { None };
         let high_watermark = report.high_watermark?;
         match self.steps.back().copied() {
             Some((_, before)) if high_watermark < before => {
-                self.steps.clear();
-                self.steps.push_back((now, high_watermark));
+                self.steps = VecDeque::from([(now, high_watermark)]);
                 return Some((before, high_watermark));
             }
             Some((mark, before)) if high_watermark == before || timeline.age(mark) < MIN_INTERVAL => {}

@@ -185,8 +185,7 @@ impl LeaderChurn {
             self.changes.pop_front();
         }
         if self.changes.len() >= UNSTABLE_FROM {
-            let first = self.changes.front().map(|(mark, _)| *mark);
-            self.unstable_since = self.unstable_since.or(first);
+            self.unstable_since = self.unstable_since.or(self.changes.front().map(|(mark, _)| *mark));
         } else if self.changes.len() <= STABLE_UP_TO {
             self.unstable_since = None;
         }

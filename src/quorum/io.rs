@@ -135,10 +135,7 @@ impl QuorumPoller {
         (node_id, endpoint): &(NodeId, Endpoint),
         within: Duration,
     ) {
-        let responds = |one: &QueriedController| {
-            matches!(one.response, ControllerResponse::Leader(_) | ControllerResponse::NotLeader)
-        };
-        if observation.controllers.iter().any(responds) {
+        if observation.controllers.iter().any(|one| one.response.listener_state() == ListenerState::HasMetadata) {
             self.brokers.clear();
             return;
         }

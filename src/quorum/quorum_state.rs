@@ -104,8 +104,7 @@ fn state_with_leader(history: &QuorumHistory, config: &NodeConfig, last_state: Q
         spare => format!("{spare} more may fail"),
     };
     let Some(since) = history.lagging_since else {
-        let message = format!("{leader}; {all} caught up, {may_fail}");
-        return Some((QuorumState::Healthy, history.timeline.now, message));
+        return Some((QuorumState::Healthy, history.timeline.now, format!("{leader}; {all} caught up, {may_fail}")));
     };
     let is_fresh = last_state == QuorumState::Healthy && history.timeline.age(since) < DAMPING;
     let state = if is_fresh { QuorumState::Healthy } else { QuorumState::Degraded };

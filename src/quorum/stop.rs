@@ -126,12 +126,9 @@ impl StopInputs<'_> {
         if count >= majority || others.len() < majority {
             return None;
         }
-        let message = format!(
-            "without node {} only {count} of {voters} voters are caught up, and {majority} are needed{}",
-            self.evaluator.config.node_id,
-            describe_lagging_voters(&others)
-        );
-        Some(StopFinding::new("QuorumMajorityAtRisk", message))
+        let (node_id, lagging) = (self.evaluator.config.node_id, describe_lagging_voters(&others));
+        let found = format!("without node {node_id} only {count} of {voters} voters are caught up");
+        Some(StopFinding::new("QuorumMajorityAtRisk", format!("{found}, and {majority} are needed{lagging}")))
     }
 
     fn voters(&self) -> &[QuorumVoter] {
@@ -162,23 +159,20 @@ impl StopInputs<'_> {
     }
 
     fn broker_blockers(&self) -> Vec<StopFinding> {
-        let config = &self.evaluator.config;
+        let (config, id) = (&self.evaluator.config, self.evaluator.config.node_id);
         let is_alone = config.other_brokers() == 0 && !config.brokers.is_empty();
         if !self.is_serving() || is_alone {
             return Vec::new();
         }
         let isr = self.evaluator.partitions.as_ref().filter(|isr| self.is_fresh(isr.observed_at));
         if self.has_broken_quorum() && isr.is_none_or(|isr| isr.count > 0) {
-            let message = format!(
-                "the quorum cannot elect new leaders for the partitions of broker {}, nor register it again",
-                config.node_id
-            );
+            let message =
+                format!("the quorum cannot elect new leaders for the partitions of broker {id}, nor register it again");
             return vec![StopFinding::new("LeaderElectionUnavailable", message)];
         }
         if let Some(isr) = isr {
-            let message = format!("{} replicas of broker {} are left to move to others", isr.count, config.node_id);
-            let is_draining = config.is_draining && isr.count > 0;
-            let draining = is_draining.then(|| StopFinding::new("ReplicasNotMoved", message));
+            let message = format!("{} replicas of broker {id} are left to move to others", isr.count);
+            let draining = (config.is_draining && isr.count > 0).then(|| StopFinding::new("ReplicasNotMoved", message));
             return isr.blockers().into_iter().chain(draining).collect();
         }
         let longest = format_seconds(MAX_OBSERVATION_AGE);
@@ -199,10 +193,8 @@ impl StopInputs<'_> {
             let message = format!("node {} is stopping; this node waits until it is back", peer.node_id);
             return Some(StopFinding::new("PeerStopping", message));
         }
-        let goes_first = |peer: &&&PeerShutdown| {
-            peer.announced_at.is_some() && (peer.node_id < own_id || self.announced_at.is_none())
-        };
-        if let Some(peer) = peers.iter().find(goes_first) {
+        let goes_first = |peer: &PeerShutdown| peer.node_id < own_id || self.announced_at.is_none();
+        if let Some(peer) = peers.iter().find(|peer| peer.announced_at.is_some() && goes_first(peer)) {
             let message = format!("node {} is about to stop and goes first", peer.node_id);
             return Some(StopFinding::new("PeerStopAnnounced", message));
         }

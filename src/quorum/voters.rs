@@ -67,9 +67,8 @@ impl LeaderReport {
         // next fetch; a dead one would look alive until the clock has caught up.
         let ago = |then_ms: Option<i64>| {
             let ms = now_ms?.saturating_sub(then_ms?);
-            let ahead = Duration::from_millis(u64::try_from(ms.saturating_neg()).unwrap_or_default());
-            let ago = Duration::from_millis(u64::try_from(ms).unwrap_or_default());
-            (ahead <= fetch_timeout).then_some(ago)
+            let distance = Duration::from_millis(ms.unsigned_abs());
+            if ms >= 0 { Some(distance) } else { (distance <= fetch_timeout).then_some(Duration::ZERO) }
         };
         let behind = self.log_end_offset.zip(row.log_end_offset).map(|(end, offset)| end.saturating_sub(offset));
         let lag = behind.map(|lag| u64::try_from(lag).unwrap_or_default());
@@ -97,9 +96,12 @@ impl LeaderReport {
 
     /// A message such as `leader 1 lists voters 1, 2`.
     pub fn describe_voters(&self) -> String {
-        let voters: Vec<_> = self.voters.iter().map(|voter| voter.node_id.to_string()).collect();
-        format!("leader {} lists voters {}", self.leader, voters.join(", "))
+        format!("leader {} lists voters {}", self.leader, join_ids(self.voters.iter().map(|voter| &voter.node_id)))
     }
+}
+
+pub fn join_ids<'a>(node_ids: impl IntoIterator<Item = &'a NodeId>) -> String {
+    node_ids.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
 }
 
 pub fn majority(voters: usize) -> usize {
@@ -118,8 +120,7 @@ pub fn count_fetching(voters: &[QuorumVoter]) -> usize {
 
 /// How many more voters may fail: the caught-up voters less the majority.
 pub fn count_spare(voters: &[QuorumVoter]) -> u32 {
-    let spare = count_caught_up(voters).saturating_sub(majority(voters.len()));
-    u32::try_from(spare).unwrap_or(u32::MAX)
+    u32::try_from(count_caught_up(voters).saturating_sub(majority(voters.len()))).unwrap_or(u32::MAX)
 }
 
 pub fn is_caught_up(status: VoterStatus) -> bool {

@@ -111,15 +111,10 @@ fn partitions(log_dir: &Path, limit: &mut usize) -> Vec<PathBuf> {
 /// or `-stray`, but not by `-delete`. The metadata log does not count: it is loaded before the others.
 fn is_recovered_at_start(name: &str) -> bool {
     let moved = name.strip_suffix("-future").or_else(|| name.strip_suffix("-stray"));
-    let name = match moved.map(|rest| rest.rsplit_once('.')) {
-        Some(Some((name, _))) => name,
-        Some(None) => return false,
-        None => name,
-    };
-    name.rsplit_once('-').is_some_and(|(topic, partition)| {
-        let is_number = !partition.is_empty() && partition.bytes().all(|one| one.is_ascii_digit());
-        is_number && !topic.is_empty() && topic != "__cluster_metadata"
-    })
+    let name = moved.map_or(Some(name), |rest| rest.rsplit_once('.').map(|(name, _id)| name));
+    let Some((topic, partition)) = name.and_then(|name| name.rsplit_once('-')) else { return false };
+    let is_number = !partition.is_empty() && partition.bytes().all(|one| one.is_ascii_digit());
+    is_number && !topic.is_empty() && topic != "__cluster_metadata"
 }
 
 /// Whether the log of the partition in this directory has certainly been recovered since then.
@@ -150,10 +145,7 @@ fn newest_offsets(names: impl Iterator<Item = String>) -> Option<(u64, Option<u6
     let (mut segment, mut snapshot): (Option<u64>, Option<u64>) = (None, None);
     for name in names {
         // An offset has 20 digits (`LogFileUtils.filenamePrefixFromOffset`). Other files are deleted or swapped in.
-        let offset = |suffix: &str| {
-            let digits = name.strip_suffix(suffix).filter(|digits| digits.len() == 20)?;
-            digits.parse().ok()
-        };
+        let offset = |suffix: &str| name.strip_suffix(suffix).filter(|digits| digits.len() == 20)?.parse().ok();
         segment = segment.max(offset(".log"));
         snapshot = snapshot.max(offset(".snapshot"));
     }
