@@ -43,8 +43,7 @@ impl AttachedCertificate {
     /// Key, chain and trust anchors for preflight and for the agent's own handshakes; `None` if the key cannot be
     /// read.
     pub fn bundle(&self) -> Option<CertificateBundle> {
-        let anchors = self.anchors.iter().cloned();
-        CertificateBundle::from_chain(self.key.clone()?, self.chain.iter().cloned(), anchors)
+        CertificateBundle::from_chain(self.key.clone()?, self.chain.iter().cloned(), self.anchors.iter().cloned())
     }
 }
 
@@ -66,17 +65,16 @@ pub fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut ReadFile
         }
         None => KeyAndChain::default(),
     };
-    let mut anchors = match &stores.truststore {
+    let in_store = match &stores.truststore {
         Some(ChannelStore::File(store)) => reader.read_truststore(store),
         Some(ChannelStore::Inline(text)) => {
             let location = listener.key("ssl.truststore.certificates");
-            inline_pem(text).and_then(|pem| reader.value_at(&location, chain::parse_pem(pem))).unwrap_or_default()
+            inline_pem(text).and_then(|pem| reader.value_at(&location, chain::parse_pem(pem)))
         }
-        None => Vec::new(),
+        None => None,
     };
-    if anchors.is_empty() {
-        anchors = reader.read_adjacent_anchors(stores);
-    }
+    let in_store = in_store.filter(|anchors| !anchors.is_empty());
+    let anchors = in_store.or_else(|| reader.read_adjacent_anchors(stores)).unwrap_or_default();
     if anchors.is_empty() {
         let message = format!(
             "listener {listener}: no trust anchors can be read; want a truststore, or ca.crt beside the keystore"
@@ -154,40 +152,49 @@ impl StoreReader<'_, '_> {
         (self.value_at(&key_path, PrivateKey::from_pem(&key)), chain)
     }
 
-    fn read_truststore(&mut self, store: &FileStore) -> Vec<Certificate> {
-        match self.read_store(store) {
-            Some(StoreContent::Pem(pem)) => {
-                self.value_at(&store.location.display(), chain::parse_pem(&pem)).unwrap_or_default()
-            }
-            Some(StoreContent::Pkcs12(bytes)) => {
-                let opened = open_pkcs12(store, &bytes, stores::read_truststore_pkcs12);
-                self.value_or_finding(opened).unwrap_or_default()
+    fn read_truststore(&mut self, store: &FileStore) -> Option<Vec<Certificate>> {
+        match self.read_store(store)? {
+            StoreContent::Pem(pem) => self.value_at(&store.location.display(), chain::parse_pem(&pem)),
+            StoreContent::Pkcs12(der) => {
+                self.value_or_finding(open_pkcs12(store, &der, stores::read_truststore_pkcs12))
             }
             // Java trusts only certificates that are entries of their own, not the chains of keys.
-            Some(StoreContent::Jks(jks)) => jks.trusted,
-            None => Vec::new(),
+            StoreContent::Jks(jks) => Some(jks.trusted),
         }
     }
 
     /// Reads `ca.crt` next to the truststore, or next to the keystore.
-    fn read_adjacent_anchors(&mut self, stores: &ChannelStores) -> Vec<Certificate> {
-        let located = [&stores.truststore, &stores.keystore].into_iter().flatten();
-        let Some(store) = located.filter_map(ChannelStore::file).next() else { return Vec::new() };
+    fn read_adjacent_anchors(&mut self, stores: &ChannelStores) -> Option<Vec<Certificate>> {
+        let store = stores.truststore.iter().chain(&stores.keystore).find_map(ChannelStore::file)?;
         let path = store.location.with_file_name("ca.crt");
+        let pem = self.read_optional_file(&path)?;
         // Unlike a truststore, which may be one file with the keystore, this file is public.
-        let parsed = self.read_optional_file(&path).map(|bytes| chain::parse_public_pem(&bytes));
-        parsed.and_then(|parsed| self.value_at(&path.display(), parsed)).unwrap_or_default()
+        self.value_at(&path.display(), chain::parse_public_pem(&pem))
     }
 
     /// `location` is a file or a property.
     fn value_at<T>(&mut self, location: &dyn fmt::Display, parsed: Result<T, ReportedError>) -> Option<T> {
-        self.value_or_finding(parsed.map_err(with_location(location)))
+        let message = |error: &ReportedError| format!("{location}: {}", error_chain(error));
+        self.value_or_finding(parsed.map_err(|error| ReportedError::new(error.reason(), message(&error))))
     }
 
+    /// Determines the format from the content, except for PEM: Kafka parses such a store as PEM in any case.
     fn read_store(&mut self, store: &FileStore) -> Option<StoreContent> {
         self.files.push(store.location.clone());
-        let bytes = (self.read)(&store.location).map_err(|error| error.at(&store.location));
-        self.value_or_finding(bytes.and_then(|bytes| detect_format(store, bytes)))
+        let read = (self.read)(&store.location).map_err(|error| error.at(&store.location));
+        let (path, bytes) = (store.location.display(), self.value_or_finding(read)?);
+        // A DER sequence of more than 127 bytes.
+        let is_der = bytes.starts_with(&[0x30]) && bytes.get(1).is_some_and(|b| b & 0x80 != 0);
+        match store.format {
+            ChannelStoreFormat::Pem => Some(StoreContent::Pem(bytes)),
+            _ if JksStore::is_jks(&bytes) => self.value_at(&path, JksStore::parse(&bytes)).map(StoreContent::Jks),
+            ChannelStoreFormat::Pkcs12 | ChannelStoreFormat::Jks if is_der => Some(StoreContent::Pkcs12(bytes)),
+            format => {
+                let message =
+                    format!("store {path} is neither PEM nor PKCS12 nor JKS; its type in the properties is {format}");
+                self.value_or_finding(Err(ReportedError::new("StoreTypeUnknown", message)))
+            }
+        }
     }
 
     fn read_optional_file(&mut self, path: &Path) -> Option<Zeroizing<Vec<u8>>> {
@@ -211,31 +218,10 @@ impl StoreReader<'_, '_> {
     }
 }
 
-fn with_location(location: &dyn fmt::Display) -> impl Fn(ReportedError) -> ReportedError {
-    move |error| ReportedError::new(error.reason(), format!("{location}: {}", error_chain(&error)))
-}
-
 enum StoreContent {
     Pem(Zeroizing<Vec<u8>>),
     Pkcs12(Zeroizing<Vec<u8>>),
     Jks(JksStore),
-}
-
-/// Determines the format from the content, except for PEM: Kafka parses such a store as PEM in any case.
-fn detect_format(store: &FileStore, bytes: Zeroizing<Vec<u8>>) -> Result<StoreContent, ReportedError> {
-    let path = store.location.display();
-    // A DER sequence of more than 127 bytes.
-    let is_der = bytes.starts_with(&[0x30]) && bytes.get(1).is_some_and(|b| b & 0x80 != 0);
-    match store.format {
-        ChannelStoreFormat::Pem => Ok(StoreContent::Pem(bytes)),
-        _ if JksStore::is_jks(&bytes) => JksStore::parse(&bytes).map(StoreContent::Jks).map_err(with_location(&path)),
-        ChannelStoreFormat::Pkcs12 | ChannelStoreFormat::Jks if is_der => Ok(StoreContent::Pkcs12(bytes)),
-        format => {
-            let message =
-                format!("store {path} is neither PEM nor PKCS12 nor JKS; its type in the properties is {format}");
-            Err(ReportedError::new("StoreTypeUnknown", message))
-        }
-    }
 }
 
 fn open_pkcs12<T>(

@@ -68,12 +68,10 @@ impl AttachedNode {
         in_use: Option<&Certificate>,
     ) -> CertificateRequirements {
         let listeners: Vec<&NodeListener> = self.node.tls_listeners(&certificate.listeners).collect();
-        let presents_leaf_to_peers = |channel: &&TlsChannel| {
-            matches!(channel.name, ChannelName::Client(_))
-                && certificate.listeners.contains(&channel.listener)
-                && channel.presents_leaf
-        };
-        let clients: Vec<&TlsChannel> = self.node.channels.iter().filter(presents_leaf_to_peers).collect();
+        let channels = self.node.channels.iter().filter(|one| certificate.listeners.contains(&one.listener));
+        let presents_leaf_to_peers =
+            |one: &&TlsChannel| matches!(one.name, ChannelName::Client(_)) && one.presents_leaf;
+        let clients: Vec<&TlsChannel> = channels.filter(presents_leaf_to_peers).collect();
         let is_for_clients = clients.is_empty() && listeners.iter().all(|one| one.purpose == ListenerPurpose::Clients);
         let hosts: BTreeSet<Host> = listeners.iter().filter_map(|one| one.tls_name.clone()).collect();
         CertificateRequirements {
@@ -106,15 +104,11 @@ fn authorization(
     in_use: Option<&Certificate>,
 ) -> PrincipalAuthorization {
     // With SASL, the principal comes from the login and not from the leaf.
-    let has_principal_of_leaf = |channel: &&&TlsChannel| {
-        listener::security_protocol(properties, &channel.listener) == Ok(SecurityProtocol::Ssl)
-    };
-    let Some(channel) = clients.iter().find(has_principal_of_leaf) else {
+    let has_no_login = |name| listener::security_protocol(properties, name) == Ok(SecurityProtocol::Ssl);
+    let has_authorizer = properties.value("authorizer.class.name").is_some();
+    let Some(channel) = clients.iter().find(|one| has_authorizer && has_no_login(&one.listener)) else {
         return PrincipalAuthorization::NotChecked;
     };
-    if properties.value("authorizer.class.name").is_none() {
-        return PrincipalAuthorization::NotChecked;
-    }
     let is_mapped =
         |key: &&str| properties.listener_value(&channel.listener, key).is_some_and(|value| value != "DEFAULT");
     if let Some(key) = ["ssl.principal.mapping.rules", "principal.builder.class"].into_iter().find(is_mapped) {

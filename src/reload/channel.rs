@@ -144,14 +144,22 @@ impl NodeChannels {
     pub fn of(properties: &NodeProperties, release: Option<KafkaVersion>) -> Result<Self, ReportedError> {
         let (node_id, roles) = (listener::node_id(properties)?, roles(properties)?);
         let listeners = listener::listeners(properties)?;
-        let node = TlsChannelFactory {
-            properties,
-            listeners: &listeners,
-            admin_api: admin_api(roles, listener::voter_address(properties).is_some(), release),
+        let is_id_always_known = roles.is_broker() || listener::voter_address(properties).is_some();
+        let channel = |name: ChannelName, listener: &ListenerName| {
+            let stores = ChannelStores::of(properties, listener);
+            // Peers are assumed to configure the listener as this node does.
+            let requests_no_leaf = |one: &NodeListener| one.client_auth == ClientAuth::None;
+            let own_listener = listeners.iter().find(|one| one.name == *listener);
+            let is_anonymous = matches!(name, ChannelName::Client(_)) && own_listener.is_some_and(requests_no_leaf);
+            let presents_leaf = !is_anonymous && stores.keystore.is_some();
+            let on_request = reload_on_request(&name, is_id_always_known, release);
+            let leaf_reload = reload_method(stores.keystore.as_ref(), stores.engine.as_deref(), &on_request);
+            let trust_reload = reload_method(stores.truststore.as_ref(), stores.engine.as_deref(), &on_request);
+            TlsChannel { name, listener: listener.clone(), stores, presents_leaf, leaf_reload, trust_reload }
         };
         let with_tls = listeners.iter().filter(|one| one.security_protocol.has_tls());
-        let mut channels: Vec<TlsChannel> =
-            with_tls.map(|one| node.channel(ChannelName::Listener(one.name.clone()), &one.name)).collect();
+        let mut channels: Vec<_> =
+            with_tls.map(|one| channel(ChannelName::Listener(one.name.clone()), &one.name)).collect();
         let controllers = listener::controller_listener_names(properties).into_iter().next();
         let brokers = Some(listener::inter_broker_listener_name(properties));
         let clients = [
@@ -165,12 +173,11 @@ impl NodeChannels {
             if let Some(name) = name.as_ref().filter(|_| is_used)
                 && listener::security_protocol(properties, name)?.has_tls()
             {
-                channels.push(node.channel(ChannelName::Client(client), name));
+                channels.push(channel(ChannelName::Client(client), name));
             }
         }
         let protocol = controllers.as_ref().map(|name| listener::security_protocol(properties, name)).transpose()?;
-        let controller_listener = controllers.zip(protocol);
-        Ok(Self { node_id, roles, listeners, controller_listener, channels })
+        Ok(Self { node_id, roles, listeners, controller_listener: controllers.zip(protocol), channels })
     }
 
     pub fn tls_listeners<'a>(&'a self, names: &'a [ListenerName]) -> impl Iterator<Item = &'a NodeListener> {
@@ -219,52 +226,26 @@ impl ChannelStores {
 
 impl ChannelStore {
     pub fn file(&self) -> Option<&FileStore> {
-        match self {
-            Self::File(file) => Some(file),
-            Self::Inline(_) => None,
-        }
+        if let Self::File(file) = self { Some(file) } else { None }
     }
 }
 
-struct TlsChannelFactory<'a> {
-    properties: &'a NodeProperties,
-    listeners: &'a [NodeListener],
-    /// Whether an AlterConfigs request for this node's own resource reloads it.
-    admin_api: ReloadMethod,
+fn reload_method(store: Option<&ChannelStore>, engine: Option<&str>, on_request: &ReloadMethod) -> ReloadMethod {
+    ReloadMethod::NotReloadable(match (engine, store) {
+        (Some(class), _) if class != ENGINE_CLASS => NotReloadableCondition::ForeignEngine(class.to_owned()),
+        (_, Some(ChannelStore::Inline(_))) => NotReloadableCondition::InlinePem,
+        (Some(_), _) => return ReloadMethod::Engine,
+        (None, _) => return on_request.clone(),
+    })
 }
 
-impl TlsChannelFactory<'_> {
-    /// `listener` is the one whose prefix the settings of the channel have.
-    fn channel(&self, name: ChannelName, listener: &ListenerName) -> TlsChannel {
-        let stores = ChannelStores::of(self.properties, listener);
-        // Peers are assumed to configure the listener as this node does.
-        let own_listener = self.listeners.iter().find(|one| one.name == *listener);
-        let is_leaf_requested = match name {
-            ChannelName::Listener(_) => true,
-            ChannelName::Client(_) => own_listener.is_none_or(|one| one.client_auth != ClientAuth::None),
-        };
-        let presents_leaf = is_leaf_requested && stores.keystore.is_some();
-        let leaf_reload = self.reload_method(&name, stores.keystore.as_ref(), stores.engine.as_deref());
-        let trust_reload = self.reload_method(&name, stores.truststore.as_ref(), stores.engine.as_deref());
-        TlsChannel { name, listener: listener.clone(), stores, presents_leaf, leaf_reload, trust_reload }
-    }
-
-    fn reload_method(&self, name: &ChannelName, store: Option<&ChannelStore>, engine: Option<&str>) -> ReloadMethod {
-        ReloadMethod::NotReloadable(match (engine, store) {
-            (Some(class), _) if class != ENGINE_CLASS => NotReloadableCondition::ForeignEngine(class.to_owned()),
-            (_, Some(ChannelStore::Inline(_))) => NotReloadableCondition::InlinePem,
-            (Some(_), _) => return ReloadMethod::Engine,
-            (None, _) if *name == ChannelName::Client(NodeClient::Raft) => NotReloadableCondition::RaftClient,
-            (None, _) => return self.admin_api.clone(),
-        })
-    }
-}
-
-/// ConfigurationControlManager accepts the ids of registered brokers, of static voters and, from 4.3 on, of every
-/// controller.
-fn admin_api(roles: ProcessRoles, is_static_voter: bool, release: Option<KafkaVersion>) -> ReloadMethod {
+/// Whether an AlterConfigs request for this node's own resource reloads the channel. ConfigurationControlManager
+/// accepts the ids of registered brokers, of static voters and, from 4.3 on, of every controller.
+fn reload_on_request(name: &ChannelName, is_id_always_known: bool, release: Option<KafkaVersion>) -> ReloadMethod {
+    let is_raft_client = *name == ChannelName::Client(NodeClient::Raft);
     match release {
-        _ if roles.is_broker() || is_static_voter => ReloadMethod::AdminApi,
+        _ if is_raft_client => ReloadMethod::NotReloadable(NotReloadableCondition::RaftClient),
+        _ if is_id_always_known => ReloadMethod::AdminApi,
         Some(release) if release.is_at_least(4, 3) => ReloadMethod::AdminApi,
         Some(_) => ReloadMethod::NotReloadable(NotReloadableCondition::DedicatedController),
         None => ReloadMethod::NotReloadable(NotReloadableCondition::ReleaseUnknown),

@@ -87,13 +87,11 @@ impl<'a> TlsChannelEvaluator<'a> {
         let Some(served) = self.observed.served.get(&self.channel.listener).copied() else {
             return self.unknown_status("ListenerNotVerified", "no handshakes have verified it since Kafka started");
         };
-        let (condition, restart_needed_by) = match &self.channel.leaf_reload {
-            ReloadMethod::NotReloadable(reason) => {
-                (Some(ReportedError::new(reason.reason(), reason)), Some(served.not_after))
-            }
-            ReloadMethod::Engine | ReloadMethod::AdminApi => (self.behind_condition(served.fingerprint), None),
+        let ReloadMethod::NotReloadable(reason) = &self.channel.leaf_reload else {
+            return self.status(LeafStatus::Served, Some(served), self.behind_condition(served.fingerprint));
         };
-        TlsChannelStatus { restart_needed_by, ..self.status(LeafStatus::Served, Some(served), condition) }
+        let status = self.status(LeafStatus::Served, Some(served), Some(ReportedError::new(reason.reason(), reason)));
+        TlsChannelStatus { restart_needed_by: Some(served.not_after), ..status }
     }
 
     fn client_status(&self) -> TlsChannelStatus<'a> {
@@ -104,15 +102,11 @@ impl<'a> TlsChannelEvaluator<'a> {
                     return self.unknown_status("EngineReportMissing", message);
                 };
                 let condition = loaded.leaf.and_then(|leaf| self.behind_condition(leaf));
-                TlsChannelStatus {
-                    leaf: loaded.leaf,
-                    not_after: loaded.leaf.and_then(|leaf| self.observed.expiry_dates.get(&leaf).copied()),
-                    ..self.status(LeafStatus::Loaded, None, condition)
-                }
+                let not_after = loaded.leaf.and_then(|leaf| self.observed.expiry_dates.get(&leaf).copied());
+                TlsChannelStatus { leaf: loaded.leaf, not_after, ..self.status(LeafStatus::Loaded, None, condition) }
             }
             ReloadMethod::AdminApi if self.listeners_have_reloaded() => {
-                let leaf = self.observed.installed_leaf(&self.channel.listener);
-                self.status(LeafStatus::InUseUntilReconnect, leaf, None)
+                self.status(LeafStatus::InUseUntilReconnect, self.observed.installed_leaf(&self.channel.listener), None)
             }
             ReloadMethod::AdminApi => {
                 self.unknown_status("ListenersOutdated", "the listeners do not present the installed leaf yet")
@@ -125,15 +119,14 @@ impl<'a> TlsChannelEvaluator<'a> {
     /// same prefix cannot be reloaded either, handshakes have shown which leaf both were started with.
     fn status_since_start(&self, reason: &NotReloadableCondition) -> TlsChannelStatus<'a> {
         let start_note = &self.observed.start_note;
-        if start_note.start() == KafkaStart::Pending {
+        if start_note.start == KafkaStart::Pending {
             let message = "Kafka is not running; it loads the installed stores when it starts";
             return self.unknown_status("KafkaNotRunning", message);
         }
         let presented = self.leaf_of_its_listener();
         let leaf = presented.or_else(|| start_note.leaves.get(&self.channel.listener)?.first().copied());
-        let status = if presented.is_some() || start_note.start() == KafkaStart::Observed {
-            let condition = ReportedError::new(reason.reason(), reason);
-            self.status(LeafStatus::InUseUntilRestart, leaf, Some(condition))
+        let status = if presented.is_some() || start_note.start == KafkaStart::Observed {
+            self.status(LeafStatus::InUseUntilRestart, leaf, Some(ReportedError::new(reason.reason(), reason)))
         } else {
             let message = format!("Kafka was already running when this agent started, and {reason}");
             self.unknown_status("KafkaStartNotObserved", &message)
@@ -146,12 +139,9 @@ impl<'a> TlsChannelEvaluator<'a> {
     fn leaf_of_its_listener(&self) -> Option<StoreFingerprint> {
         let name = ChannelName::Listener(self.channel.listener.clone());
         let listener = self.node.channels.iter().find(|one| one.name == name)?;
-        let is_never_reloaded = matches!(
-            listener.leaf_reload,
-            ReloadMethod::NotReloadable(
-                NotReloadableCondition::InlinePem | NotReloadableCondition::DedicatedController
-            )
-        );
+        let ReloadMethod::NotReloadable(reason) = &listener.leaf_reload else { return None };
+        let is_never_reloaded =
+            matches!(reason, NotReloadableCondition::InlinePem | NotReloadableCondition::DedicatedController);
         self.observed.served.get(&self.channel.listener).copied().filter(|_| is_never_reloaded)
     }
 
@@ -178,14 +168,9 @@ impl<'a> TlsChannelEvaluator<'a> {
             },
             ReloadMethod::AdminApi => TrustStatus::Unknown,
             ReloadMethod::NotReloadable(_) => match (self.trust_anchors_at_start(), installed) {
-                _ if self.observed.start_note.start() != KafkaStart::Observed => TrustStatus::Unknown,
-                (Some(candidates), Some(installed)) if candidates.contains(&installed) => {
-                    if candidates.len() == 1 {
-                        TrustStatus::Current
-                    } else {
-                        TrustStatus::Unknown
-                    }
-                }
+                _ if self.observed.start_note.start != KafkaStart::Observed => TrustStatus::Unknown,
+                (Some(candidates), Some(installed)) if candidates.iter().eq([&installed]) => TrustStatus::Current,
+                (Some(candidates), Some(installed)) if candidates.contains(&installed) => TrustStatus::Unknown,
                 (_, Some(_)) => TrustStatus::Behind,
                 (_, None) => TrustStatus::Unknown,
             },
@@ -195,7 +180,7 @@ impl<'a> TlsChannelEvaluator<'a> {
     /// What Kafka may have loaded at its start; `None` while it is stopped.
     fn trust_anchors_at_start(&self) -> Option<&'a BTreeSet<StoreFingerprint>> {
         let start_note = &self.observed.start_note;
-        start_note.trust_anchors.get(&self.channel.listener).filter(|_| start_note.start() != KafkaStart::Pending)
+        start_note.trust_anchors.get(&self.channel.listener).filter(|_| start_note.start != KafkaStart::Pending)
     }
 
     fn behind_condition(&self, leaf: Fingerprint) -> Option<ReportedError> {

@@ -73,8 +73,7 @@ impl ReferenceResolver<'_, '_> {
                 continue;
             };
             let text = self.resolve_reference(class, place).map_err(|error| {
-                let message = format!("{key} is read through config provider {provider}, {error}");
-                ReportedError::new(error.reason(), message)
+                ReportedError::new(error.reason(), format!("{key} is read through config provider {provider}, {error}"))
             })?;
             done.push_str(&text);
             rest = behind;

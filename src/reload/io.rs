@@ -99,21 +99,17 @@ pub async fn verify_once(checks: &[ListenerCheck], deadline: Instant) -> Vec<Lis
 async fn verify_listener(check: &ListenerCheck, deadline: Instant) -> ListenerVerdict {
     let endpoint = Arc::new(check.endpoint.clone());
     let mut handshakes = vec![observe_handshake(&endpoint, deadline).await];
-    let is_good =
-        |handshakes: &[ListenerHandshake]| verify::evaluate(&check.expected, handshakes) == ListenerVerdict::Served;
     let mut remaining = check.handshakes.saturating_sub(1);
     let mut running = JoinSet::new();
-    while is_good(&handshakes) {
+    while verify::evaluate(&check.expected, &handshakes) == ListenerVerdict::Served {
         while remaining > 0 && running.len() < PARALLEL_HANDSHAKES {
             let endpoint = Arc::clone(&endpoint);
             running.spawn(async move { observe_handshake(&endpoint, deadline).await });
             remaining -= 1;
         }
-        match running.join_next().await {
-            Some(Ok(one)) => handshakes.push(one),
-            // Tasks are cancelled only together with this one.
-            Some(Err(_)) | None => break,
-        }
+        // Tasks are cancelled only together with this one.
+        let Some(Ok(one)) = running.join_next().await else { break };
+        handshakes.push(one);
     }
     verify::evaluate(&check.expected, &handshakes)
 }
@@ -212,14 +208,9 @@ pub fn reload_error(error: &ConnectionError) -> ReportedError {
 /// quorum rejects the ids of controllers (KAFKA-18928). From 4.3 on, an unknown controller has not registered yet, and
 /// the request may be repeated.
 fn controller_error(error: &ConnectionError, node_id: NodeId, release: Option<KafkaVersion>) -> ReportedError {
-    let ConnectionError::Response {
-        source: ResponseError::Rejected { code: ErrorCode::BROKER_ID_NOT_REGISTERED, .. },
-        ..
-    } = error
-    else {
-        return reload_error(error);
-    };
-    if release.is_some_and(|release| release.is_at_least(4, 3)) {
+    let ConnectionError::Response { source, .. } = error else { return reload_error(error) };
+    let is_unknown_id = matches!(source, ResponseError::Rejected { code: ErrorCode::BROKER_ID_NOT_REGISTERED, .. });
+    if !is_unknown_id || release.is_some_and(|release| release.is_at_least(4, 3)) {
         return reload_error(error);
     }
     let message = "is a controller of a dynamic quorum; Kafka reloads it only from release 4.3 on";

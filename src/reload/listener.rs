@@ -64,6 +64,9 @@ const MAX_NETWORK_THREADS: u32 = 1024;
 /// In the order of the file.
 pub fn listeners(properties: &NodeProperties) -> Result<Vec<NodeListener>, ReportedError> {
     let bound = listener_uris(properties, "listeners")?;
+    if bound.is_empty() {
+        return Err(missing_property("listeners"));
+    }
     // KafkaConfig.effectiveAdvertisedBrokerListeners: the default is the bound address.
     let advertised = listener_uris(properties, "advertised.listeners")?;
     let controllers = controller_listener_names(properties);
@@ -151,26 +154,18 @@ pub fn security_protocol(
             return Ok(SecurityProtocol::Plaintext);
         }
     }
-    let message = format!("listener {listener} has no entry in {KEY}");
-    Err(ReportedError::new("ListenerProtocolUnknown", message))
+    Err(ReportedError::new("ListenerProtocolUnknown", format!("listener {listener} has no entry in {KEY}")))
 }
 
 /// The elements `name://host:port` of a list. The host may be empty.
-fn listener_uris(
-    properties: &NodeProperties,
-    key: &'static str,
-) -> Result<Vec<(ListenerName, String, u16)>, ReportedError> {
-    let text = properties.list(key);
-    if text.is_empty() && key == "listeners" {
-        return Err(missing_property(key));
-    }
+fn listener_uris(properties: &NodeProperties, key: &str) -> Result<Vec<(ListenerName, String, u16)>, ReportedError> {
     let parse = |text: &str| {
         let (name, address) = text.split_once("://")?;
         let (host, port) = host_and_port(address).filter(|(_host, port)| *port > 0)?;
         Some((ListenerName::new(name), host, port))
     };
     let wanted = "name://host:port with a port from 1 to 65535";
-    text.iter().map(|text| parse(text).ok_or_else(|| invalid_property(key, text, wanted))).collect()
+    properties.list(key).iter().map(|text| parse(text).ok_or_else(|| invalid_property(key, text, wanted))).collect()
 }
 
 /// The host, without the brackets of an IPv6 address, and the port.

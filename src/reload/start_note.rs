@@ -36,7 +36,7 @@ pub type StartCandidates = BTreeMap<ListenerName, BTreeSet<StoreFingerprint>>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StartNote {
-    start: KafkaStart,
+    pub start: KafkaStart,
     /// Whether this agent has observed that Kafka runs. What is installed from then on is no candidate.
     is_running: bool,
     pub leaves: StartCandidates,
@@ -80,18 +80,12 @@ impl StoreFingerprint {
     /// Does not depend on the order of the anchors. `None` without any.
     pub fn of_trust(anchors: &[Certificate]) -> Option<Self> {
         let not_after = anchors.iter().map(Certificate::not_after).max()?;
-        let mut each: Vec<String> = anchors.iter().map(|anchor| anchor.fingerprint().to_string()).collect();
-        each.sort();
-        each.dedup();
-        Some(Self { not_after, fingerprint: Fingerprint::of(each.concat().as_bytes()) })
+        let each: BTreeSet<String> = anchors.iter().map(|anchor| anchor.fingerprint().to_string()).collect();
+        Some(Self { not_after, fingerprint: Fingerprint::of(String::from_iter(each).as_bytes()) })
     }
 }
 
 impl StartNote {
-    pub fn start(&self) -> KafkaStart {
-        self.start
-    }
-
     pub fn record_installed(&mut self, listener: &ListenerName, installed: &InstalledFingerprints) {
         // Until Kafka is observed: it may have been restarted while the agent was not running.
         if !self.is_running {
@@ -164,10 +158,23 @@ impl StartNote {
         };
         let mut note = Self { start, ..Self::default() };
         for (line, number) in lines {
-            let (listener, installed) = parse_candidate(line).ok_or_else(|| invalid_line(number))?;
-            note.record_installed(&listener, &installed);
+            note.add_line(line).ok_or_else(|| invalid_line(number))?;
         }
         Ok(note)
+    }
+
+    fn add_line(&mut self, line: &str) -> Option<()> {
+        let mut fields = line.splitn(4, ' ');
+        let candidates = match fields.next()? {
+            "leaf" => &mut self.leaves,
+            "trust" => &mut self.trust_anchors,
+            _ => return None,
+        };
+        let (fingerprint, seconds) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+        let not_after = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?;
+        let listener = ListenerName::new(fields.next()?);
+        add_candidate(candidates, &listener, Some(StoreFingerprint { not_after, fingerprint }));
+        Some(())
     }
 }
 
@@ -180,19 +187,6 @@ fn add_candidate(all: &mut StartCandidates, listener: &ListenerName, one: Option
             candidates.pop_last();
         }
     }
-}
-
-fn parse_candidate(line: &str) -> Option<(ListenerName, InstalledFingerprints)> {
-    let mut fields = line.splitn(4, ' ');
-    let (kind, fingerprint, seconds) = (fields.next()?, fields.next()?, fields.next()?.parse().ok()?);
-    let not_after = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?;
-    let one = Some(StoreFingerprint { not_after, fingerprint: fingerprint.parse().ok()? });
-    let installed = match kind {
-        "leaf" => InstalledFingerprints { leaf: one, trust: None },
-        "trust" => InstalledFingerprints { leaf: None, trust: one },
-        _ => return None,
-    };
-    Some((ListenerName::new(fields.next()?), installed))
 }
 
 #[cfg(test)]
@@ -220,14 +214,14 @@ mod tests {
     #[test]
     fn stores_installed_while_kafka_runs_are_no_candidates() {
         let mut note = StartNote::default();
-        assert_eq!(note.start(), KafkaStart::NotObserved);
+        assert_eq!(note.start, KafkaStart::NotObserved);
         note.record_installed(&name("A"), &installed(10));
         note.record_stopped([(&name("A"), &installed(20))]);
-        assert_eq!((note.start(), leaves(&note)), (KafkaStart::Pending, vec![20]));
+        assert_eq!((note.start, leaves(&note)), (KafkaStart::Pending, vec![20]));
         note.record_installed(&name("A"), &installed(30));
         note.record_running();
         note.record_installed(&name("A"), &installed(40));
-        assert_eq!((note.start(), leaves(&note)), (KafkaStart::Observed, vec![20, 30]));
+        assert_eq!((note.start, leaves(&note)), (KafkaStart::Observed, vec![20, 30]));
     }
 
     #[test]
@@ -251,7 +245,7 @@ mod tests {
             assert_eq!(leaves(&decoded), [10]);
             decoded.record_installed(&name("A"), &installed(20));
             decoded.record_running();
-            assert_eq!((decoded.start(), leaves(&decoded)), (want, vec![10, 20]));
+            assert_eq!((decoded.start, leaves(&decoded)), (want, vec![10, 20]));
         }
     }
 
@@ -260,7 +254,7 @@ mod tests {
         let hex = Fingerprint::of(b"").to_string();
         let lines = format!("unlooked\nleaf {hex} 10 A\ntrust {hex} 1 A\nleaf {hex} 20 B\ntrust {hex} 1 B\n");
         let note = StartNote::decode(format!("kraftlet start note 1\n{lines}").as_bytes()).unwrap();
-        assert_eq!((note.start(), leaves(&note)), (KafkaStart::NotObserved, vec![10]));
+        assert_eq!((note.start, leaves(&note)), (KafkaStart::NotObserved, vec![10]));
         assert_eq!((note.leaves.len(), note.trust_anchors.len()), (2, 2));
     }
 
