@@ -72,8 +72,7 @@ impl ApiError {
         for cause in details.into_iter().flat_map(|details| details.causes) {
             // The message often contains the causes already.
             if !cause.message.is_empty() && !message.contains(&cause.message) {
-                message.push(' ');
-                message.push_str(&cause.message);
+                message.extend([" ", &cause.message]);
             }
         }
         message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));

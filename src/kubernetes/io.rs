@@ -4,8 +4,8 @@
 //! request, because they are rotated. On a user's machine it connects through `kubectl proxy`, on a Unix socket that
 //! only this user can open, so that the whole kubeconfig works as in kubectl.
 //!
-//! Every response has a timeout, and all share a memory budget: see [`crate::kubernetes::response::io`]. `kube::Api` reads
-//! a response of any size, so this module uses only kube's `Client` and its types for parameters.
+//! Every response has a timeout, and all share a memory budget: see [`crate::kubernetes::response::io`].
+//! `kube::Api` reads a response of any size, so this module uses only kube's `Client` and its parameter types.
 
 use std::io;
 use std::net::Ipv6Addr;
@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::request::Builder;
 use http::{HeaderValue, Request, Response, Uri, header};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
@@ -51,6 +52,8 @@ pub struct ApiClient {
     response_timeout: Duration,
     budget: Arc<MemoryBudget>,
 }
+
+type JsonRequest = Request<Vec<u8>>;
 
 /// The directory with the service account's `token`, `ca.crt` and `namespace`.
 pub const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -118,8 +121,7 @@ impl ApiClient {
 
     /// With another client, such as one with responses from memory for benchmarks.
     pub fn from_client(client: Client, namespace: &str) -> Self {
-        let (namespace, budget) = (namespace.to_owned(), Arc::default());
-        Self { client, namespace, response_timeout: RESPONSE_TIMEOUT, budget }
+        Self { client, namespace: namespace.to_owned(), response_timeout: RESPONSE_TIMEOUT, budget: Arc::default() }
     }
 
     /// Changes the timeout of each response, for example if a user must log in first.
@@ -138,7 +140,7 @@ impl ApiClient {
     }
 
     pub async fn get<T: DeserializeOwned>(&self, path: &ResourcePath) -> ApiResult<T> {
-        self.request_object(path, Request::get(path.as_str()).body(Vec::new())).await
+        self.request_object(path, Request::get(path.as_str()).body(Vec::new()).map_err(ApiError::unreachable)?).await
     }
 
     /// Returns `None` if the object does not exist.
@@ -181,21 +183,19 @@ impl ApiClient {
 
     /// Creates an object. After a lost response the object may exist; a second attempt is then a conflict of names.
     pub async fn create<T: DeserializeOwned>(&self, path: &ResourcePath, object: &impl Serialize) -> ApiResult<T> {
-        let request = Request::post(path.as_str()).header(header::CONTENT_TYPE, JSON);
-        self.request_object(path, request.body(json(object)?)).await
+        self.request_object(path, with_json(Request::post(path.as_str()), JSON, object)?).await
     }
 
     /// Replaces an object. It is a conflict if the object has changed since its `resourceVersion`.
     pub async fn replace<T: DeserializeOwned>(&self, path: &ResourcePath, object: &impl Serialize) -> ApiResult<T> {
-        let request = Request::put(path.as_str()).header(header::CONTENT_TYPE, JSON);
-        self.request_object(path, request.body(json(object)?)).await
+        self.request_object(path, with_json(Request::put(path.as_str()), JSON, object)?).await
     }
 
     /// `patch` is a JSON merge patch (RFC 7386).
     pub async fn patch(&self, path: &ResourcePath, patch: &Value) -> ApiResult<()> {
-        let request = Request::patch(format!("{}?fieldManager=kraftlet", path.as_str()))
-            .header(header::CONTENT_TYPE, "application/merge-patch+json");
-        self.request_object::<IgnoredAny>(path, request.body(json(patch)?)).await.map(drop)
+        let request = Request::patch(format!("{}?fieldManager=kraftlet", path.as_str()));
+        let request = with_json(request, "application/merge-patch+json", patch)?;
+        self.request_object::<IgnoredAny>(path, request).await.map(drop)
     }
 
     /// Watches objects from `resource_version` on. `fields` is a field selector or empty.
@@ -214,7 +214,7 @@ impl ApiClient {
         &self,
         pod: &str,
         port: u16,
-    ) -> Result<(DuplexStream, impl Future<Output = Option<String>>), ApiError> {
+    ) -> ApiResult<(DuplexStream, impl Future<Output = Option<String>>)> {
         // The name becomes part of a path, so it is checked first.
         Resource::PODS.named(self.namespace(), pod)?;
         let pods: kube::Api<Pod> = kube::Api::namespaced(self.client.clone(), self.namespace());
@@ -226,12 +226,7 @@ impl ApiClient {
         Ok((stream, message))
     }
 
-    async fn request_object<T: DeserializeOwned>(
-        &self,
-        path: &ResourcePath,
-        request: http::Result<Request<Vec<u8>>>,
-    ) -> ApiResult<T> {
-        let request = request.map_err(ApiError::unreachable)?;
+    async fn request_object<T: DeserializeOwned>(&self, path: &ResourcePath, request: JsonRequest) -> ApiResult<T> {
         with_timeout(self.response_timeout, async {
             let (mut permit, body) = self.send(path, request).await?;
             let bytes = permit.read_object(path, body).await?;
@@ -240,7 +235,7 @@ impl ApiClient {
         .await
     }
 
-    async fn send(&self, path: &ResourcePath, request: Request<Vec<u8>>) -> ApiResult<(RequestPermit<'_>, Body)> {
+    async fn send(&self, path: &ResourcePath, request: JsonRequest) -> ApiResult<(RequestPermit<'_>, Body)> {
         let mut permit = self.budget.acquire().await?;
         let mut request = request.map(Body::from);
         request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static(JSON));
@@ -260,8 +255,9 @@ impl std::fmt::Debug for ApiClient {
     }
 }
 
-fn json(object: &impl Serialize) -> ApiResult<Vec<u8>> {
-    serde_json::to_vec(object).map_err(ApiError::InvalidJson)
+fn with_json(request: Builder, content_type: &str, object: &impl Serialize) -> ApiResult<JsonRequest> {
+    let body = serde_json::to_vec(object).map_err(ApiError::InvalidJson)?;
+    request.header(header::CONTENT_TYPE, content_type).body(body).map_err(ApiError::unreachable)
 }
 
 /// Names the cause. Without this, the user could see the whole body of a response, such as the HTML page of a proxy.

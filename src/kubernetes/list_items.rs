@@ -6,7 +6,7 @@ use serde::Deserialize;
 pub struct ListSplitter {
     max_object_bytes: usize,
     depth: usize,
-    string_state: JsonStringState,
+    state: JsonStringState,
     is_in_items: bool,
     object: Vec<u8>,
     rest: Vec<u8>,
@@ -76,12 +76,10 @@ impl ListSplitter {
     }
 
     fn step(&mut self, byte: u8) {
-        match (self.string_state, byte) {
-            (JsonStringState::Escaped, _) | (JsonStringState::Outside, b'"') => {
-                self.string_state = JsonStringState::Inside
-            }
-            (JsonStringState::Inside, b'\\') => self.string_state = JsonStringState::Escaped,
-            (JsonStringState::Inside, b'"') => self.string_state = JsonStringState::Outside,
+        match (self.state, byte) {
+            (JsonStringState::Escaped, _) | (JsonStringState::Outside, b'"') => self.state = JsonStringState::Inside,
+            (JsonStringState::Inside, b'\\') => self.state = JsonStringState::Escaped,
+            (JsonStringState::Inside, b'"') => self.state = JsonStringState::Outside,
             (JsonStringState::Outside, b'{' | b'[') => {
                 self.depth += 1;
                 // The array of objects is the only one at this depth.

@@ -63,7 +63,6 @@ impl ResourcePath {
         Self(format!("{}/{name}", self.0))
     }
 
-    /// The path of the collection that this object is in.
     pub fn collection(&self) -> Self {
         Self(self.0.rsplit_once('/').map_or("", |(collection, _)| collection).to_owned())
     }
@@ -75,10 +74,8 @@ impl ResourcePath {
 
 /// Accepts DNS names. Names of ClusterTrustBundles may have colons between DNS names.
 fn checked(name: &str) -> Result<&str, ApiError> {
-    if !name.split(':').all(is_dns_name) {
-        return Err(ApiError::InvalidName(name.chars().take(253).collect()));
-    }
-    Ok(name)
+    let is_valid = name.split(':').all(is_dns_name);
+    if is_valid { Ok(name) } else { Err(ApiError::InvalidName(name.chars().take(253).collect())) }
 }
 
 #[cfg(test)]

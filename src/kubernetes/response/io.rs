@@ -71,14 +71,14 @@ impl Default for MemoryBudget {
 }
 
 impl MemoryBudget {
-    pub async fn acquire(&self) -> Result<RequestPermit<'_>, ApiError> {
+    pub async fn acquire(&self) -> ApiResult<RequestPermit<'_>> {
         let permit = self.requests.acquire().await.map_err(ApiError::unreachable)?;
         Ok(RequestPermit { budget: self, _request: permit, large_response: None })
     }
 }
 
 impl RequestPermit<'_> {
-    pub async fn read_object(&mut self, path: &ResourcePath, mut body: Body) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+    pub async fn read_object(&mut self, path: &ResourcePath, mut body: Body) -> ApiResult<Zeroizing<Vec<u8>>> {
         // It may be a Secret. With full capacity the buffer does not grow, which would leave copies in memory.
         let length = usize::try_from(body.size_hint().lower()).unwrap_or_default();
         let mut bytes = Zeroizing::new(Vec::with_capacity(length.min(SMALL_BYTES)));
@@ -98,7 +98,7 @@ impl RequestPermit<'_> {
         &mut self,
         mut body: Body,
         take: &mut (dyn FnMut(T) + Send),
-    ) -> Result<ListMeta, ApiError> {
+    ) -> ApiResult<ListMeta> {
         let mut items = ListSplitter::new(MAX_OBJECT_BYTES);
         let mut skipped: Option<(String, u32)> = None;
         while let Some(frame) = body.frame().await {
@@ -145,8 +145,7 @@ impl WatchStream {
                     if std::mem::take(&mut self.is_skipped) {
                         continue;
                     }
-                    let event: WatchEvent<T> = serde_json::from_slice(&line).map_err(ApiError::InvalidJson)?;
-                    return match event {
+                    return match serde_json::from_slice(&line).map_err(ApiError::InvalidJson)? {
                         WatchEvent::Error(status) => Err(ApiError::from_status(status.code, *status)),
                         event => Ok(Some(event)),
                     };
@@ -172,9 +171,6 @@ pub async fn with_timeout<T>(within: Duration, future: impl Future<Output = ApiR
 
 /// Logs that `count` objects are ignored; `name` is the first of them.
 fn log_too_large(name: &str, count: u32) {
-    tracing::warn!(
-        reason = "ObjectTooLarge",
-        count,
-        "object {name:?} is larger than {MAX_OBJECT_BYTES} bytes and is ignored"
-    );
+    let reason = "ObjectTooLarge";
+    tracing::warn!(reason, count, "object {name:?} is larger than {MAX_OBJECT_BYTES} bytes and is ignored");
 }
