@@ -174,9 +174,7 @@ impl CertificateProvisioner {
                 warnings.push(message);
             }
         }
-        if let Some(failure) = CommandError::from_messages(Exit::ActionRequired, refusals) {
-            return Err(failure);
-        }
+        CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)?;
         let steps = self.install_steps(&bundle, &installed).map_err(CommandError::invalid_input)?;
         Ok(CheckedCertificate { name: name.clone(), bundle, steps, warnings, is_kept })
     }
@@ -198,14 +196,12 @@ impl CertificateProvisioner {
     ) -> Result<(CertificateBundle, bool), CommandError> {
         let Self { source, request, requirements, store_kind: kind, schedule, .. } = self;
         let current = install::read_installed(installed, kind);
-        let mut installed_anchors: Vec<PkiCertificate> =
-            current.iter().flat_map(CertificateBundle::anchors).cloned().collect();
-        installed_anchors.retain(|anchor| now <= anchor.not_after());
+        let anchors = current.iter().flat_map(CertificateBundle::anchors);
+        let installed_anchors: Vec<_> = anchors.filter(|anchor| now <= anchor.not_after()).cloned().collect();
         let trusted = source.current_anchors(request).map_err(|error| CommandError::from_reported(&error))?;
         if let (Some(anchors), Some(keystore)) = (trusted, &installed.keystore) {
             let anchors = [anchors, installed_anchors.clone()].concat();
-            let keystore = keystore.bytes();
-            let kept = install::reusable_bundle(keystore, kind, &anchors, request, requirements, schedule, now);
+            let kept = install::reusable_bundle(keystore.bytes(), kind, &anchors, request, requirements, schedule, now);
             if let Some(bundle) = kept {
                 return Ok((bundle, true));
             }
@@ -259,12 +255,9 @@ fn authorization(inputs: &NodeInputs, peer_listeners: &[&Listener]) -> Principal
         return PrincipalAuthorization::NotChecked;
     }
     let keys = tls_only.flat_map(|one| PRINCIPAL_KEYS.map(|key| [one.property_key(key), key.to_owned()]));
-    match keys.flatten().find(|key| inputs.server_properties.lines.iter().any(|line| line.key == *key)) {
-        Some(key) => PrincipalAuthorization::MappedBy(key),
-        None => {
-            PrincipalAuthorization::SuperUsers(derived_properties::super_users(&inputs.cluster).into_iter().collect())
-        }
-    }
+    let mapping = keys.flatten().find(|key| inputs.server_properties.lines.iter().any(|line| line.key == *key));
+    let super_users = || derived_properties::super_users(&inputs.cluster).into_iter().collect();
+    mapping.map_or_else(|| PrincipalAuthorization::SuperUsers(super_users()), PrincipalAuthorization::MappedBy)
 }
 
 /// Properties that change the principal from the default, `User:` and the subject (BrokerSecurityConfigs).

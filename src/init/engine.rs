@@ -39,9 +39,8 @@ pub fn steps(inputs: &NodeInputs, source: &Path) -> Result<Vec<DiskStep>, Comman
         let found = format!("{} is not the jar of kraftlet's engine", source.display());
         return Err(failure("EngineJarInvalid", found));
     }
-    let run_folder = &inputs.run_folder;
     Ok(vec![
-        DiskStep::CreateDir { path: ssl_engine::report_folder(run_folder), mode: REPORT_FOLDER_MODE },
-        DiskStep::replace(ssl_engine::jar_path(run_folder), bytes.to_vec(), JAR_MODE),
+        DiskStep::CreateDir { path: ssl_engine::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },
+        DiskStep::replace(ssl_engine::jar_path(&inputs.run_folder), bytes.to_vec(), JAR_MODE),
     ])
 }

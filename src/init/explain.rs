@@ -39,13 +39,9 @@ pub struct ExplainArgs {
 pub fn run(args: &ExplainArgs) -> Result<CommandOutput, CommandError> {
     let inputs = inputs::read(&args.inputs)?;
     let path = inputs.run_folder.join("server.properties");
-    let view = ExplainView {
-        changes: changes(&path, &inputs.server_properties.lines),
-        sources: describe_sources(&inputs)?,
-        storage: describe_storage_plan(&inputs),
-        inputs,
-        path,
-    };
+    let changes = path.exists().then(|| changes(&path, &inputs.server_properties.lines));
+    let (sources, storage) = (describe_sources(&inputs)?, describe_storage_plan(&inputs));
+    let view = ExplainView { inputs, path, changes, sources, storage };
     let text = args.output.render(|| view.table(), || view.json());
     Ok(CommandOutput { text, exit_error: view.storage.err() })
 }
@@ -54,8 +50,12 @@ pub fn run(args: &ExplainArgs) -> Result<CommandOutput, CommandError> {
 pub fn render_lines(lines: &[PropertyLine]) -> String {
     let width = lines.iter().map(|line| line.origin.to_string().len()).max().unwrap_or_default();
     let render = |line: &PropertyLine| {
-        let (style, origin) = (origin_style(&line.origin), line.origin.to_string());
-        format!("{style}{origin:<width$}{style:#}  {}\n", line.render())
+        let style = match line.origin {
+            PropertyOrigin::Default => Style::new().dimmed(),
+            PropertyOrigin::Derived => AnsiColor::Cyan.on_default(),
+            PropertyOrigin::Settings(_) | PropertyOrigin::File(_) | PropertyOrigin::Environment(_) => YELLOW,
+        };
+        format!("{style}{:<width$}{style:#}  {}\n", line.origin.to_string(), line.render())
     };
     lines.iter().map(render).collect()
 }
@@ -84,14 +84,11 @@ struct ExplainView {
     storage: Result<Vec<String>, CommandError>,
 }
 
-fn changes(path: &Path, lines: &[PropertyLine]) -> Option<Result<Vec<PropertyDifference>, String>> {
-    if !path.exists() {
-        return None;
-    }
+fn changes(path: &Path, lines: &[PropertyLine]) -> Result<Vec<PropertyDifference>, String> {
     let after: Vec<(String, String)> = lines.iter().map(|line| (line.key.clone(), line.value.clone())).collect();
-    let before = cluster_io::read_no_follow(path).map_err(|error| error_chain(&error));
-    let before = before.and_then(|bytes| properties::parse(&bytes).map_err(|error| error.to_string()));
-    Some(before.map(|before| property_line::differences(&before, &after)))
+    let bytes = cluster_io::read_no_follow(path).map_err(|error| error_chain(&error))?;
+    let before = properties::parse(&bytes).map_err(|error| error.to_string())?;
+    Ok(property_line::differences(&before, &after))
 }
 
 fn describe_sources(inputs: &NodeInputs) -> Result<Vec<(String, String)>, CommandError> {
@@ -116,18 +113,13 @@ fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandErro
 impl ExplainView {
     fn table(&self) -> String {
         let NodeInputs { node, cluster, server_properties, .. } = &self.inputs;
-        let mut text = format!(
-            "{BOLD}{}{BOLD:#}: node {}, {}, Kafka {}\n\n{BOLD}{}{BOLD:#}\n",
-            node.pod,
-            node.node_id,
-            node.pool.roles,
-            cluster.kafka_version,
-            self.path.display()
-        );
+        let (pod, node_id, roles, version) = (&node.pod, node.node_id, node.pool.roles, cluster.kafka_version);
+        let mut text = format!("{BOLD}{pod}{BOLD:#}: node {node_id}, {roles}, Kafka {version}\n\n");
+        text.push_str(&format!("{BOLD}{}{BOLD:#}\n", self.path.display()));
         text.push_str(&render_lines(&server_properties.lines));
-        text.push_str(&render_ignored_lines(&server_properties.lines, cluster.kafka_version));
-        let mut lines = Vec::new();
-        lines.extend(self.inputs.ineffective_variables.iter().map(|names| format!("\nwarning: {names}")));
+        text.push_str(&render_ignored_lines(&server_properties.lines, version));
+        let warnings = self.inputs.ineffective_variables.iter();
+        let mut lines: Vec<String> = warnings.map(|names| format!("\nwarning: {names}")).collect();
         match &self.changes {
             None => lines.push("\nThe file does not exist yet.".to_owned()),
             Some(Err(error)) => lines.push(format!("\nThe file cannot be compared: {error}")),
@@ -174,13 +166,5 @@ impl ExplainView {
             "disks": self.storage.as_deref().unwrap_or_default(),
             "refused": self.storage.as_ref().err().map(ToString::to_string),
         })
-    }
-}
-
-fn origin_style(origin: &PropertyOrigin) -> Style {
-    match origin {
-        PropertyOrigin::Default => Style::new().dimmed(),
-        PropertyOrigin::Derived => AnsiColor::Cyan.on_default(),
-        PropertyOrigin::Settings(_) | PropertyOrigin::File(_) | PropertyOrigin::Environment(_) => YELLOW,
     }
 }

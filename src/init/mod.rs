@@ -47,13 +47,10 @@ pub struct InitArgs {
     engine_jar: PathBuf,
 }
 
-#[derive(Debug)]
-pub struct InitPlan {
-    pub inputs: NodeInputs,
-    pub storage: StoragePlan,
-    pub certificates: Vec<CheckedCertificate>,
-    /// All steps, in their order.
-    pub steps: Vec<DiskStep>,
+struct InitPlan {
+    storage: StoragePlan,
+    certificates: Vec<CheckedCertificate>,
+    steps: Vec<DiskStep>,
 }
 
 /// The properties contain no secrets. All containers of the pod may read them.
@@ -68,34 +65,32 @@ const FOLDER_MODE: u32 = 0o755;
 pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     let begun = Instant::now();
     let inputs = inputs::read(&args.inputs)?;
-    let run_folder = inputs.run_folder.clone();
-    let jar = args.engine_jar.as_path();
-    let (prepared, _lock) = if run_folder.exists() {
-        let lock = lock(&run_folder)?;
-        (plan(inputs, jar)?, lock)
+    let (run_folder, jar) = (&inputs.run_folder, &args.engine_jar);
+    let (_lock, prepared) = if run_folder.exists() {
+        (lock(run_folder)?, plan(&inputs, jar)?)
     } else {
         // Plan first: creating the folder, which is needed for the lock, is already a change.
-        let prepared = plan(inputs, jar)?;
-        apply(&disk_io::create_dir_steps(&run_folder, FOLDER_MODE))?;
-        let lock = lock(&run_folder)?;
+        let prepared = plan(&inputs, jar)?;
+        disk_io::apply(&disk_io::create_dir_steps(run_folder, FOLDER_MODE)).map_err(disk_error)?;
+        let lock = lock(run_folder)?;
         // A concurrent run may have created the folder and finished already. Then the plan is outdated.
         let is_unused = run_folder.read_dir().is_ok_and(|mut entries| entries.next().is_none());
-        if is_unused { (prepared, lock) } else { (plan(prepared.inputs, jar)?, lock) }
+        (lock, if is_unused { prepared } else { plan(&inputs, jar)? })
     };
     check_still_unformatted(&prepared.storage)?;
-    apply(&prepared.steps)?;
-    Ok(summary(&prepared, begun))
+    disk_io::apply(&prepared.steps).map_err(disk_error)?;
+    Ok(summary(&inputs, &prepared, begun))
 }
 
 /// Observes the node and plans all steps. It writes at most: a missing local CA, but only if nothing is refused;
 /// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
 /// cannot be taken back; and a note that the cluster has a leader.
-pub fn plan(inputs: NodeInputs, engine_jar: &Path) -> Result<InitPlan, CommandError> {
-    let wanted = storage::required_storage(&inputs)?;
+fn plan(inputs: &NodeInputs, engine_jar: &Path) -> Result<InitPlan, CommandError> {
+    let wanted = storage::required_storage(inputs)?;
     let found = storage::observe(&wanted);
     let mut errors = Vec::new();
     let needed = inputs.cluster.certificates_of(&inputs.node).into_iter();
-    let provisioners = needed.map(|certificate| CertificateProvisioner::new(&inputs, certificate));
+    let provisioners = needed.map(|certificate| CertificateProvisioner::new(inputs, certificate));
     let (creating_ca, existing_ca): (Vec<_>, Vec<_>) =
         successes(provisioners, &mut errors).into_iter().partition(|provisioner| provisioner.source.would_create_ca());
     let mut certificates = successes(existing_ca.iter().map(CertificateProvisioner::fetch_and_check), &mut errors);
@@ -105,8 +100,8 @@ pub fn plan(inputs: NodeInputs, engine_jar: &Path) -> Result<InitPlan, CommandEr
     let client = installed.map(|checked| certificates::tls_client(&checked.bundle)).transpose()?;
     let is_ca_missing = creating_ca.iter().any(|provisioner| Some(&provisioner.name) == name);
     let client = if is_ca_missing { Err("the local CA does not exist yet") } else { Ok(client.as_ref()) };
-    let engine_steps = successes([engine::steps(&inputs, engine_jar)], &mut errors);
-    let plan = storage::plan(&inputs, &wanted, &found, client);
+    let engine_steps = successes([engine::steps(inputs, engine_jar)], &mut errors);
+    let plan = storage::plan(inputs, &wanted, &found, client);
     if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
         return Err(plan.err().into_iter().fold(error, CommandError::combine));
     }
@@ -119,9 +114,9 @@ pub fn plan(inputs: NodeInputs, engine_jar: &Path) -> Result<InitPlan, CommandEr
     // Also the stores with a kept leaf: the trust anchors may have changed, and the truststore may be missing.
     steps.extend(certificates.iter().flat_map(|checked| checked.steps.iter().cloned()));
     steps.extend(engine_steps.into_iter().flatten());
-    steps.extend(property_file_steps(&inputs));
+    steps.extend(property_file_steps(inputs));
     steps.extend(plan.steps.iter().cloned());
-    Ok(InitPlan { inputs, storage: plan, certificates, steps })
+    Ok(InitPlan { storage: plan, certificates, steps })
 }
 
 /// The successful results. The errors of the others are added to `errors`.
@@ -150,10 +145,6 @@ fn check_still_unformatted(plan: &StoragePlan) -> Result<(), CommandError> {
     Err(CommandError::new(Exit::Retryable, "StorageRefused", message))
 }
 
-fn apply(steps: &[DiskStep]) -> Result<(), CommandError> {
-    disk_io::apply(steps).map_err(disk_error)
-}
-
 fn disk_error(error: DiskError) -> CommandError {
     let exit = if error.is_transient() { Exit::Retryable } else { Exit::ActionRequired };
     CommandError::from_error(exit, error.reason(), &error)
@@ -175,8 +166,8 @@ fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
 }
 
 /// A summary for the container's log.
-fn summary(prepared: &InitPlan, begun: Instant) -> Vec<String> {
-    let NodeInputs { cluster, node, run_folder, .. } = &prepared.inputs;
+fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<String> {
+    let NodeInputs { cluster, node, run_folder, server_properties, .. } = inputs;
     let mut lines = vec![format!(
         "{} is node {} ({}) of cluster {}, Kafka {}",
         node.pod, node.node_id, node.pool.roles, cluster.cluster_id, cluster.kafka_version
@@ -189,14 +180,13 @@ fn summary(prepared: &InitPlan, begun: Instant) -> Vec<String> {
         lines.extend(checked.warnings.iter().map(|warning| format!("warning: {warning}")));
     }
     lines.extend(prepared.storage.directories.iter().map(ToString::to_string));
-    lines.extend(prepared.inputs.ineffective_variables.iter().map(|names| format!("warning: {names}")));
+    lines.extend(inputs.ineffective_variables.iter().map(|names| format!("warning: {names}")));
     lines.extend(prepared.storage.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));
-    lines.extend(kafka_rules::ignored(&prepared.inputs.server_properties.lines, cluster.kafka_version));
-    let (path, count) = (run_folder.join("server.properties"), prepared.inputs.server_properties.lines.len());
+    lines.extend(kafka_rules::ignored(&server_properties.lines, cluster.kafka_version));
+    let (path, count) = (run_folder.join("server.properties"), server_properties.lines.len());
     lines.push(format!("wrote {} ({count} lines) in {} ms", path.display(), begun.elapsed().as_millis()));
-    if let Some(variable) = engine::kafka_environment(&prepared.inputs) {
-        lines.push(format!("Kafka's container needs the environment variable {variable}"));
-    }
+    let variable = engine::kafka_environment(inputs);
+    lines.extend(variable.map(|variable| format!("Kafka's container needs the environment variable {variable}")));
     lines
 }
 

@@ -13,7 +13,6 @@ use crate::disk::step::DiskStep;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::{Endpoint, EndpointTls};
 use crate::kafka::metadata_records::{InitialVoter, MetadataRecord};
-use crate::kafka::node_id::NodeId;
 use crate::kafka::sasl::SaslLogin;
 use crate::kafka::scram::{ScramCredential, ScramMechanism};
 use crate::kafka::uuid::ClusterId;
@@ -47,10 +46,9 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
         Some(template) => render(template)?,
         None => log_dirs.first().cloned().unwrap_or_default(),
     };
-    let pod = node.pod.to_string();
     // `formatEmptyDiskOf` takes precedence. `formed: false` does not prevent a node from waiting if other
     // controllers run already.
-    let formation = if cluster.settings.storage.format_empty_disk_of.contains(&pod) {
+    let formation = if cluster.settings.storage.format_empty_disk_of.contains(&node.pod.to_string()) {
         ClusterFormation::FormedAndLossAccepted
     } else if cluster.settings.formed {
         ClusterFormation::Formed
@@ -124,8 +122,7 @@ pub fn plan_with_responses(
 ) -> Result<StoragePlan, CommandError> {
     // The random directory ids are generated before, so that planning is a pure function.
     let ids: Result<Vec<_>, _> = found.dirs.iter().map(|_| kafka_io::random_directory_id()).collect();
-    let ids = ids.map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))?;
-    let mut ids = ids.into_iter();
+    let mut ids = ids.map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))?.into_iter();
     let fresh_id = || ids.next().expect("there is an id for each directory");
     plan::plan(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
         let failures = refusals.iter().map(CommandError::from_reported);
@@ -177,13 +174,8 @@ fn initial_voters(
     for peer in cluster.nodes(facts.namespace.as_deref()) {
         if let Some(directory_id) = initial.get(&peer.node_id) {
             let (host, port) = cluster.address(&peer, listener)?;
-            voters.push(InitialVoter {
-                node_id: peer.node_id,
-                directory_id: directory_id.uuid(),
-                listener_name: listener.name.clone(),
-                host,
-                port,
-            });
+            let (directory_id, listener_name) = (directory_id.uuid(), listener.name.clone());
+            voters.push(InitialVoter { node_id: peer.node_id, directory_id, listener_name, host, port });
         }
     }
     Ok(Some(InitialVoters::Voters(voters)))
@@ -215,31 +207,20 @@ fn query_controllers(
             // formed, `init` refuses and shows this message.
             (Err(message), _) | (_, Err(message)) => Err(QuorumQueryError::NotRunning(message.clone())),
         };
-        queries.push(query_controller(peer.node_id, endpoint));
+        let query = async move {
+            let response = kafka_io::describe_quorum(&endpoint?, Instant::now() + QUERY_TIMEOUT).await;
+            response.map_err(|error| classify_query_error(&error))
+        };
+        queries.push(async move { QuorumQueryResponse { node_id: peer.node_id, result: query.await } });
     }
     program::block_on(Exit::Retryable, program::run_concurrently(MAX_CONCURRENT, queries))
 }
 
-async fn query_controller(node_id: NodeId, endpoint: Result<Endpoint, QuorumQueryError>) -> QuorumQueryResponse {
-    let result = match endpoint {
-        Ok(endpoint) => kafka_io::describe_quorum(&endpoint, Instant::now() + QUERY_TIMEOUT)
-            .await
-            .map_err(|error| classify_query_error(&error)),
-        Err(error) => Err(error),
-    };
-    QuorumQueryResponse { node_id, result }
-}
-
 /// The login for a listener; `None` if it has no SASL.
 fn login(inputs: &NodeInputs, listener: &Listener) -> Result<Option<SaslLogin>, String> {
-    match (listener.security_protocol.has_sasl(), &inputs.login) {
-        (false, _) => Ok(None),
-        (true, Some(login)) => Ok(Some(login.clone())),
-        (true, None) => {
-            let name = &listener.name;
-            Err(format!("not queried: listener {name} needs a SASL login, and the settings have no `agent.sasl`"))
-        }
-    }
+    let name = &listener.name;
+    let missing = || format!("not queried: listener {name} needs a SASL login, and the settings have no `agent.sasl`");
+    listener.security_protocol.has_sasl().then(|| inputs.login.clone().ok_or_else(missing)).transpose()
 }
 
 /// The TLS parameters for `host`; `None` for a plaintext listener. One with TLS is never queried in plaintext.
