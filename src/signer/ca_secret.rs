@@ -63,7 +63,7 @@ pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
         return Err(ReportedError::new("CaSecretNotLabeled", message));
     }
     let missing = |key| ReportedError::new("CaSecretIncomplete", format!("Secret {name} has no {key}"));
-    let key = private_key(secret, "tls.key")?.ok_or_else(|| missing("tls.key"))?;
+    let key = parse_value(secret, "tls.key", "private key", PrivateKey::from_pem)?.ok_or_else(|| missing("tls.key"))?;
     let mut chain = certificates(secret, "tls.crt")?.into_iter();
     let certificate = chain.next().ok_or_else(|| missing("tls.crt"))?;
     let ca = CertificateAuthority::new(certificate.clone(), key).map_err(|error| {
@@ -124,18 +124,15 @@ pub fn with_next_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret
 /// Lets the next CA sign. The current one stays trusted until its last leaf has expired.
 pub fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementState, now: SystemTime) -> CaSecret {
     let mut old = secret.data.remove("tls.crt").map(|pem| pem.expose().to_vec()).unwrap_or_default();
-    if let Some(older) = secret.data.remove("old.crt") {
-        old.extend_from_slice(older.expose());
-    }
+    old.extend_from_slice(secret.data.remove("old.crt").unwrap_or_default().expose());
     secret.data.insert("old.crt".to_owned(), SecretBytes::new(old));
     for (from, to) in [("next.crt", "tls.crt"), ("next.key", "tls.key")] {
         if let Some(value) = secret.data.remove(from) {
             secret.data.insert(to.to_owned(), value);
         }
     }
-    for annotation in [NEXT_TRUSTED_SINCE, LEAVES_UNTIL] {
-        secret.metadata.annotations.remove(annotation);
-    }
+    secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
+    secret.metadata.annotations.remove(LEAVES_UNTIL);
     with_time(secret, OLD_UNTIL, state.leaves_until.max(state.old_until).unwrap_or(now))
 }
 
@@ -146,8 +143,7 @@ pub fn without_old_cas(mut secret: CaSecret) -> CaSecret {
 }
 
 fn put_ca(secret: &mut CaSecret, name: &str, ca: &CertificateAuthority) {
-    let certificate = stores::certificate_pem(ca.certificate());
-    secret.data.insert(format!("{name}.crt"), SecretBytes::new(certificate));
+    secret.data.insert(format!("{name}.crt"), SecretBytes::new(stores::certificate_pem(ca.certificate())));
     let mut key = stores::keystore_pem(ca.key(), []);
     secret.data.insert(format!("{name}.key"), SecretBytes::new(std::mem::take(&mut *key)));
 }
@@ -169,16 +165,12 @@ fn time_annotation(secret: &CaSecret, annotation: &str, fallback: Option<SystemT
 /// certificate: then another CA is created in its place.
 fn next_certificate(secret: &CaSecret) -> Option<Certificate> {
     let certificate = certificates(secret, "next.crt").ok()?.into_iter().next()?;
-    let key = private_key(secret, "next.key").ok()??;
+    let key = PrivateKey::from_pem(secret.data.get("next.key")?.expose()).ok()?;
     CertificateAuthority::new(certificate.clone(), key).is_ok().then_some(certificate)
 }
 
 fn certificates(secret: &CaSecret, key: &str) -> Result<Vec<Certificate>, ReportedError> {
     Ok(parse_value(secret, key, "certificate", chain::parse_public_pem)?.unwrap_or_default())
-}
-
-fn private_key(secret: &CaSecret, key: &str) -> Result<Option<PrivateKey>, ReportedError> {
-    parse_value(secret, key, "private key", PrivateKey::from_pem)
 }
 
 fn parse_value<T>(

@@ -39,9 +39,8 @@ pub fn configured_certificate(
 ) -> Result<ConfiguredCertificate, SignerRefusal> {
     let refused = |reason, message: String| SignerRefusal::new(RefusalKind::Misconfigured, reason, message);
     let shown_name: String = certificate.chars().take(63).collect();
-    let found = cluster.certificates.get(certificate).ok_or_else(|| {
-        refused("CertificateUnknown", format!("the settings have no certificate called {shown_name:?}"))
-    })?;
+    let unknown = || refused("CertificateUnknown", format!("the settings have no certificate called {shown_name:?}"));
+    let found = cluster.certificates.get(certificate).ok_or_else(unknown)?;
     let (is_expected, want) = match origin {
         CertificateRequestOrigin::Pod => (matches!(found.source, ConfiguredSource::Signer(_)), "signer"),
         CertificateRequestOrigin::Kubelet(signer_name) => (
@@ -65,14 +64,9 @@ pub fn configured_certificate(
     let spec = LeafSpec::for_node(cluster, &node, found).map_err(|error| {
         refused(error.reason(), "the names of the certificate cannot be determined".to_owned()).with_source(error)
     })?;
-    Ok(ConfiguredCertificate {
-        name: certificate.to_owned(),
-        spec,
-        renew_point: found.renew_point,
-        ca: CaOwner::Cluster { namespace, cluster: cluster.settings.name.clone() },
-        pod,
-        service: node.pool.service,
-    })
+    let ca = CaOwner::Cluster { namespace, cluster: cluster.settings.name.clone() };
+    let (name, renew_point) = (certificate.to_owned(), found.renew_point);
+    Ok(ConfiguredCertificate { name, spec, renew_point, ca, pod, service: node.pool.service })
 }
 
 pub fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyRequest) -> Result<(), SignerRefusal> {

@@ -1,13 +1,17 @@
 //! Issues certificates: identifies the pod, reads its settings, and signs.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
+use prometheus_client::encoding::text;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 
-use crate::certificates::signer_api::{SignerApiResponse, TOKEN_AUDIENCE};
+use crate::certificates::signer_api::{NOT_LEADING, SignerApiResponse, TOKEN_AUDIENCE};
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
 use crate::error_chain::error_chain;
@@ -44,7 +48,7 @@ pub struct SigningService {
     limits: Mutex<SignerRateLimits>,
     /// Whether a pod's token is accepted from any address, for networks that rewrite source addresses.
     pub accepts_any_address: bool,
-    counts: Mutex<BTreeMap<&'static str, u64>>,
+    responses: Family<[(&'static str, &'static str); 1], Counter>,
 }
 
 #[derive(Debug)]
@@ -87,8 +91,8 @@ impl Default for SignerRateLimits {
 
 impl SigningService {
     pub fn new(ca_store: Arc<CaStore>, leadership: Leadership, limits: SignerRateLimits) -> Self {
-        let (limits, settings_cache, counts) = (Mutex::new(limits), Mutex::default(), Mutex::default());
-        Self { ca_store, leadership, settings_cache, limits, accepts_any_address: false, counts }
+        let (limits, settings_cache, responses) = (Mutex::new(limits), Mutex::default(), Family::default());
+        Self { ca_store, leadership, settings_cache, limits, accepts_any_address: false, responses }
     }
 
     pub fn is_leader(&self) -> bool {
@@ -96,12 +100,14 @@ impl SigningService {
     }
 
     pub fn metrics(&self) -> String {
-        let mut text = "# TYPE kraftlet_signer_responses_total counter\n".to_owned();
-        for (reason, count) in lock(&self.counts).iter() {
-            text.push_str(&format!("kraftlet_signer_responses_total{{reason=\"{reason}\"}} {count}\n"));
-        }
-        let leads = u8::from(self.is_leader());
-        text + &format!("# TYPE kraftlet_signer_is_leader gauge\nkraftlet_signer_is_leader {leads}\n")
+        let mut metrics = Registry::default();
+        metrics.register("kraftlet_signer_responses", "Responses by reason", self.responses.clone());
+        let is_leader = ConstGauge::new(i64::from(self.is_leader()));
+        metrics.register("kraftlet_signer_is_leader", "Whether this replica is the leader: 1 or 0", is_leader);
+        let mut written = String::new();
+        // Writing to a string cannot fail.
+        let _ = text::encode(&mut written, &metrics);
+        written
     }
 
     /// Issues a certificate for the key in `csr` to the pod that the token identifies; without `csr`, only the
@@ -141,13 +147,11 @@ impl SigningService {
 
     /// Returns the patch of the status of a kubelet's request, or an error if the request has to be tried again.
     pub async fn decide_pod_certificate(&self, request: &PodCertificateRequest) -> Result<Value, RefusalKind> {
-        let claim = request.claim();
+        let (claim, now) = (request.claim(), SystemTime::now());
         let mut has_started = false;
         let sign = async {
-            if !self.is_leader() {
-                return Err(SignerRefusal::not_leader());
-            }
-            lock(&self.limits).namespace.acquire(&claim.namespace, SystemTime::now()).map_err(rate_limited)?;
+            self.check_leader()?;
+            lock(&self.limits).namespace.acquire(&claim.namespace, now).map_err(rate_limited)?;
             let pod = self.pod(&claim).await?;
             // An invented request has an invented uid: only uids of existing pods take room in the table.
             if pod.metadata.uid != claim.uid {
@@ -159,33 +163,26 @@ impl SigningService {
             let origin = CertificateRequestOrigin::Kubelet(&self.ca_store.signer_name);
             let wanted = self.configured_certificate(&claim, pod, request.certificate_name(), origin).await?;
             let (leaf, issuer) = self.issue(&wanted, &csr, Some(request.max_lifetime())).await?;
-            Ok((issuer.chain_pem(&leaf), leaf.validity(), wanted.renew_point))
+            let chain_pem = issuer.chain_pem(&leaf);
+            Ok(pod_certificate_request::issued_status(&chain_pem, leaf.validity(), wanted.renew_point, now))
         };
-        let now = SystemTime::now();
-        match sign.await {
-            Ok((chain_pem, dates, renew_point)) => {
-                Ok(pod_certificate_request::issued_status(&chain_pem, dates, renew_point, now))
+        sign.await.or_else(|refusal| {
+            // A pod that does not exist has no Events: its refusal is an Event of the request.
+            let (name, uid) = (request.metadata.name.clone(), request.metadata.uid.clone());
+            self.report_refused(&claim, Some(InvolvedObject::PodCertificateRequest { name, uid }), &refusal);
+            // After a denial, a kubelet never requests again. So only what can never succeed is denied, and
+            // never a refresh: the pod continues with the certificate that it has.
+            if refusal.kind.is_final() && !has_started {
+                return Ok(pod_certificate_request::denied_status(refusal.reason(), &error_chain(&refusal), now));
             }
-            Err(refusal) => {
-                // A pod that does not exist has no Events: its refusal is an Event of the request.
-                let (name, uid) = (request.metadata.name.clone(), request.metadata.uid.clone());
-                self.report_refused(&claim, Some(InvolvedObject::PodCertificateRequest { name, uid }), &refusal);
-                // After a denial, a kubelet never requests again. So only what can never succeed is denied, and
-                // never a refresh: the pod continues with the certificate that it has.
-                if refusal.kind.is_final() && !has_started {
-                    return Ok(pod_certificate_request::denied_status(refusal.reason(), &error_chain(&refusal), now));
-                }
-                Err(refusal.kind)
-            }
-        }
+            Err(refusal.kind)
+        })
     }
 
     /// Identifies the pod by its token. The API server reviews it last, so that invalid requests cost it little: after
     /// the claims in the token, the rate of the source address, and tokens that were rejected before.
     async fn authenticate(&self, token: Option<&str>, from: IpAddr) -> Result<PodClaim, SignerRefusal> {
-        if !self.is_leader() {
-            return Err(SignerRefusal::not_leader());
-        }
+        self.check_leader()?;
         let refused = |reason, message: String| SignerRefusal::new(RefusalKind::NotAuthenticated, reason, message);
         let want = "want Authorization: Bearer and a token for the audience kraftlet-signer";
         let token = token.ok_or_else(|| refused("TokenMissing", format!("the request has no token; {want}")))?;
@@ -209,6 +206,11 @@ impl SigningService {
         })
     }
 
+    fn check_leader(&self) -> Result<(), SignerRefusal> {
+        let refusal = || SignerRefusal::new(RefusalKind::NotLeader, NOT_LEADING, "this replica is not the leader");
+        self.is_leader().then_some(()).ok_or_else(refusal)
+    }
+
     fn limit_pod(&self, key: &str) -> Result<(), SignerRefusal> {
         lock(&self.limits).pod.acquire(key, SystemTime::now()).map_err(rate_limited)
     }
@@ -219,23 +221,20 @@ impl SigningService {
             "kind": "TokenReview",
             "spec": {"token": token, "audiences": [TOKEN_AUDIENCE]},
         });
-        let place = Resource::TOKEN_REVIEWS.all();
-        let review: TokenReview =
-            self.ca_store.api.create(&place, &review).await.map_err(SignerRefusal::api_error("the TokenReview"))?;
-        PodClaim::from_token_review(review.status)
+        let created = self.ca_store.api.create::<TokenReview>(&Resource::TOKEN_REVIEWS.all(), &review).await;
+        PodClaim::from_token_review(created.map_err(SignerRefusal::api_error("the TokenReview"))?.status)
     }
 
     async fn pod(&self, claim: &PodClaim) -> Result<SignerPod, SignerRefusal> {
         let place = Resource::PODS.named(&claim.namespace, &claim.pod).map_err(|_| claim.pod_not_found())?;
-        let found = self.ca_store.api.find(&place).await.map_err(|error| match error {
+        match self.ca_store.api.find(&place).await {
             // Refused like a pod that does not exist. Otherwise the request would be tried again without end.
-            ApiError::TooLarge { .. } => {
+            Err(error @ ApiError::TooLarge { .. }) => {
                 let message = "the pod cannot be read";
-                SignerRefusal::new(RefusalKind::PodNotFound, "ObjectTooLarge", message).with_source(error)
+                Err(SignerRefusal::new(RefusalKind::PodNotFound, "ObjectTooLarge", message).with_source(error))
             }
-            error => SignerRefusal::api_error("the pod")(error),
-        });
-        found?.ok_or_else(|| claim.pod_not_found())
+            found => found.map_err(SignerRefusal::api_error("the pod"))?.ok_or_else(|| claim.pod_not_found()),
+        }
     }
 
     async fn settings(&self, namespace: &str, config_map: &str) -> Result<Arc<Cluster>, SignerRefusal> {
@@ -245,13 +244,8 @@ impl SigningService {
             refused("SettingsMissing", message)
         };
         let place = Resource::CONFIG_MAPS.named(namespace, config_map).map_err(|_| missing())?;
-        let found: Option<SettingsConfigMap> = self
-            .ca_store
-            .api
-            .find(&place)
-            .await
-            .map_err(SignerRefusal::api_error("the ConfigMap with the settings"))?;
-        let found = found.ok_or_else(missing)?;
+        let found = self.ca_store.api.find::<SettingsConfigMap>(&place).await;
+        let found = found.map_err(SignerRefusal::api_error("the ConfigMap with the settings"))?.ok_or_else(missing)?;
         let version = format!("{}/{}", found.metadata.uid, found.metadata.resource_version);
         let key = (namespace.to_owned(), config_map.to_owned());
         if let Some(cluster) = lock(&self.settings_cache).get(&key, &version) {
@@ -309,9 +303,7 @@ impl SigningService {
         let request = LeafRequest { public_key_info, common_name, hosts, lifetime, backdated_by };
         let serial = random_serial()?;
         // Checked last, immediately before signing.
-        if !self.is_leader() {
-            return Err(SignerRefusal::not_leader());
-        }
+        self.check_leader()?;
         let leaf = issuer.ca.sign(&request, serial, SystemTime::now())?;
         // The CA may expire earlier. A certificate that is not returned is not in the audit log.
         if leaf.validity().lifetime() < min_lifetime {
@@ -390,7 +382,7 @@ impl SigningService {
     }
 
     fn count(&self, reason: &'static str) {
-        *lock(&self.counts).entry(reason).or_default() += 1;
+        self.responses.get_or_create(&[("reason", reason)]).inc();
     }
 }
 

@@ -98,10 +98,10 @@ pub struct SignerArgs {
 
 /// A connection takes about 40 KiB with TLS; a pod closes it after one request.
 ///
-/// These bounds keep the signer below the 80Mi of manifests/chart/objects/signer.yaml, whatever tenants write: 10 MiB for
-/// the process, 7 for connections with their bodies, 16 for their buffers in the kernel, 27 for responses of the API server while they are read and
-/// parsed ([`crate::kubernetes::response::io`]), 6 for open requests of kubelets ([`pod_certificates`]), 5 for parsed
-/// settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
+/// These bounds keep the signer below the 80Mi of manifests/chart/objects/signer.yaml, whatever tenants write: 10 MiB
+/// for the process, 7 for connections with their bodies, 16 for their buffers in the kernel, 27 to read and parse
+/// responses of the API server ([`crate::kubernetes::response::io`]), 6 for open requests of kubelets
+/// ([`pod_certificates`]), 5 for parsed settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
 pub const BOUNDS: ConnectionLimits =
     ConnectionLimits { connections: 128, body_bytes: csr::MAX_BYTES, all_body_bytes: 128 * csr::MAX_BYTES };
 
@@ -202,16 +202,12 @@ async fn maintain_cas(ca_store: &CaStore, mut leadership: Leadership, schedule: 
         leadership.wait_until(true).await;
         ca_store.clear_cache();
         while leadership.is_leader() {
-            let pause = match ca_store.maintain_all().await {
-                Ok(()) => {
-                    logged.clear();
-                    interval
-                }
-                Err(refusal) => {
-                    logged.warn("cannot check the CAs", refusal.reason(), &refusal);
-                    RETRY_INTERVAL
-                }
-            };
+            let result = ca_store.maintain_all().await;
+            match &result {
+                Ok(()) => logged.clear(),
+                Err(refusal) => logged.warn("cannot check the CAs", refusal.reason(), refusal),
+            }
+            let pause = if result.is_ok() { interval } else { RETRY_INTERVAL };
             // Ends early if this replica is no longer the leader.
             let _ = timeout(pause, leadership.wait_until(false)).await;
         }

@@ -149,8 +149,7 @@ pub fn relevant_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
 
 impl PodStatus {
     pub fn addresses(&self) -> Vec<IpAddr> {
-        let addresses = self.pod_ips.iter().map(|one| &one.ip).chain([&self.pod_ip]);
-        addresses.filter_map(|ip| ip.parse().ok()).collect()
+        self.pod_ips.iter().map(|one| &one.ip).chain([&self.pod_ip]).filter_map(|ip| ip.parse().ok()).collect()
     }
 }
 

@@ -152,11 +152,8 @@ fn truncated_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, 
 /// The lifetime of a certificate, counted from now. The settings want `lifetime`, and the kubelet permits `most`
 /// with the backdating; `None` if that is below the minimum.
 pub fn permitted_lifetime(lifetime: Duration, most: Duration) -> Option<Duration> {
-    if most < MIN_LIFETIME {
-        return None;
-    }
-    let whole = lifetime.saturating_add(BACKDATED_BY).clamp(MIN_LIFETIME, most);
-    whole.checked_sub(BACKDATED_BY)
+    let whole = lifetime.saturating_add(BACKDATED_BY).max(MIN_LIFETIME).min(most);
+    (whole >= MIN_LIFETIME).then(|| whole - BACKDATED_BY)
 }
 
 /// When the kubelet should begin the refresh: early enough for the renew point, as far as Kubernetes permits.

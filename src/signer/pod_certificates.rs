@@ -191,9 +191,7 @@ impl PodCertificateRequestQueue {
     fn start_attempts(&mut self, service: &Arc<SigningService>) {
         let room = MAX_CONCURRENT.saturating_sub(self.in_progress.len());
         for one in due_in_turn(&mut self.open, Instant::now()).into_iter().take(room) {
-            let (service, request) = (Arc::clone(service), Arc::clone(&one.request));
-            let task = self.in_progress.spawn(async move { attempt(&service, &request).await });
-            one.task = Some(task.id());
+            one.task = Some(self.in_progress.spawn(attempt(Arc::clone(service), Arc::clone(&one.request))).id());
         }
     }
 
@@ -240,8 +238,8 @@ fn key(request: &PodCertificateRequest) -> PodCertificateRequestKey {
 }
 
 /// Writes the status of a request, or returns why it has to be tried again.
-async fn attempt(service: &SigningService, request: &PodCertificateRequest) -> Result<(), RefusalKind> {
-    let status = service.decide_pod_certificate(request).await?;
+async fn attempt(service: Arc<SigningService>, request: Arc<PodCertificateRequest>) -> Result<(), RefusalKind> {
+    let status = service.decide_pod_certificate(&request).await?;
     let (namespace, name) = (&request.metadata.namespace, &request.metadata.name);
     let place = Resource::POD_CERTIFICATE_REQUESTS.named(namespace, name).map_err(|_| RefusalKind::NotPermitted)?;
     match service.ca_store.api.patch(&place.subresource("status"), &status).await {

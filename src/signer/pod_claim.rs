@@ -67,10 +67,8 @@ pub fn check_claims(token: &str, now: SystemTime) -> Result<(), &'static str> {
         return Err("it is for another audience");
     }
     let latest = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(exp));
-    match latest.and_then(|at| at.checked_add(MAX_CLOCK_SKEW)) {
-        Some(latest) if latest < now => Err("it has expired"),
-        Some(_) | None => Ok(()),
-    }
+    let has_expired = latest.and_then(|at| at.checked_add(MAX_CLOCK_SKEW)).is_some_and(|latest| latest < now);
+    if has_expired { Err("it has expired") } else { Ok(()) }
 }
 
 impl PodClaim {

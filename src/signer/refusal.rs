@@ -4,7 +4,6 @@ use std::error::Error;
 
 use http::StatusCode;
 
-use crate::certificates::signer_api;
 use crate::kubernetes::error::ApiError;
 use crate::pki::io::PkiError;
 use crate::pki::sign::SignError;
@@ -52,10 +51,6 @@ impl SignerRefusal {
     /// A token that a TokenReview did not accept.
     pub fn rejected_token(error: &str) -> Self {
         Self::new(RefusalKind::NotAuthenticated, "TokenInvalid", format!("the API server rejected the token: {error}"))
-    }
-
-    pub fn not_leader() -> Self {
-        Self::new(RefusalKind::NotLeader, signer_api::NOT_LEADING, "this replica is not the leader")
     }
 
     /// For errors of the API server; `what` is the object that was accessed.

@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::certificates::signer_api::{SIGN_PATH, SignerApiRefusal, TRUST_PATH};
 use crate::error_chain::error_chain;
 use crate::health::connections::io::{Caller, HttpResponse};
+use crate::health::metrics;
 use crate::program::https_server::{response, text_response};
 use crate::signer::io::SigningService;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
@@ -29,10 +30,11 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
         }
         // Also ready: it may become the leader, and it answers pods that it is not, so that they try the other one.
         (&Method::GET, "/readyz") => text_response(StatusCode::OK, "another replica is the leader\n"),
-        (&Method::GET, "/metrics") => text_response(StatusCode::OK, service.metrics()),
+        (&Method::GET, "/metrics") => response(StatusCode::OK, metrics::CONTENT_TYPE, service.metrics()),
         (&Method::POST, SIGN_PATH) | (&Method::GET, TRUST_PATH) => {
             let csr = (head.method == Method::POST).then_some(&*body);
-            render_result(service.respond(token, from, certificate, csr).await)
+            let result = service.respond(token, from, certificate, csr).await;
+            result.map_or_else(|refusal| refused(&refusal), |signed| json(StatusCode::OK, &signed))
         }
         (_, SIGN_PATH | TRUST_PATH) => {
             render_refusal(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", "want POST /v1/sign or GET /v1/trust")
@@ -46,17 +48,12 @@ fn certificate_name(query: &str) -> &str {
     query.split('&').find_map(|pair| pair.strip_prefix("certificate=")).unwrap_or("node")
 }
 
-fn render_result(result: Result<impl Serialize, SignerRefusal>) -> HttpResponse {
-    match result {
-        Ok(signed) => json(StatusCode::OK, &signed),
-        Err(refusal) => {
-            let mut answer = render_refusal(refusal.kind.http_status(), refusal.reason(), &error_chain(&refusal));
-            if let RefusalKind::RateLimited { after_s } = refusal.kind {
-                answer.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(after_s));
-            }
-            answer
-        }
+fn refused(refusal: &SignerRefusal) -> HttpResponse {
+    let mut answer = render_refusal(refusal.kind.http_status(), refusal.reason(), &error_chain(refusal));
+    if let RefusalKind::RateLimited { after_s } = refusal.kind {
+        answer.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(after_s));
     }
+    answer
 }
 
 fn render_refusal(status: StatusCode, reason: &str, message: &str) -> HttpResponse {

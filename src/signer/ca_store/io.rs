@@ -142,10 +142,8 @@ impl CaStore {
     /// user-provided CAs. Only the leader may call this.
     pub async fn maintain_all(&self) -> Result<(), SignerRefusal> {
         for secret in self.list_ca_secrets().await? {
-            let has_ca = secret.data.contains_key("tls.crt");
-            let Some(owner) = CaOwner::from_secret_name(&secret.metadata.name).filter(|_| has_ca) else {
-                continue;
-            };
+            let owner = CaOwner::from_secret_name(&secret.metadata.name);
+            let Some(owner) = owner.filter(|_| secret.data.contains_key("tls.crt")) else { continue };
             let _lock = self.lock_owner(&owner).await;
             // A user may have deleted the published objects.
             lock(&self.cache).remove(&owner);
@@ -155,8 +153,7 @@ impl CaStore {
                     tracing::debug!("CA {owner} is kept, but its namespace no longer exists");
                 }
                 Err(refusal) => {
-                    let causes = error_chain(&refusal);
-                    tracing::warn!(reason = refusal.reason(), "cannot maintain CA {owner}: {causes}");
+                    tracing::warn!(reason = refusal.reason(), "cannot maintain CA {owner}: {}", error_chain(&refusal));
                 }
             }
         }
@@ -268,16 +265,15 @@ impl CaStore {
     fn check_full_namespaces(&self, owner: &CaOwner) -> Result<(), SignerRefusal> {
         let mut full = lock(&self.full_namespaces);
         full.retain(|_, at| at.elapsed() < CACHE_TTL);
-        match owner {
-            CaOwner::Cluster { namespace, .. } if full.contains_key(namespace) => {
-                let message = format!(
-                    "namespace {namespace} has {MAX_CAS_PER_NAMESPACE} CAs, which is the maximum; delete the Secrets \
-                     <namespace>.<cluster> of former clusters"
-                );
-                Err(SignerRefusal::new(RefusalKind::Misconfigured, "CaLimitExceeded", message))
-            }
-            CaOwner::Cluster { .. } | CaOwner::Signer => Ok(()),
+        if let CaOwner::Cluster { namespace, .. } = owner
+            && full.contains_key(namespace)
+        {
+            let advice = "delete the Secrets <namespace>.<cluster> of former clusters";
+            let message =
+                format!("namespace {namespace} has {MAX_CAS_PER_NAMESPACE} CAs, which is the maximum; {advice}");
+            return Err(SignerRefusal::new(RefusalKind::Misconfigured, "CaLimitExceeded", message));
         }
+        Ok(())
     }
 
     fn new_ca(&self, owner: &CaOwner) -> Result<CertificateAuthority, SignerRefusal> {
@@ -294,7 +290,6 @@ impl CaStore {
         Resource::SECRETS.named(&self.namespace, name).map_err(SignerRefusal::api_error(CA_SECRET))
     }
 
-    /// What the signer issues with this CA.
     pub fn policy(&self, issuer: &IssuingCa) -> ClusterSigningPolicy {
         ClusterSigningPolicy::new(self.max_leaf_lifetime, issuer.origin(), &issuer.allowed_names)
     }

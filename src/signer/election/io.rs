@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::inject::annotations::SIGNER_LEASE;
-use crate::kubernetes::error::ApiError;
+use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::Resource;
@@ -30,7 +30,6 @@ pub struct LeaseCandidate {
     api: ApiClient,
     election: LeaseElection,
     leads_until: watch::Sender<Option<Instant>>,
-    logged: LoggedReasons,
 }
 
 /// Without the metadata that is not needed here, such as `managedFields`.
@@ -65,19 +64,16 @@ impl Leadership {
 
 impl LeaseCandidate {
     pub fn new(api: ApiClient, name: &str) -> (Self, Leadership) {
-        let (leads, leading) = watch::channel(None);
-        let (election, logged) = (LeaseElection::new(name), LoggedReasons::default());
-        (Self { api, election, leads_until: leads, logged }, Leadership(leading))
+        let (leads_until, leadership) = watch::channel(None);
+        (Self { api, election: LeaseElection::new(name), leads_until }, Leadership(leadership))
     }
 
     pub async fn run(&mut self) {
+        let mut logged = LoggedReasons::default();
         loop {
             let started_at = Instant::now();
             let turn = with_timeout(ATTEMPT_TIMEOUT, self.try_to_lead()).await;
-            if turn.is_ok() {
-                self.logged.clear();
-            }
-            match turn {
+            match turn.inspect(|_| logged.clear()) {
                 Ok(true) => {
                     if !self.leads_until.borrow().is_some_and(|until| started_at < until) {
                         tracing::info!(reason = "LeadershipAcquired", "this replica is the leader");
@@ -86,7 +82,7 @@ impl LeaseCandidate {
                 }
                 Ok(false) => self.stop_leading("another replica is"),
                 // It stays the leader until `RENEW_DEADLINE` after its last renewal.
-                Err(error) => self.logged.warn("cannot renew the Lease", error.reason(), &error),
+                Err(error) => logged.warn("cannot renew the Lease", error.reason(), &error),
             }
             sleep(RETRY_PERIOD).await;
         }
@@ -109,7 +105,7 @@ impl LeaseCandidate {
     }
 
     /// Reads the Lease and writes it if this replica may lead. Returns whether it is the leader.
-    async fn try_to_lead(&mut self) -> Result<bool, ApiError> {
+    async fn try_to_lead(&mut self) -> ApiResult<bool> {
         let namespace = self.api.namespace();
         let place = Resource::LEASES.named(namespace, SIGNER_LEASE)?;
         let found: Option<Lease> = self.api.find(&place).await?;
@@ -118,7 +114,7 @@ impl LeaseCandidate {
         let Some(spec) = self.election.next_spec(&spec, Instant::now(), MicroTime(Timestamp::now())) else {
             return Ok(false);
         };
-        let written: Result<Lease, ApiError> = if exists {
+        let written: ApiResult<Lease> = if exists {
             self.api.replace(&place, &Lease { metadata, spec }).await
         } else {
             let metadata = ObjectMeta::named(namespace, SIGNER_LEASE);
