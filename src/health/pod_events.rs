@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
-use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, HealthCondition, RenewalOutcome, Snapshot};
+use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, HealthCondition, RenewalSuccess, Snapshot};
 use crate::health::text::{BoundedText, ReasonText, rfc3339};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,13 +64,14 @@ fn renewal_event(before: Option<&Snapshot>, now: &Snapshot, certificate: &Certif
     if previous.and_then(|previous| previous.last_renewal.as_ref()) == Some(outcome) {
         return None;
     }
-    let event_type = match outcome.reason.as_str() {
-        RenewalOutcome::RENEWED | RenewalOutcome::LISTENERS_RENEWED if before.is_some() => EventType::Normal,
-        RenewalOutcome::RENEWED | RenewalOutcome::LISTENERS_RENEWED | RenewalOutcome::VERIFIED => return None,
-        reason => {
+    let event_type = match outcome.success() {
+        Some(RenewalSuccess::Renewed | RenewalSuccess::ListenersRenewed) if before.is_some() => EventType::Normal,
+        Some(RenewalSuccess::Renewed | RenewalSuccess::ListenersRenewed | RenewalSuccess::Verified) => return None,
+        None => {
             let same_reason = now.conditions.iter().filter(|one| one.reason == outcome.reason);
             let since = same_reason.map(|one| one.since).min().unwrap_or(outcome.ended_at);
-            if may_be_kafka_restart(reason, outcome.ended_at.duration_since(since).unwrap_or_default()) {
+            let lasted = outcome.ended_at.duration_since(since).unwrap_or_default();
+            if may_be_kafka_restart(outcome.reason.as_str(), lasted) {
                 return None;
             }
             EventType::Warning

@@ -13,7 +13,7 @@ use crate::cluster::settings::ReloadSetting;
 use crate::health::order::OrderStatus;
 use crate::health::text::{BoundedText, ReasonText};
 use crate::kafka::node_id::NodeId;
-use crate::named_enum::named_enum;
+use crate::named_enum::{NamedEnum, named_enum};
 use crate::pki::certificate::{Certificate as X509, Fingerprint};
 use crate::quorum::json_format;
 use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, StartupProgress, StopDecision};
@@ -158,6 +158,17 @@ pub struct RenewalOutcome {
     #[serde(default, rename = "verifyDurationMs", with = "json_format")]
     pub verify_duration: Option<Duration>,
 }
+
+/// The outcomes of a renewal that are no failure. Each prints as its reason.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RenewalSuccess {
+    Renewed,
+    ListenersRenewed,
+    Verified,
+}
+
+named_enum!(RenewalSuccess: Renewed = RenewalOutcome::RENEWED, ListenersRenewed = RenewalOutcome::LISTENERS_RENEWED,
+    Verified = RenewalOutcome::VERIFIED);
 
 /// The trust anchors of a certificate, and the progress of a CA rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -334,6 +345,11 @@ impl RenewalOutcome {
     pub const LISTENERS_RENEWED: &'static str = "ListenersRenewed";
     /// The reason if the previous leaf was verified instead of renewed.
     pub const VERIFIED: &'static str = "LeafVerified";
+
+    /// `None` if the renewal has failed or must wait.
+    pub fn success(&self) -> Option<RenewalSuccess> {
+        RenewalSuccess::from_name(self.reason.as_str())
+    }
 }
 
 impl InstalledLeaf {
