@@ -41,10 +41,8 @@ pub fn render(cluster: &BoundedText, nodes: &[PodResponse], missing: &MissingPod
         page.raw("<tr><th scope=row>").text(pod).raw("<small>");
         match response {
             Ok(snapshot) => node_cells(&mut page, snapshot, now),
-            Err(error) => {
-                page.mark((DisplayLevel::Bad, "no response")).raw("</small></th><td>").small(error);
-            }
-        }
+            Err(error) => page.mark((DisplayLevel::Bad, "no response")).raw("</small></th><td>").small(error),
+        };
         page.raw("</td></tr>");
     }
     page.raw("</tbody></table>").more(nodes.len().saturating_sub(MAX_NODES)).raw("</section></main>");
@@ -101,13 +99,12 @@ fn tiles(page: &mut Html, nodes: &[PodResponse], now: SystemTime) {
     }
     let pending = snapshots(nodes).filter(|one| one.is_restart_pending()).count();
     if pending > 0 {
-        let note = "their settings have changed";
-        tile(page, "Restart pending", DisplayLevel::Warn, |page| page.number(pending), note);
+        tile(page, "Restart pending", DisplayLevel::Warn, |page| page.number(pending), "their settings have changed");
     }
     page.raw("</dl>");
 }
 
-fn node_cells(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
+fn node_cells<'a>(page: &'a mut Html, snapshot: &Snapshot, now: SystemTime) -> &'a mut Html {
     page.mark(health_label(snapshot.health(now)));
     if let Some(controller) = &snapshot.controller {
         page.raw(" ").mark(node_status::controller_label(controller.status));
@@ -118,7 +115,7 @@ fn node_cells(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     let node = &snapshot.node;
     page.raw("</small>").small(format_args!("node {}, {}", node.node_id, node.roles)).raw("</th><td>");
     let next = channels::next_expiry(snapshot, now);
-    page.optional(next, "<small>unknown</small>", |page, (channel, life)| life.render(page).small(&channel.name));
+    page.optional(next, "<small>unknown</small>", |page, (channel, life)| life.render(page).small(&channel.name))
 }
 
 #[cfg(test)]

@@ -82,9 +82,8 @@ impl Html {
     /// Adds a number with thousands separators.
     pub fn number(&mut self, number: impl fmt::Display) -> &mut Self {
         let digits = number.to_string();
-        for (index, digit) in digits.chars().enumerate() {
-            let remaining = digits.len().saturating_sub(index);
-            if index > 0 && remaining % 3 == 0 && digit.is_ascii_digit() {
+        for (index, digit) in digits.char_indices() {
+            if index > 0 && (digits.len() - index).is_multiple_of(3) && digit.is_ascii_digit() {
                 self.0.push(',');
             }
             self.0.push(digit);
@@ -99,10 +98,7 @@ impl Html {
         otherwise: &'static str,
         add: impl FnOnce(&mut Self, T) -> &mut Self,
     ) -> &mut Self {
-        match value {
-            Some(value) => add(self, value),
-            None => self.raw(otherwise),
-        }
+        if let Some(value) = value { add(self, value) } else { self.raw(otherwise) }
     }
 
     fn time(&mut self, at: SystemTime, shown: impl fmt::Display) -> &mut Self {
@@ -121,8 +117,7 @@ impl Html {
     /// Adds the number of entries that are not shown, if there are any.
     pub fn more(&mut self, left_out: usize) -> &mut Self {
         if left_out > 0 {
-            let more = format_args!("and {left_out} more: kraftlet status shows all");
-            self.raw("<p class=note>").text(more).raw("</p>");
+            self.raw("<p class=note>and ").text(left_out).raw(" more: kraftlet status shows all</p>");
         }
         self
     }

@@ -25,11 +25,9 @@ use crate::quorum::status::QuorumEvaluation;
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
 /// Allows only the style sheet (by its hash) and the icon. The page cannot be embedded in another page.
-pub const CONTENT_SECURITY_POLICY: &str = concat!(
-    "default-src 'none'; style-src 'sha256-",
-    "7zGLxgzSI0tVF0Kb8ttavsrX2BGdhBneOIXJ0ZNuXWA=",
-    "'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-);
+pub const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; \
+    style-src 'sha256-7zGLxgzSI0tVF0Kb8ttavsrX2BGdhBneOIXJ0ZNuXWA='; \
+    img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// One column on a phone, two on a larger screen, with a light and a dark colour scheme.
 /// [`CONTENT_SECURITY_POLICY`] contains the hash of this text.
@@ -99,8 +97,7 @@ fn tiles(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     }
     let next = snapshot.certificates.iter().filter_map(|one| Some((one.next_renewal_at?, &one.name)));
     if let Some((at, name)) = next.min() {
-        let note = format!("certificate {name}");
-        tile(page, "Next renewal", DisplayLevel::Neutral, |page| page.ago(at, now), note);
+        tile(page, "Next renewal", DisplayLevel::Neutral, |page| page.ago(at, now), format!("certificate {name}"));
     }
     let stop = probe::safe_to_stop(snapshot, now);
     probe_tile(page, "Stopping", node_status::stop_label(&stop), &stop, "no blockers");
@@ -108,8 +105,7 @@ fn tiles(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
 }
 
 /// A tile for a health probe. Its note is the reason of the first failed check.
-fn probe_tile(page: &mut Html, name: &'static str, label: StatusLabel, checks: &ProbeResult, well: &str) {
-    let (level, label) = label;
+fn probe_tile(page: &mut Html, name: &'static str, (level, label): StatusLabel, checks: &ProbeResult, well: &str) {
     let reason = checks.failed().next().and_then(|failed| failed.message.split(':').next());
     tile(page, name, level, |page| page.raw(label), BoundedText::new(reason.unwrap_or(well)));
 }
