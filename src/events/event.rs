@@ -97,9 +97,10 @@ impl EventThrottle {
             uid.clear();
         }
         let key = (event.namespace.clone(), regarding, event.reason.clone());
+        let repeat_at = now.checked_add(REPEAT_AFTER).unwrap_or(now);
         if let Some((until, times)) = self.0.get_mut(&key).filter(|(until, _)| now < *until) {
             // After the clock was set back, the remaining time is limited to the original one.
-            *until = (*until).min(now.checked_add(REPEAT_AFTER).unwrap_or(now));
+            *until = repeat_at.min(*until);
             *times = times.saturating_add(1);
             return None;
         }
@@ -109,8 +110,7 @@ impl EventThrottle {
         if self.0.len() >= MAX_ENTRIES && !self.0.contains_key(&key) && !self.make_room(&event.namespace) {
             return None;
         }
-        let until = now.checked_add(REPEAT_AFTER).unwrap_or(now);
-        self.0.insert(key, (until, 0)).map_or(Some(0), |(_, times)| Some(times))
+        Some(self.0.insert(key, (repeat_at, 0)).map_or(0, |(_, times)| times))
     }
 
     /// Forgets an Event of the namespace with the most, so that it does not suppress those of others.
@@ -133,7 +133,8 @@ pub fn to_json(event: &NewEvent, suppressed: u32, name: &str, reporter: &EventRe
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
         "metadata": {"namespace": event.namespace, "name": name},
-        "eventTime": micro_time(now),
+        // `metav1.MicroTime`: exactly six decimal places.
+        "eventTime": format!("{:.6}", text::rfc3339(now)),
         "reportingController": reporter.controller,
         "reportingInstance": reporter.instance.chars().take(128).collect::<String>(),
         "action": reporter.action,
@@ -142,11 +143,6 @@ pub fn to_json(event: &NewEvent, suppressed: u32, name: &str, reporter: &EventRe
         "note": note,
         "regarding": event.regarding.reference(&event.namespace),
     })
-}
-
-/// `metav1.MicroTime`: exactly six decimal places.
-pub fn micro_time(at: SystemTime) -> String {
-    format!("{:.6}", text::rfc3339(at))
 }
 
 /// `metav1.Time`: whole seconds.

@@ -278,8 +278,7 @@ impl Webhook {
     }
 
     fn count_refusal_log(&self, from: IpAddr) -> bool {
-        let mut logs = lock(&self.refusal_logs);
-        logs.acquire(&from.to_string(), SystemTime::now()).is_ok()
+        lock(&self.refusal_logs).acquire(&from.to_string(), SystemTime::now()).is_ok()
     }
 
     fn cached_settings(&self, key: &(String, String)) -> Option<SettingsResult> {

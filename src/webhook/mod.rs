@@ -75,12 +75,8 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
         CommandError::from_error(exit, error.reason(), &error)
     })?;
     let names = https_server::service_names(&args.service, api.namespace())?;
-    let clients = match &args.client_ca {
-        None => WebPkiClientVerifier::no_client_auth(),
-        Some(file) => {
-            client_verifier(file).map_err(|error| CommandError::new(Exit::ActionRequired, "ClientCaInvalid", error))?
-        }
-    };
+    let clients = args.client_ca.as_deref().map_or_else(|| Ok(WebPkiClientVerifier::no_client_auth()), client_verifier);
+    let clients = clients.map_err(|error| CommandError::new(Exit::ActionRequired, "ClientCaInvalid", error))?;
     let mut webhook = Webhook::new(api.clone(), InjectionConfig { image: args.image.clone(), signer_ca: None });
     webhook.requires_certificate = args.client_ca.is_some();
     let webhook = Arc::new(webhook);

@@ -67,11 +67,8 @@ impl<T> CertificateRollover<T> {
     /// Adds a certificate whose CA has just been added to the `caBundle`. The first one is served at once, because no
     /// API server calls before the webhook is ready.
     pub fn set_next(&mut self, next: T) {
-        if self.current.is_some() {
-            self.next = Some(next);
-        } else {
-            self.current = Some(next);
-        }
+        let slot = if self.current.is_some() { &mut self.next } else { &mut self.current };
+        *slot = Some(next);
     }
 }
 
