@@ -29,9 +29,8 @@ impl AgentTarget {
     /// certificate that has no DNS names: its agent is called without TLS. `None` if the node has no address.
     pub fn between_nodes(cluster: &Cluster, node: &ClusterNode, client: Option<&TlsClient>) -> Option<Self> {
         let address = address::read_address(cluster, node).ok()?;
-        let host = cluster
-            .agent_certificate()
-            .and_then(|certificate| certificate_names::node_specific(cluster, node, certificate));
+        let certificate = cluster.agent_certificate();
+        let host = certificate.and_then(|certificate| certificate_names::node_specific(cluster, node, certificate));
         let Some((client, host)) = client.zip(host) else { return Some(Self::Direct(address)) };
         Some(Self::Tls { address, tls: Box::new(EndpointTls::new(client.clone(), &host.to_string())?) })
     }

@@ -168,15 +168,13 @@ async fn send_request(
                 let forwarded = api.port_forward(pod, *port).await;
                 let not_forwarded = |source| AgentError::NotForwarded { address: target.to_string(), source };
                 let (stream, refusal) = forwarded.map_err(not_forwarded)?;
-                match exchange(target, stream, request).await {
-                    Ok(response) => Ok(response),
-                    Err(error) => Err(match refusal.await {
-                        Some(what) => {
-                            AgentError::PortNotListening { address: target.to_string(), what: BoundedText::new(what) }
-                        }
-                        None => error,
-                    }),
+                let response = exchange(target, stream, request).await;
+                if response.is_err()
+                    && let Some(what) = refusal.await.map(BoundedText::new)
+                {
+                    return Err(AgentError::PortNotListening { address: target.to_string(), what });
                 }
+                response
             }
         }
     };
@@ -192,21 +190,15 @@ async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Bytes), AgentError> {
-    let (mut sender, connection) = http1::Builder::new()
-        .max_buf_size(MAX_HEADER_BYTES)
-        .max_headers(MAX_HEADERS)
-        .handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| not_an_agent(target, error))?;
-    let exchange = async {
+    let mut builder = http1::Builder::new();
+    let handshake = builder.max_buf_size(MAX_HEADER_BYTES).max_headers(MAX_HEADERS).handshake(TokioIo::new(stream));
+    let (mut sender, connection) = handshake.await.map_err(|error| not_an_agent(target, error))?;
+    let mut exchange = pin!(async {
         let response = sender.send_request(request).await.map_err(|error| not_an_agent(target, error))?;
         let status = response.status();
-        let body = http_body::read(response.into_body(), status_document::MAX_BYTES)
-            .await
-            .map_err(|error| not_an_agent(target, error))?;
-        Ok((status, body))
-    };
-    let mut exchange = pin!(exchange);
+        let body = http_body::read(response.into_body(), status_document::MAX_BYTES).await;
+        Ok((status, body.map_err(|error| not_an_agent(target, error))?))
+    });
     tokio::select! {
         answer = exchange.as_mut() => answer,
         // The data received before the connection ended may still be a complete response.
@@ -216,15 +208,11 @@ async fn exchange(
 
 fn refused(target: &AgentTarget, status: StatusCode, body: &[u8]) -> AgentError {
     let status = status.as_u16();
-    match serde_json::from_slice(body) {
-        Ok(RefusalBody { reason, message }) => AgentError::Refused {
-            address: target.to_string(),
-            status,
-            reason: BoundedText::new(reason),
-            message: BoundedText::new(message),
-        },
-        Err(_) => not_an_agent(target, format_args!("status {status}")),
-    }
+    let Ok(RefusalBody { reason, message }) = serde_json::from_slice(body) else {
+        return not_an_agent(target, format_args!("status {status}"));
+    };
+    let (reason, message) = (BoundedText::new(reason), BoundedText::new(message));
+    AgentError::Refused { address: target.to_string(), status, reason, message }
 }
 
 fn not_an_agent(target: &AgentTarget, what: impl fmt::Display) -> AgentError {
