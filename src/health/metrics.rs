@@ -28,13 +28,6 @@ pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; cha
 /// In seconds. A health probe should take less than 1 ms; much longer times mean that the machine is overloaded.
 const PROBE_DURATION_BOUNDS: [f64; 8] = [25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 10e-3, 100e-3];
 
-#[derive(Debug)]
-pub struct ProcessMetrics {
-    pub now: SystemTime,
-    pub resident_bytes: Option<u64>,
-    pub probe_durations: ProbeDurations,
-}
-
 /// The response times of each health probe, by its path. Clones share them.
 pub type ProbeDurations = Family<[(&'static str, &'static str); 1], Histogram>;
 
@@ -58,22 +51,22 @@ pub fn probe_durations() -> ProbeDurations {
 }
 
 /// The metrics of a snapshot and of the process that serves it.
-pub fn render(snapshot: &Snapshot, process: ProcessMetrics) -> String {
+pub fn render(snapshot: &Snapshot, now: SystemTime, resident_bytes: Option<u64>, durations: ProbeDurations) -> String {
     let mut metrics = Registry::default();
     let version = vec![("version", snapshot.agent.version.to_string())];
     metrics.register("kraftlet_build", "The version of this agent", Info::new(version));
     Gauge("process_start_time_seconds", "When this agent started")
         .register(&mut metrics, single(unix_seconds(snapshot.agent.started_at)));
     Gauge("process_resident_memory_bytes", "Memory of this agent")
-        .register(&mut metrics, single(process.resident_bytes.map(|bytes| bytes as f64)));
+        .register(&mut metrics, single(resident_bytes.map(|bytes| bytes as f64)));
     register_certificates(&mut metrics, &snapshot.certificates);
     register_channels(&mut metrics, &snapshot.channels);
     if let Some(quorum) = &snapshot.quorum {
         register_quorum(&mut metrics, quorum);
     }
-    register_node(&mut metrics, snapshot, process.now);
+    register_node(&mut metrics, snapshot, now);
     let help = "Time to compute the response of a health probe, without the network";
-    metrics.register_with_unit("kraftlet_probe_duration", help, Unit::Seconds, process.probe_durations);
+    metrics.register_with_unit("kraftlet_probe_duration", help, Unit::Seconds, durations);
     register_conditions(&mut metrics, &snapshot.conditions);
     let mut written = String::new();
     // Writing to a string cannot fail.
@@ -265,10 +258,10 @@ mod tests {
         probe_durations.get_or_create(&[("path", "/readyz")]).observe(duration);
     }
 
-    fn process(resident_bytes: Option<u64>) -> ProcessMetrics {
+    fn rendered(snapshot: &Snapshot, resident_bytes: Option<u64>) -> String {
         let probe_durations = probe_durations();
         record(&probe_durations, 30);
-        ProcessMetrics { now: at(60), resident_bytes, probe_durations }
+        render(snapshot, at(60), resident_bytes, probe_durations)
     }
 
     #[test]
@@ -277,8 +270,7 @@ mod tests {
         for micros in [0, 24, 25, 999, 1_000, 2_000_000] {
             record(&probe_durations, micros);
         }
-        let process = ProcessMetrics { now: at(60), resident_bytes: None, probe_durations };
-        let got = render(&full_snapshot(), process);
+        let got = render(&full_snapshot(), at(60), None, probe_durations);
         let value = |name: &str| -> f64 {
             let line = got.lines().find_map(|line| line.strip_prefix(name)?.split_once("path=\"/readyz\"} "));
             line.unwrap_or_else(|| panic!("no {name} in\n{got}")).1.parse().unwrap()
@@ -297,7 +289,7 @@ mod tests {
     fn every_value_of_the_snapshot_has_a_series() {
         let snapshot = full_snapshot();
         let ca = snapshot.certificates[0].trust.anchors[0].fingerprint.short();
-        let got = render(&snapshot, process(Some(9_437_184)));
+        let got = rendered(&snapshot, Some(9_437_184));
         assert!(got.ends_with("# EOF\n"), "{got}");
         let is_shown = |line: &&str| !line.starts_with('#') && !line.starts_with("kraftlet_probe_duration");
         let samples: Vec<&str> = got.lines().filter(is_shown).collect();
@@ -372,7 +364,7 @@ mod tests {
         let mut odd = snapshot.channels[0].clone();
         odd.name = BoundedText::new("a\"} 1\nb\\");
         snapshot.channels.extend([odd.clone(), odd]);
-        let got = render(&snapshot, process(None));
+        let got = rendered(&snapshot, None);
         let mut series: Vec<&str> = got.lines().filter_map(|line| Some(line.rsplit_once(' ')?.0)).collect();
         series.retain(|name| !name.starts_with('#'));
         let all = series.len();

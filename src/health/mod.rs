@@ -18,6 +18,13 @@ pub mod client;
 pub mod prestop;
 pub mod io;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// No caller can panic halfway through a change, so a poisoned lock is still consistent.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 #[cfg(test)]
 pub(crate) mod testing {
     //! A snapshot for tests in which every field has a value.

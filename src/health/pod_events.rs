@@ -113,10 +113,7 @@ fn condition_events(before: Option<&Snapshot>, now: &Snapshot) -> Vec<PodEvent> 
         if previous.get(reason).is_some_and(|previous| previous.len() >= all.len()) {
             continue;
         }
-        let more = match others.len() {
-            0 => String::new(),
-            more => format!(" (and {more} more with this reason)"),
-        };
+        let more = if others.is_empty() { "" } else { &format!(" (and {} more with this reason)", others.len()) };
         events.push(warning(reason.clone(), format_args!("{}{more}", first.message)));
     }
     events

@@ -33,7 +33,6 @@
 //! The text format is that of the Kubernetes API server (`[+]name ok`). Unlike there, messages of failed checks are
 //! always included: during an incident they may be the only information at hand.
 
-use std::fmt::Write;
 use std::time::SystemTime;
 
 use crate::health::snapshot::{ChannelSnapshot, Snapshot};
@@ -114,24 +113,19 @@ impl ProbeResult {
 
     /// `ok`, or one line for each failed check.
     pub fn brief(&self) -> String {
-        if self.passes() {
-            return "ok\n".to_owned();
-        }
-        self.failed().map(|check| format!("{}: {}\n", check.name, check.message)).collect()
+        let lines = self.failed().map(|check| format!("{}: {}\n", check.name, check.message));
+        if self.passes() { "ok\n".to_owned() } else { lines.collect() }
     }
 
     /// One line for each check, and one for the overall result.
     pub fn verbose(&self) -> String {
-        let mut text = String::new();
-        for ProbeCheck { name, ok, message } in &self.checks {
+        let lines = self.checks.iter().map(|ProbeCheck { name, ok, message }| {
             let (mark, result) = if *ok { ('+', "ok") } else { ('-', "failed") };
             let colon = if message.is_empty() { "" } else { ": " };
-            // Writing to a string cannot fail.
-            let _ = writeln!(text, "[{mark}]{name} {result}{colon}{message}");
-        }
+            format!("[{mark}]{name} {result}{colon}{message}\n")
+        });
         let result = if self.passes() { "passed" } else { "failed" };
-        let _ = writeln!(text, "{} check {result}", self.probe);
-        text
+        lines.chain([format!("{} check {result}\n", self.probe)]).collect()
     }
 }
 
@@ -234,13 +228,10 @@ fn listener_failure(channel: &ChannelSnapshot, now: SystemTime) -> Option<String
     let Some(leaf) = channel.leaf.filter(|_| channel.status == LeafStatus::Served) else {
         return Some(format!("ListenerNotVerified: {name} has presented no leaf since Kafka started"));
     };
-    let leaf_name = leaf.fingerprint.short();
+    let presents = format!("{name} presents leaf {}", leaf.fingerprint.short());
     match leaf.not_after {
-        None => Some(format!("LeafExpiryUnknown: {name} presents leaf {leaf_name}, whose expiry date is unknown")),
-        Some(end) if end <= now => {
-            Some(format!("LeafExpired: {name} presents leaf {leaf_name}, which expired at {:.0}", rfc3339(end)))
-        }
-        Some(_) => None,
+        None => Some(format!("LeafExpiryUnknown: {presents}, whose expiry date is unknown")),
+        Some(end) => (end <= now).then(|| format!("LeafExpired: {presents}, which expired at {:.0}", rfc3339(end))),
     }
 }
 
@@ -258,20 +249,17 @@ fn controller(snapshot: &Snapshot) -> ProbeCheck {
         let message = "ControllerNotObserved: no leader has reported the status of this node yet";
         return ProbeCheck::failed("controller", message);
     };
-    match member.status {
-        ControllerStatus::Leader | ControllerStatus::CaughtUp | ControllerStatus::Observer => {
-            ProbeCheck::ok("controller", "")
-        }
+    let ok = match member.status {
+        ControllerStatus::Leader | ControllerStatus::CaughtUp | ControllerStatus::Observer => true,
         ControllerStatus::Unknown
         | ControllerStatus::Behind
         | ControllerStatus::Silent
         | ControllerStatus::Wedged
         | ControllerStatus::NotAVoter
         | ControllerStatus::LostIdentity
-        | ControllerStatus::Unseen => {
-            ProbeCheck::failed("controller", format!("{}: {}", member.status, member.message))
-        }
-    }
+        | ControllerStatus::Unseen => false,
+    };
+    ProbeCheck::new("controller", ok, format!("{}: {}", member.status, member.message))
 }
 
 /// A broker with outdated metadata passes with a remark, because it can still serve its clients.

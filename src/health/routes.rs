@@ -82,20 +82,14 @@ pub const ORDERS_PATH: &str = "/v1/orders/";
 impl HostNames {
     pub fn new(node_name: Option<String>, namespace: Option<&str>, cluster_domain: &str) -> Self {
         let endings = |namespace| [format!(".{namespace}.svc"), format!(".{namespace}.svc.{cluster_domain}")];
-        Self {
-            node_name: node_name.map(|own| own.to_ascii_lowercase()),
-            suffixes: namespace.map(endings).into_iter().flatten().collect(),
-        }
-    }
-
-    pub fn allow_request(&self, headers: &HeaderMap) -> bool {
-        let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-        host.is_some_and(|host| self.is_allowed(host))
+        let suffixes = namespace.into_iter().flat_map(endings).collect();
+        Self { node_name: node_name.map(|own| own.to_ascii_lowercase()), suffixes }
     }
 
     /// A name with one label is a pod or a Service in the same namespace, never a website. Other names must be fully
     /// qualified: `kafka-0.kafka.dev` could be a pod in the namespace `dev`, or a website.
-    fn is_allowed(&self, host: &str) -> bool {
+    fn allow_request(&self, headers: &HeaderMap) -> bool {
+        let Some(host) = headers.get(header::HOST).and_then(|host| host.to_str().ok()) else { return false };
         let without_port = match host.rsplit_once(':') {
             Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
             _ => host,

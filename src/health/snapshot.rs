@@ -367,11 +367,8 @@ impl InstalledLeaf {
 
 impl AnchorSnapshot {
     pub fn new(anchor: &X509) -> Self {
-        Self {
-            fingerprint: anchor.fingerprint(),
-            subject: BoundedText::new(anchor.subject()),
-            not_after: anchor.not_after(),
-        }
+        let subject = BoundedText::new(anchor.subject());
+        Self { fingerprint: anchor.fingerprint(), subject, not_after: anchor.not_after() }
     }
 }
 

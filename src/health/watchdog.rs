@@ -3,9 +3,10 @@
 //! Each loop sends heartbeats. If they stop for longer than the loop allows, it is stuck, and a restart of the agent
 //! helps. Times are those of the monotonic clock, so a change of the system time cannot cause a restart.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
+use crate::health::lock;
 use crate::health::probe::{ProbeCheck, ProbeResult};
 
 /// Watches all loops of the agent. Clones share their state.
@@ -48,11 +49,6 @@ impl Heartbeat {
     pub fn record(&self, now: Instant) {
         *lock(&self.0.last_heartbeat) = now;
     }
-}
-
-/// No caller can panic halfway through a change, so a poisoned lock is still consistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::header::HeaderValue;
-use hyper::{Request, Response, StatusCode, header};
+use hyper::{Request, StatusCode};
 use rustls::ServerConfig;
 use rustls::server::danger::ClientCertVerifier;
 use tokio::net::TcpListener;
@@ -15,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::health::connections::io as connections;
+pub use crate::health::connections::io::response;
 use crate::health::connections::io::{Encryption, HttpPort, HttpResponse};
 use crate::health::connections::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
 use crate::health::connections::table::ConnectionLimits;
@@ -45,13 +44,8 @@ impl ServingCertificate {
         clients: Arc<dyn ClientCertVerifier>,
     ) -> Result<Self, E> {
         let key = generate_key(KeyAlgorithm::default())?;
-        let request = LeafRequest {
-            public_key_info: &public_key_info(&key)?,
-            common_name,
-            hosts,
-            lifetime,
-            backdated_by: MAX_BACKDATED_BY,
-        };
+        let public_key_info = &public_key_info(&key)?;
+        let request = LeafRequest { public_key_info, common_name, hosts, lifetime, backdated_by: MAX_BACKDATED_BY };
         let leaf = ca.sign(&request, random_serial()?, SystemTime::now())?;
         let config = tls_server(&key, std::iter::once(&leaf).chain(intermediates), clients)?;
         Ok(Self { config, leaf })
@@ -120,23 +114,11 @@ where
     let mut server = tokio::spawn(connections::serve(port, answer, stopped));
     tokio::select! {
         () = end => {}
-        _ = &mut server => {
-            return Err(CommandError::new(Exit::Retryable, "LoopEnded", "the HTTP server has ended"));
-        }
+        _ = &mut server => return Err(CommandError::new(Exit::Retryable, "LoopEnded", "the HTTP server has ended")),
     }
     drop(running);
     let _ = timeout(SHUTDOWN_TIMEOUT, server).await;
     Ok(())
-}
-
-/// A response that no client may cache.
-pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
-    let mut response = Response::new(Full::new(body.into()));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
 }
 
 pub fn text_response(status: StatusCode, text: impl Into<Bytes>) -> HttpResponse {

@@ -140,9 +140,7 @@ pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
     if let Some(name) = &args.pod_name {
         // The downward API describes the pod that the command runs in. The selected pod only has the same namespace.
         files.retain(|file, _| file == "namespace");
-        for variable in ["POD_IP", "POD_ZONE", "NODE_NAME"] {
-            environment.remove(variable);
-        }
+        environment.retain(|variable, _| !["POD_IP", "POD_ZONE", "NODE_NAME"].contains(&variable.as_str()));
         environment.insert("POD_NAME".to_owned(), name.clone());
     }
     let facts = metadata::parse(&environment, &args.pod_info.display().to_string(), &files)
@@ -212,14 +210,13 @@ fn user_lines(
     let mut lines = server_properties::from_settings(&cluster.settings.properties, node.pool.roles);
     let files = folder.map_or(Ok(Vec::new()), cluster_io::read_folder).map_err(CommandError::invalid_input)?;
     let files = files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice()));
+    let of_files = server_properties::from_files(files, node.pool.roles);
     let mut errors = Vec::new();
-    match server_properties::from_files(files, node.pool.roles) {
-        Ok(of_files) => lines.extend(of_files),
-        Err(problems) => errors.extend(problems),
-    }
-    match entry_point::property_lines(&pod.environment, pod.image_profile, cluster) {
-        Ok(of_environment) => lines.extend(of_environment),
-        Err(problems) => errors.extend(problems),
+    for result in [of_files, entry_point::property_lines(&pod.environment, pod.image_profile, cluster)] {
+        match result {
+            Ok(more) => lines.extend(more),
+            Err(problems) => errors.extend(problems),
+        }
     }
     let errors = errors.into_iter().map(|message| (message, "PropertiesInvalid")).collect();
     CommandError::from_messages(Exit::Usage, errors).map_or(Ok(lines), Err)

@@ -6,12 +6,13 @@ pub mod log;
 pub mod https_server;
 pub mod output_format;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use tokio::runtime::Builder;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+pub use crate::health::lock;
 use crate::program::command_error::{CommandError, Exit};
 
 /// Runs the async part of a command on one thread. `exit` is the exit code if that is impossible.
@@ -26,10 +27,8 @@ pub fn block_on_server<T>(work: impl Future<Output = T>) -> Result<T, CommandErr
 }
 
 fn run<T>(runtime: &mut Builder, exit: Exit, work: impl Future<Output = T>) -> Result<T, CommandError> {
-    let runtime = runtime
-        .enable_all()
-        .build()
-        .map_err(|error| CommandError::new(exit, "RuntimeFailed", format!("cannot start the event loop: {error}")))?;
+    let failed = |error| CommandError::new(exit, "RuntimeFailed", format!("cannot start the event loop: {error}"));
+    let runtime = runtime.enable_all().build().map_err(failed)?;
     let result = runtime.block_on(work);
     // A DNS lookup runs on a thread that cannot be interrupted, so do not wait for it.
     runtime.shutdown_background();
@@ -55,10 +54,6 @@ where
     let mut results = running.join_all().await;
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
-}
-
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! The output format of all commands that print tables, JSON or YAML.
 
-use std::fmt::Write;
-
 use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
 use serde_json::Value as Json;
@@ -37,14 +35,11 @@ impl OutputFormat {
 /// `serde_json` escapes the control characters below U+0020. A terminal also interprets those from U+007F to U+009F,
 /// and a value may come from settings of another user.
 fn json_text(json: &Json) -> String {
-    let mut text = String::new();
-    for char in format!("{json:#}\n").chars() {
-        let _ = match char {
-            '\u{7f}'..='\u{9f}' => write!(text, "\\u{:04x}", u32::from(char)),
-            _ => text.write_char(char),
-        };
-    }
-    text
+    let escape = |char| match char {
+        '\u{7f}'..='\u{9f}' => format!("\\u{:04x}", u32::from(char)),
+        _ => char.to_string(),
+    };
+    format!("{json:#}\n").chars().map(escape).collect()
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 
-use kraftlet::health::metrics::ProcessMetrics;
 use kraftlet::health::{metrics, status_document};
 
 use crate::program::text;
@@ -50,9 +49,7 @@ fn metrics_of(query: &str) -> impl Iterator<Item = &str> {
 /// The metrics of a snapshot that has a value for each.
 pub(crate) fn all_metrics() -> String {
     let snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
-    let probe_durations = metrics::probe_durations();
-    let process = ProcessMetrics { now: snapshot.taken_at, resident_bytes: Some(1), probe_durations };
-    metrics::render(&snapshot, process)
+    metrics::render(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations())
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use http_body_util::{BodyExt, Full};
@@ -27,6 +27,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::health::connections::rate_limiter::HandshakeLimiter;
 use crate::health::connections::table::{ConnectionLimits, ConnectionTable};
+use crate::health::lock;
 use crate::health::probe::Probe;
 use crate::kafka::io::ByteStream;
 
@@ -98,14 +99,12 @@ pub enum Encryption {
 
 type RequestHandler = Box<dyn Fn(Request<Bytes>) -> Pin<Box<dyn Future<Output = HttpResponse> + Send>> + Send + Sync>;
 
-/// Dropping its sender closes a connection.
-type ClosableConnections = ConnectionTable<oneshot::Sender<()>>;
-
 struct HttpServer {
     answer: RequestHandler,
     response_timeout: Duration,
     encryption: Encryption,
-    table: Mutex<ClosableConnections>,
+    /// Dropping its sender closes a connection.
+    table: Mutex<ConnectionTable<oneshot::Sender<()>>>,
 }
 
 /// The entry of a connection in the table, removed on drop.
@@ -154,29 +153,15 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 
 /// Serves connections until `stopped` closes, and returns when the last of them has ended. If a connection reaches
 /// its maximum age, a response in progress may still take its full time; if the agent shuts down, one second.
-pub async fn serve<A, F>(port: HttpPort, answer: A, stopped: watch::Receiver<()>)
+pub async fn serve<A, F>(port: HttpPort, answer: A, mut stopped: watch::Receiver<()>)
 where
     A: Fn(Request<Bytes>) -> F + Send + Sync + 'static,
     F: Future<Output = HttpResponse> + Send + 'static,
 {
     let HttpPort { listener, response_timeout, limits, encryption } = port;
-    let server = HttpServer {
-        answer: Box::new(move |request| Box::pin(answer(request))),
-        response_timeout,
-        encryption,
-        table: Mutex::new(ConnectionTable::new(limits)),
-    };
-    accept_connections(listener, Arc::new(server), stopped).await;
-}
-
-impl HttpPort {
-    /// A port without TLS, with the limits for an agent.
-    pub fn plain(listener: TcpListener, response_timeout: Duration) -> Self {
-        Self { listener, response_timeout, limits: AGENT_LIMITS, encryption: Encryption::None }
-    }
-}
-
-async fn accept_connections(listener: TcpListener, server: Arc<HttpServer>, mut stopped: watch::Receiver<()>) {
+    let answer: RequestHandler = Box::new(move |request| Box::pin(answer(request)));
+    let table = Mutex::new(ConnectionTable::new(limits));
+    let server = Arc::new(HttpServer { answer, response_timeout, encryption, table });
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -184,7 +169,7 @@ async fn accept_connections(listener: TcpListener, server: Arc<HttpServer>, mut 
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
-                    if server.table().is_full() {
+                    if lock(&server.table).is_full() {
                         // First let connections read requests that have arrived already, so that these are not
                         // closed. Two pauses, because `ConnectionEntry::respond` may pause once.
                         yield_now().await;
@@ -193,7 +178,7 @@ async fn accept_connections(listener: TcpListener, server: Arc<HttpServer>, mut 
                     // A socket for IPv6 and IPv4 reports IPv4 addresses as IPv6.
                     let source = from.ip().to_canonical();
                     let (end, ended) = oneshot::channel();
-                    let number = server.table().open(source, end);
+                    let number = lock(&server.table).open(source, end);
                     let entry = ConnectionEntry { server: Arc::clone(&server), number, source };
                     let connection = serve_connection(stream, entry, stopped.clone());
                     connections.spawn(async {
@@ -210,6 +195,13 @@ async fn accept_connections(listener: TcpListener, server: Arc<HttpServer>, mut 
     }
     drop(listener);
     while connections.join_next().await.is_some() {}
+}
+
+impl HttpPort {
+    /// A port without TLS, with the limits for an agent.
+    pub fn plain(listener: TcpListener, response_timeout: Duration) -> Self {
+        Self { listener, response_timeout, limits: AGENT_LIMITS, encryption: Encryption::None }
+    }
 }
 
 async fn serve_connection(stream: TcpStream, entry: ConnectionEntry, mut stopped: watch::Receiver<()>) {
@@ -234,7 +226,7 @@ async fn serve_connection(stream: TcpStream, entry: ConnectionEntry, mut stopped
         // Connection errors are the client's concern and are not logged.
         _ = connection.as_mut() => return,
         _ = stopped.changed() => {}
-        () = sleep(MAX_AGE) => if entry.server.table().has_request(entry.number) {
+        () = sleep(MAX_AGE) => if lock(&entry.server.table).has_request(entry.number) {
             grace += entry.server.response_timeout;
         }
     }
@@ -277,38 +269,32 @@ async fn accept_stream(
     Some((Caller { address, has_certificate }, Box::new(stream)))
 }
 
-impl HttpServer {
-    fn table(&self) -> MutexGuard<'_, ClosableConnections> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl ConnectionEntry {
     async fn respond(&self, request: Request<Incoming>, caller: Caller) -> Result<HttpResponse, HttpRefusal> {
         // hyper processes up to 16 requests of one connection in a row. Without a pause between them, clients with
         // many requests would delay health probes by seconds.
-        if self.server.table().has_responded(self.number) {
+        if lock(&self.server.table).has_responded(self.number) {
             yield_now().await;
         }
         let (mut head, body) = request.into_parts();
         let body = timeout(READ_TIMEOUT, self.read_body(body)).await.map_err(|_| HttpRefusal::BodyTimedOut)??;
         let is_probe = Probe::ALL.iter().any(|probe| probe.path() == head.uri.path());
-        if !self.server.table().begin_request(self.number, is_probe) {
+        if !lock(&self.server.table).begin_request(self.number, is_probe) {
             return Err(HttpRefusal::Busy);
         }
         head.extensions.insert(caller);
         let (head, body) = (self.server.answer)(Request::from_parts(head, body)).await.into_parts();
         // This future is only dropped before this line if its connection ends, which also removes its entry.
-        self.server.table().end_request(self.number);
+        lock(&self.server.table).end_request(self.number);
         // The body is complete already, so this does not wait.
         let Ok(body) = body.collect().await;
         let body = body.to_bytes();
-        self.server.table().add_bytes(self.number, body.len());
+        lock(&self.server.table).add_bytes(self.number, body.len());
         Ok(Response::from_parts(head, Full::new(self.counted_body(body))))
     }
 
     async fn read_body(&self, mut body: Incoming) -> Result<Bytes, HttpRefusal> {
-        let most = self.server.table().limits.body_bytes;
+        let most = lock(&self.server.table).limits.body_bytes;
         if body.size_hint().lower() > most as u64 {
             return Err(HttpRefusal::BodyTooLong { most });
         }
@@ -319,7 +305,7 @@ impl ConnectionEntry {
             if bytes.len() + more.len() > most {
                 return Err(HttpRefusal::BodyTooLong { most });
             }
-            self.server.table().add_bytes(self.number, more.len());
+            lock(&self.server.table).add_bytes(self.number, more.len());
             bytes.extend_from_slice(more);
         }
         Ok(self.counted_body(bytes.into()))
@@ -332,7 +318,7 @@ impl ConnectionEntry {
 
 impl Drop for ConnectionEntry {
     fn drop(&mut self) {
-        self.server.table().close(self.number);
+        lock(&self.server.table).close(self.number);
     }
 }
 
@@ -344,7 +330,7 @@ impl AsRef<[u8]> for CountedBody {
 
 impl Drop for CountedBody {
     fn drop(&mut self) {
-        self.server.table().subtract_bytes(self.number, self.bytes.len());
+        lock(&self.server.table).subtract_bytes(self.number, self.bytes.len());
     }
 }
 
@@ -358,20 +344,23 @@ impl HttpRefusal {
         };
         let refusal = RefusalBody { reason: reason.to_owned(), message: self.to_string() };
         // Two strings can always be represented in JSON.
-        response(status, "application/json", serde_json::to_vec(&refusal).unwrap_or_default())
+        nosniff_response(status, "application/json", serde_json::to_vec(&refusal).unwrap_or_default())
     }
 }
 
-pub(crate) fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
+/// A response that no client may cache.
+pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
-    for (name, value) in [
-        (header::CONTENT_TYPE, content_type),
-        (header::CACHE_CONTROL, "no-store"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ] {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
-    }
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+/// The same, and a browser may not guess another content type.
+pub(crate) fn nosniff_response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
+    let mut response = response(status, content_type, body);
+    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 
@@ -506,7 +495,7 @@ mod tests {
                 encryption: Encryption::Optional(watch::channel(Some(Arc::clone(&tls))).1, handshakes),
                 table: Mutex::new(ConnectionTable::new(AGENT_LIMITS)),
             });
-            let number = server.table().open(from.ip(), oneshot::channel().0);
+            let number = lock(&server.table).open(from.ip(), oneshot::channel().0);
             let (_stop, stopped) = watch::channel(());
             let served = serve_connection(stream, ConnectionEntry { server, number, source: from.ip() }, stopped);
             // The clock is paused, and advances to the next deadline whenever the runtime is idle.

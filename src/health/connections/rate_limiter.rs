@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
+
+use crate::health::lock;
 
 /// The size of a token bucket, and how fast it fills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +85,7 @@ impl HandshakeLimiter {
 
     /// Counts a handshake from `source`. `false`: the limit is exceeded.
     pub fn permit(&self, source: IpAddr, now: SystemTime) -> bool {
-        let [per_source, reserved, in_total] = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let [per_source, reserved, in_total] = &mut *lock(&self.0);
         let source = source.to_string();
         per_source.acquire(&source, now).is_ok()
             && (reserved.acquire(&source, now).is_ok() || in_total.acquire("", now).is_ok())

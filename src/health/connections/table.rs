@@ -48,7 +48,8 @@ impl<T> ConnectionTable<T> {
         if self.is_full() {
             self.close_one(|_| 1);
         }
-        let number = self.next_number();
+        self.last_number += 1;
+        let number = self.last_number;
         let connection = OpenConnection { source, idle_since: number, body_bytes: 0, has_request: false, _end: end };
         self.open.insert(number, connection);
         number
@@ -103,17 +104,12 @@ impl<T> ConnectionTable<T> {
     }
 
     pub fn end_request(&mut self, number: u64) {
-        let now = self.next_number();
+        self.last_number += 1;
         if let Some(connection) = self.open.get_mut(&number) {
             connection.has_request = false;
             connection.body_bytes = 0;
-            connection.idle_since = now;
+            connection.idle_since = self.last_number;
         }
-    }
-
-    fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
     }
 
     /// Closes the oldest connection of the source with the highest total `cost`. Connections with a request in
