@@ -9,9 +9,6 @@ use crate::pki::certificate::Fingerprint;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::validity::{Validity, timestamp};
 
-/// The reason when a leaf is due and its source has no newer one.
-pub const SOURCE_HAS_NOT_RENEWED: &str = "SourceNotRenewed";
-
 /// The parameters of one [`RenewalState`](crate::certificates::renewal::RenewalState). They never change.
 #[derive(Debug, Clone, Copy)]
 pub struct RenewalPolicy {
@@ -132,6 +129,8 @@ pub struct RenewalReason {
     /// UpperCamelCase, for logs, Events, metrics and alerts. Never renamed.
     pub name: &'static str,
     pub message: String,
+    /// Whether the cause is that the source has no newer leaf. That is reported only once.
+    pub is_source_not_renewed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -194,18 +193,20 @@ pub enum RenewalResult {
 }
 
 impl RenewalReason {
-    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { name: reason, message: message.into() }
+    pub fn new(name: &'static str, message: impl Into<String>) -> Self {
+        Self { name, message: message.into(), is_source_not_renewed: false }
+    }
+
+    pub fn source_not_renewed(message: String) -> Self {
+        Self { is_source_not_renewed: true, ..Self::new("SourceNotRenewed", message) }
     }
 
     /// The leaf is due for renewal, and the source still has the same one.
-    pub fn source_has_not_renewed(leaf: LeafIdentity) -> Self {
-        let message = format!(
-            "leaf {} is due for renewal and its source has no newer one; it expires at {}",
-            leaf.fingerprint.short(),
-            timestamp(leaf.validity.not_after)
-        );
-        Self::new(SOURCE_HAS_NOT_RENEWED, message)
+    pub fn no_newer_leaf(leaf: LeafIdentity) -> Self {
+        let (leaf, not_after) = (leaf.fingerprint.short(), timestamp(leaf.validity.not_after));
+        Self::source_not_renewed(format!(
+            "leaf {leaf} is due for renewal and its source has no newer one; it expires at {not_after}"
+        ))
     }
 }
 

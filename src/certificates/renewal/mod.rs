@@ -25,8 +25,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::certificates::renewal_task::{
     FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalEvent, RenewalOrderState,
-    RenewalPolicy, RenewalReason, RenewalResult, RenewalTask, SOURCE_HAS_NOT_RENEWED, StoreRole, UnverifiedLeaf,
-    UnverifiedTruststore,
+    RenewalPolicy, RenewalReason, RenewalResult, RenewalTask, StoreRole, UnverifiedLeaf, UnverifiedTruststore,
 };
 use crate::certificates::schedule::{MAX_INSTALL_DELAY, RETRY_PERIOD, retry_delay};
 
@@ -171,6 +170,14 @@ impl RenewalState {
         self.unverified_leaf.next_task(StoreRole::Keystore)
     }
 
+    /// Why the last renewal has failed, or what the current one waits for.
+    fn open_reason(&self) -> Option<&RenewalReason> {
+        match &self.last_renewal.as_ref()?.result {
+            RenewalResult::Failed(reason) | RenewalResult::Waiting(reason) => Some(reason),
+            RenewalResult::Renewed | RenewalResult::Verified => None,
+        }
+    }
+
     fn record_result(&mut self, result: RenewalResult, now: SystemTime) {
         let duration = self.started_at.and_then(|started_at| now.duration_since(started_at).ok()).unwrap_or_default();
         self.last_renewal = Some(LastRenewal { result, at: now, duration });
@@ -241,9 +248,9 @@ impl RenewalState {
 
     /// Reports once that the leaf is due and its source has no newer one, unless there are failures to report.
     fn report_source_not_renewed(&mut self, now: SystemTime) {
-        let is_reported = self.last_renewal.as_ref().is_some_and(|last| last.result.reason() == SOURCE_HAS_NOT_RENEWED);
+        let is_reported = self.open_reason().is_some_and(|reason| reason.is_source_not_renewed);
         if let Some(leaf) = self.installed.filter(|_| !is_reported && self.failures == 0) {
-            self.record_result(RenewalResult::Waiting(RenewalReason::source_has_not_renewed(leaf)), now);
+            self.record_result(RenewalResult::Waiting(RenewalReason::no_newer_leaf(leaf)), now);
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use crate::certificates::renewal::{PEER_RETRY_DELAY, RenewalState};
 use crate::certificates::renewal_task::{
     FetchedContent, LeafIdentity, LeafIssuance, RenewalOrderState, RenewalPolicy, RenewalReason, RenewalResult,
-    RenewalTask, RollbackSupport, SOURCE_HAS_NOT_RENEWED, StoreRole, TaskResult, UnverifiedLeaf, UnverifiedTruststore,
+    RenewalTask, RollbackSupport, StoreRole, TaskResult, UnverifiedLeaf, UnverifiedTruststore,
 };
 
 impl RenewalState {
@@ -159,8 +159,7 @@ impl RenewalState {
             return self.next_leaf_task();
         }
         if policy.issuance == LeafIssuance::OnRequest && self.is_due(policy, now) {
-            let reason = RenewalReason::source_has_not_renewed(leaf);
-            return self.schedule_retry(policy, RenewalTask::Fetch, reason, now);
+            return self.schedule_retry(policy, RenewalTask::Fetch, RenewalReason::no_newer_leaf(leaf), now);
         }
         self.settle(policy, now);
         None
@@ -183,8 +182,7 @@ impl RenewalState {
             "leaf {} of the source is due for renewal and older than the installed one; an ordered renewal installs it",
             leaf.fingerprint.short()
         );
-        let reason = RenewalReason::new(SOURCE_HAS_NOT_RENEWED, message);
-        self.schedule_retry(policy, RenewalTask::Preflight, reason, now)
+        self.schedule_retry(policy, RenewalTask::Preflight, RenewalReason::source_not_renewed(message), now)
     }
 
     fn handle_leaf_verified(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalTask> {
@@ -246,9 +244,7 @@ impl RenewalState {
 
     /// All stores are verified. An earlier failure or wait is over.
     fn settle(&mut self, policy: &RenewalPolicy, now: SystemTime) {
-        let last = self.last_renewal.as_ref().map(|last| &last.result);
-        let is_open = matches!(last, Some(RenewalResult::Failed(_) | RenewalResult::Waiting(_)));
-        if is_open && !self.is_due(policy, now) {
+        if self.open_reason().is_some() && !self.is_due(policy, now) {
             self.record_result(RenewalResult::Verified, now);
         }
         self.failures = 0;
