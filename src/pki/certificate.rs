@@ -64,6 +64,7 @@ impl Certificate {
         let (dns_names, ip_addresses) = subject_alternative_names(&x509)?;
         // A certificate without the extension allows every usage.
         let usages = x509.extended_key_usage().map_err(malformed)?.map(|extension| extension.value);
+        let key_usage = x509.key_usage().map_err(malformed)?;
         let key = x509.public_key();
         Ok(Self {
             der: CertificateDer::from(der.to_vec()),
@@ -80,10 +81,7 @@ impl Certificate {
             },
             allows_server_auth: usages.is_none_or(|usages| usages.server_auth),
             allows_client_auth: usages.is_none_or(|usages| usages.client_auth),
-            allows_digital_signature: x509
-                .key_usage()
-                .map_err(malformed)?
-                .is_none_or(|usage| usage.value.digital_signature()),
+            allows_digital_signature: key_usage.is_none_or(|usage| usage.value.digital_signature()),
             is_ca: x509.basic_constraints().map_err(malformed)?.is_some_and(|constraints| constraints.value.ca),
             key_kind: KeyKind::of_public_key(key),
             public_key: key.subject_public_key.data.to_vec(),
@@ -245,10 +243,8 @@ fn subject_alternative_names(x509: &X509Certificate<'_>) -> Result<(Vec<String>,
 }
 
 fn ip_address(bytes: &[u8]) -> Result<IpAddr, ReportedError> {
-    let address = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    address
-        .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
-        .map_err(|_| malformed(format!("an IP address of {} bytes among its names", bytes.len())))
+    let (v4, v6) = (<[u8; 4]>::try_from(bytes).map(IpAddr::from), <[u8; 16]>::try_from(bytes).map(IpAddr::from));
+    v4.or(v6).map_err(|_| malformed(format!("an IP address of {} bytes among its names", bytes.len())))
 }
 
 #[cfg(test)]

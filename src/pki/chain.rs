@@ -170,15 +170,12 @@ fn blocks(pem: &[u8]) -> Result<Vec<PemBlock>, ReportedError> {
 fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> {
     let mut certificates = Vec::new();
     for PemBlock { line, label, der } in blocks {
+        let unparsed = |error: ReportedError| error.context(format!("line {line}: the certificate cannot be parsed"));
         match label {
-            PemLabel::Certificate => certificates.push(
-                Certificate::from_der(der)
-                    .map_err(|error| error.context(format!("line {line}: the certificate cannot be parsed")))?,
-            ),
+            PemLabel::Certificate => certificates.push(Certificate::from_der(der).map_err(unparsed)?),
             PemLabel::CertificateRequest => {
-                let message =
-                    format!("line {line}: a certificate request; want the certificate that was issued for it");
-                return Err(ReportedError::new("CertificateIsCsr", message));
+                let message = "a certificate request; want the certificate that was issued for it";
+                return Err(ReportedError::new("CertificateIsCsr", format!("line {line}: {message}")));
             }
             PemLabel::PrivateKey(_) | PemLabel::Parameters => {}
         }
@@ -208,8 +205,7 @@ fn chain_verify_error(error: Error, leaf: &Certificate, usage: Option<ExtendedKe
     let forbidden = |name: &str| format!("a CA in the chain forbids the certificate by its {name}");
     let (reason, message) = match error {
         Error::UnknownIssuer => {
-            let (subject, issuer) = (leaf.subject().to_owned(), leaf.issuer().to_owned());
-            return ChainVerifyError::UnknownIssuer { subject, issuer };
+            return ChainVerifyError::UnknownIssuer { subject: leaf.subject().into(), issuer: leaf.issuer().into() };
         }
         Error::CertExpired { .. } => return ChainVerifyError::Expired,
         Error::CertNotValidYet { .. } => return ChainVerifyError::NotYetValid,

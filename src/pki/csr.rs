@@ -34,13 +34,11 @@ impl KeyOnlyRequest {
         check_size("request", pem, MAX_BYTES, "CsrTooLarge")?;
         let mut found = pem::blocks(pem).map_err(malformed)?;
         found.retain(|block| block.label == PemLabel::CertificateRequest);
-        match found.as_slice() {
-            [one] => Self::from_der(&one.der),
-            several => {
-                let message = format!("{} PEM blocks CERTIFICATE REQUEST; want one", several.len());
-                Err(ReportedError::new("CsrInvalid", message))
-            }
-        }
+        let [request] = found.as_slice() else {
+            let message = format!("{} PEM blocks CERTIFICATE REQUEST; want one", found.len());
+            return Err(ReportedError::new("CsrInvalid", message));
+        };
+        Self::from_der(&request.der)
     }
 
     /// Parses a request, verifies that it is signed with its own key, and checks that it contains nothing else.

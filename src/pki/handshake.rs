@@ -35,9 +35,7 @@ pub struct TlsClient {
 /// be read at any time.
 #[derive(Debug)]
 pub struct HandshakeRecorder {
-    verifier: Arc<dyn ServerCertVerifier>,
-    pinned: Arc<BTreeSet<Fingerprint>>,
-    resolver: Arc<dyn ResolvesClientCert>,
+    client: TlsClient,
     chain: OnceLock<Vec<CertificateDer<'static>>>,
     requests_client_leaf: OnceLock<()>,
 }
@@ -70,13 +68,8 @@ impl TlsClient {
 
     pub fn handshake(&self) -> (Arc<ClientConfig>, Arc<HandshakeRecorder>) {
         let mut config = self.config.clone();
-        let recorder = Arc::new(HandshakeRecorder {
-            verifier: Arc::clone(&self.verifier),
-            pinned: Arc::clone(&self.pinned),
-            resolver: Arc::clone(&config.client_auth_cert_resolver),
-            chain: OnceLock::new(),
-            requests_client_leaf: OnceLock::new(),
-        });
+        let (chain, requests_client_leaf) = (OnceLock::new(), OnceLock::new());
+        let recorder = Arc::new(HandshakeRecorder { client: self.clone(), chain, requests_client_leaf });
         config.dangerous().set_certificate_verifier(recorder.clone());
         config.client_auth_cert_resolver = recorder.clone();
         (Arc::new(config), recorder)
@@ -107,7 +100,6 @@ impl PresentedCertificates {
 }
 
 impl ServerCertVerifier for HandshakeRecorder {
-    /// Records the presented chain, then accepts a pinned leaf or verifies the chain.
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -120,11 +112,11 @@ impl ServerCertVerifier for HandshakeRecorder {
         let chain = std::iter::once(end_entity).chain(intermediates);
         // A handshake has one Certificate message. If there were two, the first would count.
         let _ = self.chain.set(chain.map(|der| der.clone().into_owned()).collect());
-        if self.pinned.contains(&Fingerprint::of(end_entity)) {
+        if self.client.pinned.contains(&Fingerprint::of(end_entity)) {
             return Ok(ServerCertVerified::assertion());
         }
         let intermediates = chain::verified_intermediates(intermediates);
-        self.verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+        self.client.verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
     }
 
     fn verify_tls12_signature(
@@ -133,7 +125,7 @@ impl ServerCertVerifier for HandshakeRecorder {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls12_signature(message, certificate, signature)
+        self.client.verifier.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -142,22 +134,22 @@ impl ServerCertVerifier for HandshakeRecorder {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls13_signature(message, certificate, signature)
+        self.client.verifier.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
+        self.client.verifier.supported_verify_schemes()
     }
 }
 
 impl ResolvesClientCert for HandshakeRecorder {
     fn resolve(&self, issuers: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         let _ = self.requests_client_leaf.set(());
-        self.resolver.resolve(issuers, schemes)
+        self.client.config.client_auth_cert_resolver.resolve(issuers, schemes)
     }
 
     fn has_certs(&self) -> bool {
-        self.resolver.has_certs()
+        self.client.config.client_auth_cert_resolver.has_certs()
     }
 }
 

@@ -94,21 +94,12 @@ fn matches_pattern(name: &str, pattern: &str) -> bool {
 
 /// `*` matches any characters, or none (HostnameChecker.matchWildCards).
 fn matches_label(label: &str, pattern: &str) -> bool {
-    let Some((head, tail)) = pattern.split_once('*') else {
-        return label == pattern;
-    };
-    let Some(mut rest) = label.strip_prefix(head) else {
-        return false;
-    };
-    let mut parts: Vec<&str> = tail.split('*').collect();
-    let last = parts.pop().unwrap_or_default();
-    for part in parts {
-        match rest.find(part).and_then(|at| rest.get(at + part.len()..)) {
-            Some(after) => rest = after,
-            None => return false,
-        }
-    }
-    rest.ends_with(last)
+    let Some((head, tail)) = pattern.split_once('*') else { return label == pattern };
+    let Some(rest) = label.strip_prefix(head) else { return false };
+    let mut parts = tail.split('*');
+    let last = parts.next_back().unwrap_or_default();
+    let rest = parts.try_fold(rest, |rest, part| rest.split_once(part).map(|(_, after)| after));
+    rest.is_some_and(|rest| rest.ends_with(last))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Generates keys and random numbers, and builds TLS configurations.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock};
 
 use aws_lc_rs::rand;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_RSA_SHA256, RsaKeySize};
@@ -33,8 +33,7 @@ impl PkiError {
 
 /// The only crypto provider of the process (aws-lc). The first call installs it as the default of rustls.
 pub fn crypto_provider() -> Arc<CryptoProvider> {
-    static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
-    let provider = PROVIDER.get_or_init(|| {
+    static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
         // An error means that there is a default already. The returned provider is passed explicitly in any case.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut provider = rustls::crypto::aws_lc_rs::default_provider();
@@ -43,7 +42,7 @@ pub fn crypto_provider() -> Arc<CryptoProvider> {
         provider.cipher_suites.sort_by_key(|suite| suite.suite() != rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
         Arc::new(provider)
     });
-    Arc::clone(provider)
+    Arc::clone(&PROVIDER)
 }
 
 /// Generates a key. RSA takes up to seconds, ECDSA less than a millisecond.
@@ -57,8 +56,7 @@ pub fn generate_key(algorithm: KeyAlgorithm) -> Result<PrivateKey, PkiError> {
         KeyAlgorithm::Rsa4096 => rsa(RsaKeySize::_4096),
     };
     // aws-lc only fails if the system provides no random bytes.
-    let pair = pair.map_err(|_| random_error(&format!("cannot generate a key of kind {algorithm}")))?;
-    let pair = Zeroizing::new(pair);
+    let pair = Zeroizing::new(pair.map_err(|_| random_error(&format!("cannot generate a key of kind {algorithm}")))?);
     PrivateKey::from_pkcs8_der(pair.serialized_der())
         .map_err(|error| PkiError(error.context("the generated key cannot be parsed")))
 }

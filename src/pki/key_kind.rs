@@ -144,7 +144,6 @@ impl KeyAlgorithm {
         }
     }
 
-    /// The kind of the keys that this algorithm generates.
     pub fn kind(self) -> KeyKind {
         match self {
             Self::EcdsaP256 => KeyKind::EcdsaP256,

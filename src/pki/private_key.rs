@@ -27,10 +27,8 @@ use crate::pki::reported_error::{ReportedError, check_size};
 /// A private key: never printed, never serialized, wiped on drop.
 #[derive(Clone)]
 pub struct PrivateKey {
-    /// Unchanged bytes of any format for a kind of key that cannot be loaded.
     pkcs8: Zeroizing<Vec<u8>>,
     kind: KeyKind,
-    /// As in a certificate; empty for a kind of key that cannot be loaded.
     public_key: Vec<u8>,
 }
 
@@ -61,7 +59,6 @@ impl PrivateKey {
         Err(ReportedError::new(reason, message))
     }
 
-    /// Parses a PKCS#8 key of any kind.
     pub fn from_pkcs8_der(der: &[u8]) -> Result<Self, ReportedError> {
         Self::load(pkcs8_kind(der), der, "PKCS#8")
     }
@@ -71,15 +68,15 @@ impl PrivateKey {
     fn load(kind: Option<KeyKind>, der: &[u8], form: &str) -> Result<Self, ReportedError> {
         let malformed = || ReportedError::new("KeyInvalid", format!("the private key cannot be parsed as {form}"));
         let kind = kind.ok_or_else(malformed)?;
-        let not_loaded = || Some((Zeroizing::new(der.to_vec()), Vec::new()));
         let loaded = match &kind {
             KeyKind::Rsa { bits: 0 } => None,
-            KeyKind::Rsa { .. } if kind.is_weak() || !kind.is_supported_by_kafka() => not_loaded(),
-            KeyKind::Rsa { .. } => load_rsa(der),
+            KeyKind::Rsa { .. } if !kind.is_weak() && kind.is_supported_by_kafka() => load_rsa(der),
             KeyKind::EcdsaP256 => load_ec(&ECDSA_P256_SHA256_ASN1_SIGNING, der),
             KeyKind::EcdsaP384 => load_ec(&ECDSA_P384_SHA384_ASN1_SIGNING, der),
             KeyKind::EcdsaP521 => load_ec(&ECDSA_P521_SHA512_ASN1_SIGNING, der),
-            KeyKind::EcdsaOther { .. } | KeyKind::Other { .. } => not_loaded(),
+            KeyKind::Rsa { .. } | KeyKind::EcdsaOther { .. } | KeyKind::Other { .. } => {
+                Some((Zeroizing::new(der.to_vec()), Vec::new()))
+            }
         };
         let (pkcs8, public_key) = loaded.ok_or_else(malformed)?;
         Ok(Self { pkcs8, kind, public_key })
@@ -118,8 +115,7 @@ impl fmt::Debug for PrivateKey {
 
 /// PKCS#8 is a sequence of version, algorithm, and the algorithm's key as an octet string.
 fn pkcs8_kind(der: &[u8]) -> Option<KeyKind> {
-    let (rest, _version) = element(sequence(der)?, Tag::Integer)?;
-    let (rest, algorithm) = AlgorithmIdentifier::from_der(rest).ok()?;
+    let (rest, algorithm) = AlgorithmIdentifier::from_der(after_version(der)?).ok()?;
     let (_attributes, key) = element(rest, Tag::OctetString)?;
     Some(KeyKind::from_algorithm(&algorithm, rsa_bits(key).unwrap_or(0)))
 }
@@ -130,22 +126,21 @@ fn pkcs1_kind(der: &[u8]) -> Option<KeyKind> {
 
 /// The size of the modulus, which is the second number of an RSAPrivateKey (RFC 8017).
 fn rsa_bits(der: &[u8]) -> Option<usize> {
-    let (rest, _version) = element(sequence(der)?, Tag::Integer)?;
-    let (_rest, modulus) = element(rest, Tag::Integer)?;
-    Some(significant_bits(modulus))
+    element(after_version(der)?, Tag::Integer).map(|(_rest, modulus)| significant_bits(modulus))
 }
 
 /// The third element of an ECPrivateKey has the parameters that name its curve (RFC 5915).
 fn sec1_kind(der: &[u8]) -> Option<KeyKind> {
-    let (rest, _version) = element(sequence(der)?, Tag::Integer)?;
-    let (rest, _key) = element(rest, Tag::OctetString)?;
+    let (rest, _key) = element(after_version(der)?, Tag::OctetString)?;
     let (_rest, parameters) = element(rest, Tag(0))?;
     let (_rest, parameters) = Any::from_der(parameters).ok()?;
     Some(KeyKind::from_algorithm(&AlgorithmIdentifier::new(OID_KEY_TYPE_EC_PUBLIC_KEY, Some(parameters)), 0))
 }
 
-fn sequence(der: &[u8]) -> Option<&[u8]> {
-    element(der, Tag::Sequence).map(|(_rest, content)| content)
+/// Each format is a sequence that begins with a version.
+fn after_version(der: &[u8]) -> Option<&[u8]> {
+    let (_rest, sequence) = element(der, Tag::Sequence)?;
+    element(sequence, Tag::Integer).map(|(rest, _version)| rest)
 }
 
 fn element(der: &[u8], tag: Tag) -> Option<(&[u8], &[u8])> {

@@ -205,11 +205,9 @@ pub(crate) fn common_name_only(common_name: &str) -> DistinguishedName {
 }
 
 pub(crate) fn subject_alternative_names(hosts: &[Host]) -> Result<Vec<SanType>, SignError> {
-    let name = |host: &Host| -> Result<SanType, SignError> {
-        Ok(match host {
-            Host::Name(name) => SanType::DnsName(name.as_str().try_into()?),
-            Host::Address(address) => SanType::IpAddress(*address),
-        })
+    let name = |host: &Host| match host {
+        Host::Name(name) => Ok(SanType::DnsName(name.as_str().try_into()?)),
+        Host::Address(address) => Ok(SanType::IpAddress(*address)),
     };
     hosts.iter().map(name).collect()
 }
@@ -244,9 +242,8 @@ fn date(at: Option<SystemTime>) -> Result<OffsetDateTime, SignError> {
 }
 
 fn parse_created(certificate: &rcgen::Certificate) -> Result<Certificate, SignError> {
-    Certificate::from_der(certificate.der()).map_err(|error| {
-        SignError(ReportedError::new("CertificateInvalid", "the new certificate cannot be parsed").with_source(&error))
-    })
+    let invalid = ReportedError::new("CertificateInvalid", "the new certificate cannot be parsed");
+    Certificate::from_der(certificate.der()).map_err(|error| SignError(invalid.with_source(&error)))
 }
 
 #[cfg(test)]

@@ -53,10 +53,8 @@ const ALIAS: &str = "kafka";
 pub fn keystore_pem<'a>(key: &PrivateKey, chain: impl IntoIterator<Item = &'a Certificate>) -> Zeroizing<Vec<u8>> {
     let key = key.to_pem();
     let chain: String = chain.into_iter().map(certificate_pem).collect();
-    let mut bytes = Zeroizing::new(Vec::with_capacity(key.len() + chain.len()));
-    bytes.extend_from_slice(key.as_bytes());
-    bytes.extend_from_slice(chain.as_bytes());
-    bytes
+    // This allocates the full size. A buffer that grows would leave copies of the key in memory.
+    Zeroizing::new([key.as_bytes(), chain.as_bytes()].concat())
 }
 
 /// The trust anchors as PEM, sorted and without duplicates, so that another order in the source causes no reload.
@@ -122,9 +120,7 @@ pub fn read_keystore_pkcs12(bytes: &[u8], password: &StorePassword) -> Option<(P
     Some((PrivateKey::from_pkcs8_der(entry.key().as_der()).ok()?, chain.collect::<Result<_, _>>().ok()?))
 }
 
-/// The trust anchors of a PKCS12 truststore; `None` if it is malformed or has another password.
-///
-/// Only for trusted files, as [`read_keystore_pkcs12`].
+/// Like [`read_keystore_pkcs12`], and also only for trusted files: the trust anchors of a PKCS12 truststore.
 pub fn read_truststore_pkcs12(bytes: &[u8], password: &StorePassword) -> Option<Vec<Certificate>> {
     let store = KeyStore::from_pkcs12(bytes, password.expose(), Pkcs12ImportPolicy::Strict).ok()?;
     let anchors = store.entries().map(|(_alias, entry)| match entry {

@@ -21,9 +21,7 @@ fn render_attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     let oid = attribute.attr_type().to_id_string();
     let value = attribute.attr_value();
     match keyword(&oid) {
-        Some(keyword) if is_text(value.tag()) => {
-            format!("{keyword}={}", escape(&String::from_utf8_lossy(value.data)))
-        }
+        Some(name) if is_text(value.tag()) => format!("{name}={}", escape(&String::from_utf8_lossy(value.data))),
         keyword => format!("{}=#{}", keyword.unwrap_or(&oid), hex_of(value)),
     }
 }

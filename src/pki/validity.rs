@@ -38,13 +38,11 @@ impl RenewPoint {
     /// Below 10, a cluster would renew all the time. Above 90, a CA that is unavailable for a weekend would cause an
     /// outage.
     pub fn from_percent(percent: u64) -> Result<Self, ReportedError> {
-        match u8::try_from(percent) {
-            Ok(percent @ 10..=90) => Ok(Self(percent)),
-            _ => {
-                let message = format!("renew point of {percent} percent; want 10 to 90");
-                Err(ReportedError::new("RenewPointOutOfRange", message))
-            }
-        }
+        let Ok(percent @ 10..=90) = u8::try_from(percent) else {
+            let message = format!("renew point of {percent} percent; want 10 to 90");
+            return Err(ReportedError::new("RenewPointOutOfRange", message));
+        };
+        Ok(Self(percent))
     }
 
     /// From the share of the validity that is left at the renew point.
