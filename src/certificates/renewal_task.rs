@@ -85,7 +85,6 @@ pub enum RenewalTask {
 /// The role of a store. Keystore and truststore change separately during a CA rotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoreRole {
-    /// Private key and chain.
     Keystore,
     Truststore,
 }

@@ -66,11 +66,8 @@ pub struct RenewalState {
 impl RenewalState {
     /// The state at the start of the agent, which first verifies the installed leaf. `last_verified` is the backup.
     pub fn new(installed: Option<LeafIdentity>, last_verified: Option<LeafIdentity>) -> Self {
-        let unverified_leaf = match installed {
-            Some(_) => UnverifiedLeaf::Installed(FetchedContent::Unchanged),
-            None => UnverifiedLeaf::Nothing,
-        };
-        Self { installed, last_verified, unverified_leaf, ..Self::default() }
+        let unverified_leaf = installed.map(|_| UnverifiedLeaf::Installed(FetchedContent::Unchanged));
+        Self { installed, last_verified, unverified_leaf: unverified_leaf.unwrap_or_default(), ..Self::default() }
     }
 
     /// The running task and its number. The caller cancels any other task.
@@ -80,7 +77,7 @@ impl RenewalState {
 
     /// Whether every channel presents the installed leaf, and no other leaf was fetched.
     pub fn is_serving(&self) -> bool {
-        self.unverified_leaf == UnverifiedLeaf::Nothing && self.fetched.is_none() && self.installed.is_some()
+        !self.has_pending_leaf() && self.installed.is_some()
     }
 
     /// Whether a fetched leaf waits to be installed. Otherwise the caller can drop the bundle.
@@ -94,11 +91,15 @@ impl RenewalState {
         self.retry_at.or_else(|| self.source_fetch_at.into_iter().chain(due_at).min())
     }
 
+    fn has_pending_leaf(&self) -> bool {
+        self.fetched.is_some() || self.unverified_leaf != UnverifiedLeaf::Nothing
+    }
+
     fn source_changed(&mut self, policy: &RenewalPolicy, now: SystemTime) {
         let turn_at = self.installed.map_or(now, |leaf| policy.schedule.install_at(leaf.validity, now));
         self.source_fetch_at.get_or_insert(turn_at);
         // The wait for the previous content of the source is over.
-        if self.unverified_leaf == UnverifiedLeaf::Nothing && self.fetched.is_none() {
+        if !self.has_pending_leaf() {
             self.retry_at = None;
         }
     }
@@ -124,7 +125,7 @@ impl RenewalState {
             | RenewalTask::RollBack(StoreRole::Truststore) => {
                 self.truststore_at = again_at;
                 self.is_truststore_due |= task == RenewalTask::Install(StoreRole::Truststore);
-                if self.unverified_leaf != UnverifiedLeaf::Nothing || self.fetched.is_some() {
+                if self.has_pending_leaf() {
                     // Earlier than the truststore, which has priority. Otherwise the leaf would never have its turn.
                     self.retry_at = again_at.min(now.checked_add(PEER_RETRY_DELAY));
                 }
@@ -186,7 +187,6 @@ impl RenewalState {
     /// The next action when no task follows immediately: continues an unfinished renewal, starts a due one, or waits.
     fn next_action(&mut self, policy: &RenewalPolicy, now: SystemTime) -> RenewalAction {
         if let Some((task, until)) = self.running.take() {
-            // If the clock was set back, the remaining wait is limited to the original one.
             let (time_limit, reason) = task.timeout();
             let until = limit_wait(until, now, time_limit);
             if now < until {
@@ -209,8 +209,7 @@ impl RenewalState {
             return self.start_task(next.unwrap_or(RenewalTask::Install(StoreRole::Truststore)), now);
         }
         // The installed leaf is verified before it is replaced: at the start the source may be reported as changed.
-        let is_untried =
-            self.retry_at.is_none() && self.unverified_leaf != UnverifiedLeaf::Nothing && self.fetched.is_none();
+        let is_untried = self.retry_at.is_none() && self.has_pending_leaf() && self.fetched.is_none();
         if (self.order == RenewalOrderState::Given || reached(self.source_fetch_at)) && !is_untried {
             return self.start_task(RenewalTask::Fetch, now);
         }
@@ -256,8 +255,7 @@ impl RenewalState {
 
     fn wait_action(&self, policy: &RenewalPolicy, now: SystemTime) -> RenewalAction {
         let due_at = self.installed.map(|leaf| due_at(policy, leaf)).filter(|at| now < *at);
-        let times =
-            [self.retry_at, self.source_fetch_at, self.truststore_at, due_at.filter(|_| self.retry_at.is_none())];
+        let times = [self.retry_at.or(due_at), self.source_fetch_at, self.truststore_at];
         let until = times.into_iter().flatten().min().or_else(|| now.checked_add(IDLE_WAIT)).unwrap_or(now);
         RenewalAction::Wait { until }
     }
@@ -325,6 +323,7 @@ fn is_due(policy: &RenewalPolicy, leaf: LeafIdentity, now: SystemTime) -> bool {
     due_at(policy, leaf) <= now || !leaf.validity.is_valid_at(now)
 }
 
+/// If the clock was set back, the remaining wait is limited to the original one.
 fn limit_wait(at: SystemTime, now: SystemTime, longest: Duration) -> SystemTime {
     now.checked_add(longest).map_or(at, |limit| at.min(limit))
 }

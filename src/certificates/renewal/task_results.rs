@@ -32,13 +32,9 @@ impl RenewalState {
                 self.retry_at = now.checked_add(PEER_RETRY_DELAY);
                 self.next_leaf_task()
             }
-            (RenewalTask::Install(role), TaskResult::Installed) => {
-                self.mark_installed(role);
-                // With an expired leaf every handshake fails. The truststore is verified with the next leaf.
-                if role == StoreRole::Truststore && self.installed.is_some_and(|leaf| !leaf.validity.is_valid_at(now)) {
-                    return self.handle_truststore_verified(policy, now);
-                }
-                Some(RenewalTask::Reload(role))
+            (RenewalTask::Install(StoreRole::Keystore), TaskResult::Installed) => self.handle_leaf_installed(),
+            (RenewalTask::Install(StoreRole::Truststore), TaskResult::Installed) => {
+                self.handle_truststore_installed(policy, now)
             }
             (RenewalTask::Install(StoreRole::Truststore), TaskResult::NothingToInstall) => {
                 if self.fetched.is_some() {
@@ -99,25 +95,27 @@ impl RenewalState {
         Some(RenewalTask::RollBack(role))
     }
 
-    fn mark_installed(&mut self, role: StoreRole) {
-        match role {
-            StoreRole::Keystore => {
-                if let Some((leaf, content)) = self.fetched.take() {
-                    self.installed = Some(leaf);
-                    self.unverified_leaf = UnverifiedLeaf::Installed(content);
-                }
-                if self.order == RenewalOrderState::Running {
-                    self.order = RenewalOrderState::Installed;
-                }
-            }
-            StoreRole::Truststore => {
-                let rollback = match self.unverified_truststore {
-                    UnverifiedTruststore::Nothing | UnverifiedTruststore::RolledBack(_) => RollbackSupport::Possible,
-                    UnverifiedTruststore::Installed(_) | UnverifiedTruststore::Broken(_) => RollbackSupport::Impossible,
-                };
-                self.unverified_truststore = UnverifiedTruststore::Installed(rollback);
-            }
+    fn handle_leaf_installed(&mut self) -> Option<RenewalTask> {
+        if let Some((leaf, content)) = self.fetched.take() {
+            self.installed = Some(leaf);
+            self.unverified_leaf = UnverifiedLeaf::Installed(content);
         }
+        if self.order == RenewalOrderState::Running {
+            self.order = RenewalOrderState::Installed;
+        }
+        Some(RenewalTask::Reload(StoreRole::Keystore))
+    }
+
+    fn handle_truststore_installed(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalTask> {
+        self.unverified_truststore = UnverifiedTruststore::Installed(match self.unverified_truststore {
+            UnverifiedTruststore::Nothing | UnverifiedTruststore::RolledBack(_) => RollbackSupport::Possible,
+            UnverifiedTruststore::Installed(_) | UnverifiedTruststore::Broken(_) => RollbackSupport::Impossible,
+        });
+        // With an expired leaf every handshake fails. The truststore is verified with the next leaf.
+        if self.installed.is_some_and(|leaf| !leaf.validity.is_valid_at(now)) {
+            return self.handle_truststore_verified(policy, now);
+        }
+        Some(RenewalTask::Reload(StoreRole::Truststore))
     }
 
     fn mark_rolled_back(&mut self, role: StoreRole) {
@@ -145,16 +143,15 @@ impl RenewalState {
     ) -> Option<RenewalTask> {
         let is_ordered = self.order == RenewalOrderState::Running;
         let has_other = self.last_verified.is_some_and(|good| good != leaf && good.validity.is_valid_at(now));
+        self.fetched = None;
         let rejected = self.rolled_back.clone().filter(|(broken, _)| *broken == leaf && has_other && !is_ordered);
         if let Some((_, reason)) = rejected {
-            self.fetched = None;
             return self.schedule_retry(policy, RenewalTask::Fetch, reason, now);
         }
         if content == FetchedContent::New || is_ordered {
             self.fetched = Some((leaf, content));
             return Some(RenewalTask::Preflight);
         }
-        self.fetched = None;
         if self.unverified_leaf != UnverifiedLeaf::Nothing {
             return self.next_leaf_task();
         }
@@ -169,10 +166,9 @@ impl RenewalState {
     /// the files have it already, and Kafka would load it at its next start.
     fn handle_passed(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalTask> {
         // `Unchanged` is the leaf that `init` has kept. Kafka may need many minutes to start and present it.
-        let is_kept = matches!(
-            self.unverified_leaf,
-            UnverifiedLeaf::Nothing | UnverifiedLeaf::Installed(FetchedContent::Unchanged)
-        ) && policy.rollback == RollbackSupport::Possible
+        let kept = [UnverifiedLeaf::Nothing, UnverifiedLeaf::Installed(FetchedContent::Unchanged)];
+        let is_kept = kept.contains(&self.unverified_leaf)
+            && policy.rollback == RollbackSupport::Possible
             && self.order != RenewalOrderState::Running;
         let outdated = self.fetched.zip(self.installed).filter(|((leaf, _), installed)| {
             is_kept && policy.schedule.is_outdated(leaf.validity, installed.validity, now)
@@ -212,28 +208,24 @@ impl RenewalState {
         self.record_result(ending, now);
         // For example from a CA that expires soon. Renewing again immediately would not give a longer lifetime.
         if is_new && self.is_due(policy, now) && policy.issuance == LeafIssuance::OnRequest {
-            let reason =
-                RenewalReason::new("LeafAlreadyDue", "the source issued a leaf that is already due for renewal");
-            return self.schedule_retry(policy, RenewalTask::Fetch, reason, now);
+            let message = "the source issued a leaf that is already due for renewal";
+            return self.schedule_retry(policy, RenewalTask::Fetch, RenewalReason::new("LeafAlreadyDue", message), now);
         }
         self.settle(policy, now);
         None
     }
 
     fn handle_truststore_verified(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalTask> {
-        match std::mem::take(&mut self.unverified_truststore) {
-            UnverifiedTruststore::RolledBack(reason) | UnverifiedTruststore::Broken(reason) => {
-                self.schedule_retry(policy, RenewalTask::Verify(StoreRole::Truststore), reason, now)
-            }
-            UnverifiedTruststore::Installed(_) | UnverifiedTruststore::Nothing => {
-                // The peers can be checked immediately.
-                if self.fetched.is_some() {
-                    self.retry_at = None;
-                }
-                self.settle_truststore(policy, now);
-                None
-            }
+        let unverified = std::mem::take(&mut self.unverified_truststore);
+        if let UnverifiedTruststore::RolledBack(reason) | UnverifiedTruststore::Broken(reason) = unverified {
+            return self.schedule_retry(policy, RenewalTask::Verify(StoreRole::Truststore), reason, now);
         }
+        // The peers can be checked immediately.
+        if self.fetched.is_some() {
+            self.retry_at = None;
+        }
+        self.settle_truststore(policy, now);
+        None
     }
 
     fn settle_truststore(&mut self, policy: &RenewalPolicy, now: SystemTime) {
