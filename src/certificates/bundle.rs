@@ -15,11 +15,10 @@ pub struct CertificateBundle {
     leaf: Certificate,
     intermediates: Vec<Certificate>,
     anchors: Vec<Certificate>,
-    was_reordered: bool,
+    pub was_reordered: bool,
 }
 
 impl CertificateBundle {
-    /// Duplicates among the anchors are removed.
     pub fn new(
         key: PrivateKey,
         leaf: Certificate,
@@ -39,8 +38,7 @@ impl CertificateBundle {
         Some(Self::new(key, chain.next()?, chain.collect(), anchors))
     }
 
-    /// From a file whose certificates may be in any order. They are sorted if their names allow only one order.
-    /// `None` if `chain` is empty.
+    /// Like [`Self::from_chain`], but sorts the certificates if their names allow only one order.
     pub fn from_unordered_chain(
         key: PrivateKey,
         chain: Vec<Certificate>,
@@ -68,7 +66,6 @@ impl CertificateBundle {
         &self.intermediates
     }
 
-    /// The leaf and the intermediates.
     pub fn chain(&self) -> impl Iterator<Item = &Certificate> {
         iter::once(&self.leaf).chain(&self.intermediates)
     }
@@ -78,10 +75,6 @@ impl CertificateBundle {
         let begins_at = self.chain().map(Certificate::not_before).max().unwrap_or(now);
         let ends_at = self.chain().map(Certificate::not_after).min().unwrap_or(now);
         now.max(begins_at).min(ends_at)
-    }
-
-    pub fn was_reordered(&self) -> bool {
-        self.was_reordered
     }
 
     pub fn has_same_key_and_chain(&self, other: &Self) -> bool {

@@ -65,8 +65,7 @@ pub struct CaRotationPeer {
     pub report: Option<PeerTrustReport>,
     /// Whether all its listeners require a client certificate, and have accepted the fetched leaf as one.
     pub accepts_leaf: bool,
-    /// For each leaf that its listeners present, the anchors under which it verifies. Empty if a listener was
-    /// unreachable.
+    /// For each leaf on its listeners, the anchors under which it verifies. Empty if a listener was unreachable.
     pub presented_leaves: Vec<AnchorFingerprints>,
 }
 
@@ -121,9 +120,7 @@ const TRUST_STALL_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// A leaf is replaced within ten minutes. This allows for a failed attempt.
 const LEAF_STALL_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-/// The anchors in `anchors` under which a leaf with these intermediates verifies. Each anchor is tested alone.
-///
-/// `now` should be a time at which the chain is valid, because only trust is tested here.
+/// Tests each anchor alone. Only trust matters here, so the chain should be valid at `now`.
 pub fn verifying_anchors<'a>(
     leaf: &Certificate,
     intermediates: &[Certificate],
@@ -150,10 +147,8 @@ pub fn next_step(situation: &CaRotationObservation, now: SystemTime) -> CaRotati
             return CaRotationStep::InstallTrust(union);
         }
         // A leaf that all peers already trust can be installed even if the new anchors do not fit.
-        let is_trusted = situation.fetched_leaf.as_ref().is_some_and(|next| {
-            intersects(next, &installed) && is_regular_renewal(situation.installed_leaf.as_ref(), next)
-        });
-        if is_trusted {
+        let trusted = situation.fetched_leaf.as_ref().filter(|next| intersects(next, &installed));
+        if trusted.is_some_and(|next| is_regular_renewal(situation.installed_leaf.as_ref(), next)) {
             return CaRotationStep::InstallLeaf;
         }
         return wait(CaRotationStage::TooManyTrustAnchors, Vec::new());
@@ -168,13 +163,12 @@ pub fn next_step(situation: &CaRotationObservation, now: SystemTime) -> CaRotati
         (Some(leaf), None) if !leaf.is_empty() && !intersects(leaf, &situation.source_anchors) => {
             CaRotationStep::FetchLeaf
         }
-        (Some(_) | None, None) => plan_old_ca_removal(situation, &installed, now),
+        (Some(_) | None, None) => plan_removal(situation, &installed, now),
     }
 }
 
 fn plan_leaf_of_new_ca(situation: &CaRotationObservation, next: &AnchorFingerprints) -> CaRotationStep {
-    let not_ready: Vec<&CaRotationPeer> =
-        situation.peers.iter().filter(|peer| !peer.trusts(next, situation.reload)).collect();
+    let not_ready: Vec<_> = situation.peers.iter().filter(|peer| !peer.trusts(next, situation.reload)).collect();
     if not_ready.is_empty() {
         return CaRotationStep::InstallLeaf;
     }
@@ -182,11 +176,7 @@ fn plan_leaf_of_new_ca(situation: &CaRotationObservation, next: &AnchorFingerpri
     wait_for_peers(&not_ready, stages, |peer| peer.report.is_some() && peer.accepts_leaf)
 }
 
-fn plan_old_ca_removal(
-    situation: &CaRotationObservation,
-    installed: &AnchorFingerprints,
-    now: SystemTime,
-) -> CaRotationStep {
+fn plan_removal(situation: &CaRotationObservation, installed: &AnchorFingerprints, now: SystemTime) -> CaRotationStep {
     let unwanted = installed - &situation.source_anchors;
     if unwanted.is_empty() {
         return CaRotationStep::Settled;
@@ -202,8 +192,7 @@ fn plan_old_ca_removal(
     }
     let kept = installed - &old;
     let not_ready: Vec<&CaRotationPeer> = situation.peers.iter().filter(|peer| !peer.uses_only(&kept)).collect();
-    // If there are several old CAs, the unused ones are removed. For an unreachable peer it is unknown which ones
-    // it uses.
+    // Of several old CAs, the unused ones are removed. For an unreachable peer it is unknown which ones it uses.
     if let Some(leaves) = not_ready.iter().map(|peer| peer.leaves()).collect::<Option<Vec<_>>>() {
         let needed: AnchorFingerprints = leaves.into_iter().flatten().flatten().copied().collect();
         if !old.is_subset(&needed) {
@@ -217,15 +206,13 @@ fn plan_old_ca_removal(
     })
 }
 
-/// Waits in the first stage for the peers that need more than a restart. If there are none, waits in the second stage
-/// for those that need only a restart.
+/// Waits in `stage` for the peers that need more than a restart. If there are none, waits in `restart` for the others.
 fn wait_for_peers(
     peers: &[&CaRotationPeer],
     [stage, restart]: [CaRotationStage; 2],
     needs_only_restart: impl Fn(&CaRotationPeer) -> bool,
 ) -> CaRotationStep {
-    let (restartable, others): (Vec<&CaRotationPeer>, Vec<&CaRotationPeer>) =
-        peers.iter().partition(|peer| needs_only_restart(peer));
+    let (restartable, others): (Vec<&CaRotationPeer>, _) = peers.iter().partition(|peer| needs_only_restart(peer));
     let (stage, peers) = if others.is_empty() { (restart, restartable) } else { (stage, others) };
     wait(stage, peers.into_iter().map(|peer| peer.name.clone()).collect())
 }

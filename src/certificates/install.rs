@@ -10,10 +10,10 @@ use crate::certificates::preflight;
 use crate::certificates::renewal_task::StoreRole;
 use crate::certificates::requirements::CertificateRequirements;
 use crate::certificates::schedule::RenewalSchedule;
+use crate::certificates::sources::STORE_FOLDER_MODE;
 use crate::disk::step::{DiskStep, FileContent};
 use crate::pki::certificate::Certificate;
 use crate::pki::hostname::Host;
-use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
@@ -41,8 +41,6 @@ impl StoreFormat {
     }
 }
 
-const STORE_FOLDER_MODE: u32 = 0o750;
-
 /// The installed stores; `None` for a store that does not exist or cannot be read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct InstalledStores {
@@ -61,19 +59,15 @@ pub fn install_steps(
     format: &StoreFormat,
     installed: &InstalledStores,
 ) -> Result<Vec<DiskStep>, ReportedError> {
-    let keystore = match (format, &installed.keystore) {
+    let keystore = match (format, installed.keystore.as_ref().map(FileContent::bytes)) {
         // Moved, not copied, so that no copy of the key stays in memory; the step's content is wiped on drop.
         (StoreFormat::Pem, _) => std::mem::take(&mut *stores::keystore_pem(bundle.key(), bundle.chain())),
-        (StoreFormat::Pkcs12 { password }, Some(same)) if is_keystore_of(bundle, same.bytes(), password) => {
-            same.bytes().to_vec()
-        }
+        (StoreFormat::Pkcs12 { password }, Some(same)) if is_keystore_of(bundle, same, password) => same.to_vec(),
         (StoreFormat::Pkcs12 { password }, _) => stores::keystore_pkcs12(bundle.key(), bundle.chain(), password)?,
     };
-    let truststore = match (format, &installed.truststore) {
+    let truststore = match (format, installed.truststore.as_ref().map(FileContent::bytes)) {
         (StoreFormat::Pem, _) => stores::truststore_pem(bundle.anchors()),
-        (StoreFormat::Pkcs12 { password }, Some(same)) if is_truststore_of(bundle, same.bytes(), password) => {
-            same.bytes().to_vec()
-        }
+        (StoreFormat::Pkcs12 { password }, Some(same)) if is_truststore_of(bundle, same, password) => same.to_vec(),
         (StoreFormat::Pkcs12 { password }, _) => stores::truststore_pkcs12(bundle.anchors(), password)?,
     };
     Ok(vec![
@@ -122,8 +116,7 @@ fn is_truststore_of(bundle: &CertificateBundle, bytes: &[u8], password: &StorePa
 /// The installed bundle; `None` if a store does not exist or cannot be read.
 pub fn read_installed(installed: &InstalledStores, format: &StoreFormat) -> Option<CertificateBundle> {
     let (keystore, truststore) = (installed.keystore.as_ref()?, installed.truststore.as_ref()?);
-    let (key, chain) = read_keystore(keystore.bytes(), format)?;
-    CertificateBundle::from_chain(key, chain, read_truststore(truststore.bytes(), format)?)
+    read_bundle(keystore.bytes(), format, &read_truststore(truststore.bytes(), format)?)
 }
 
 /// The trust anchors in a truststore; `None` if it has no usable content.
@@ -134,11 +127,12 @@ pub fn read_truststore(truststore: &[u8], format: &StoreFormat) -> Option<Vec<Ce
     }
 }
 
-fn read_keystore(keystore: &[u8], format: &StoreFormat) -> Option<(PrivateKey, Vec<Certificate>)> {
-    match format {
-        StoreFormat::Pem => stores::read_keystore_pem(keystore),
-        StoreFormat::Pkcs12 { password } => stores::read_keystore_pkcs12(keystore, password),
-    }
+fn read_bundle(keystore: &[u8], format: &StoreFormat, anchors: &[Certificate]) -> Option<CertificateBundle> {
+    let (key, chain) = match format {
+        StoreFormat::Pem => stores::read_keystore_pem(keystore)?,
+        StoreFormat::Pkcs12 { password } => stores::read_keystore_pkcs12(keystore, password)?,
+    };
+    CertificateBundle::from_chain(key, chain, anchors.iter().cloned())
 }
 
 /// The installed key and chain, if they match `spec`, pass the preflight check with `anchors` (the current trust
@@ -155,8 +149,7 @@ pub fn reusable_bundle(
     schedule: &RenewalSchedule,
     now: SystemTime,
 ) -> Option<CertificateBundle> {
-    let (key, chain) = read_keystore(keystore, format)?;
-    let bundle = CertificateBundle::from_chain(key, chain, anchors.iter().cloned())?;
+    let bundle = read_bundle(keystore, format, anchors)?;
     let findings = preflight::preflight(&bundle, requirements, now);
     let is_usable = matches_spec(bundle.leaf(), spec)
         && now < schedule.due_at(bundle.leaf().validity())

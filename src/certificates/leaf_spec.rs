@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::cluster::certificate::CertificateConfig as CertificateSettings;
+use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::certificate_names;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::pki::certificate::Certificate;
@@ -19,24 +19,23 @@ pub struct LeafSpec {
     hosts: Vec<Host>,
     key_algorithm: KeyAlgorithm,
     lifetime: Duration,
-    further_anchors: Vec<Certificate>,
+    /// The trust anchors in addition to those of the source.
+    pub further_anchors: Vec<Certificate>,
 }
 
 impl LeafSpec {
-    /// The specification of `certificate` on `node` according to the settings. The agent requests it, and the
-    /// signer issues exactly this.
+    /// The specification according to the settings. The agent requests it, and the signer issues exactly this.
     pub fn for_node(
         cluster: &Cluster,
         node: &ClusterNode,
-        certificate: &CertificateSettings,
+        certificate: &CertificateConfig,
     ) -> Result<Self, ReportedError> {
         let hosts = certificate_names::all(cluster, node, certificate)
             .map_err(|error| ReportedError::new(error.reason(), error))?;
         Self::new(&certificate.common_name, hosts, certificate.key_algorithm, certificate.lifetime)
     }
 
-    /// `hosts` are the host names and IP addresses that peers connect to, in the order for the certificate.
-    /// Duplicates are removed.
+    /// `hosts` are the names and addresses that peers connect to, in the order for the certificate.
     pub fn new(
         common_name: &str,
         hosts: impl IntoIterator<Item = Host>,
@@ -89,11 +88,6 @@ impl LeafSpec {
 
     pub fn lifetime(&self) -> Duration {
         self.lifetime
-    }
-
-    /// The trust anchors in addition to those of the source.
-    pub fn further_anchors(&self) -> &[Certificate] {
-        &self.further_anchors
     }
 
     pub fn all_anchors(&self, mut of_source: Vec<Certificate>) -> Vec<Certificate> {

@@ -15,15 +15,13 @@ impl NodeJitter {
     pub fn from_names(names: &[&str]) -> Self {
         let mut context = digest::Context::new(&digest::SHA256);
         for name in names {
-            let length = u64::try_from(name.len()).unwrap_or(u64::MAX);
-            context.update(&length.to_be_bytes());
+            context.update(&(name.len() as u64).to_be_bytes());
             context.update(name.as_bytes());
         }
-        let digest = context.finish();
-        Self(digest.as_ref().iter().take(8).fold(0, |bits, byte| bits << 8 | u64::from(*byte)))
+        Self(context.finish().as_ref().iter().take(8).fold(0, |bits, byte| bits << 8 | u64::from(*byte)))
     }
 
-    /// Derives another value for each `salt`, such as a number of failures or a period, with the mixing step of SplitMix64.
+    /// Another value for each `salt`, such as a number of failures or a period, by the mixing step of SplitMix64.
     pub fn with_salt(self, salt: u64) -> Self {
         let mut bits = self.0 ^ salt.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

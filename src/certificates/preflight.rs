@@ -10,10 +10,9 @@ use std::time::{Duration, SystemTime};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::requirements::{CertificateRequirements, PreflightFinding, PrincipalAuthorization};
 use crate::certificates::truststore_check::{
-    check_trust, fingerprint_and_subject, subject_or_fingerprint, weak_signature,
+    check_trust, fingerprint_and_subject, order_finding, subject_or_fingerprint, weak_signature,
 };
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
-use crate::pki::chain;
 use crate::pki::key_kind::KeyKind;
 use crate::pki::validity::timestamp;
 
@@ -24,7 +23,7 @@ pub fn preflight(
     requirements: &CertificateRequirements,
     now: SystemTime,
 ) -> Vec<PreflightFinding> {
-    let mut findings: Vec<PreflightFinding> = key_finding(bundle.key().kind()).into_iter().collect();
+    let mut findings = Vec::from_iter(key_finding(bundle.key().kind()));
     if let Some(cause) = wrong_leaf_finding(bundle) {
         findings.push(cause);
         return findings;
@@ -38,10 +37,8 @@ pub fn preflight(
 fn key_finding(kind: &KeyKind) -> Option<PreflightFinding> {
     if kind.is_weak() {
         // TLS libraries reject such a key, including kraftlet's own probes.
-        let message = format!(
-            "the key is {kind}, which is too weak; want RSA of at least {} bits or ECDSA on P-256, P-384 or P-521",
-            KeyKind::MIN_RSA_BITS
-        );
+        let wanted = format!("RSA of at least {} bits or ECDSA on P-256, P-384 or P-521", KeyKind::MIN_RSA_BITS);
+        let message = format!("the key is {kind}, which is too weak; want {wanted}");
         return Some(PreflightFinding::refusal("KeyTooWeak", message));
     }
     (!kind.is_supported_by_kafka()).then(|| {
@@ -60,16 +57,13 @@ fn wrong_leaf_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
         _ => key.matches(certificate),
     };
     let has_key = is_of_key(leaf);
-    if !has_key
-        && bundle.intermediates().iter().any(is_of_key)
-        && let Err(error) = chain::check_order(bundle.chain())
-    {
-        return Some(PreflightFinding::refusal(error.reason(), format!("the chain is not in order: {error}")));
+    let has_key_later = !has_key && bundle.intermediates().iter().any(is_of_key);
+    if has_key_later && let Some(finding) = order_finding(bundle) {
+        return Some(finding);
     }
     let name = fingerprint_and_subject(leaf);
     if leaf.is_ca() {
-        // With a CA certificate a pod could issue certificates for any node of the cluster. Verifiers also reject it
-        // as a leaf.
+        // With it a pod could issue certificates for any node of the cluster. Verifiers also reject it as a leaf.
         return Some(PreflightFinding::refusal("LeafIsCa", format!("leaf {name} is a CA certificate")));
     }
     // Kafka loads such a pair without an error. Brokers then exit with `Invalid CertificateVerify signature`;
@@ -102,8 +96,7 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
     let principal = format!("User:{}", leaf.subject());
     match &requirements.authorization {
         PrincipalAuthorization::SuperUsers(super_users) if !super_users.contains(&principal) => {
-            // The controllers respond with CLUSTER_AUTHORIZATION_FAILED, and the node exits at the next change of the
-            // active controller.
+            // Controllers respond with CLUSTER_AUTHORIZATION_FAILED, and the node exits at the next leader change.
             let principal = principal.replace(char::is_control, " ");
             let super_users = super_users.iter().map(String::as_str).collect::<Vec<_>>().join(";");
             let message = format!("principal {principal} is not a super user; super.users has {super_users}");
@@ -150,15 +143,13 @@ fn check_certificates(bundle: &CertificateBundle, warn_within: Duration, now: Sy
 }
 
 fn expiry_finding(certificate: &Certificate, within: Duration, now: SystemTime) -> Option<PreflightFinding> {
-    let expires_soon = now.checked_add(within).is_none_or(|limit| certificate.not_after() <= limit);
-    expires_soon.then(|| {
-        let (subject, not_after) = (subject_or_fingerprint(certificate), timestamp(certificate.not_after()));
-        let message = format!("certificate {subject} expires at {not_after}");
-        PreflightFinding::expires_soon(certificate.fingerprint(), message)
-    })
+    let (subject, not_after) = (subject_or_fingerprint(certificate), certificate.not_after());
+    let message = format!("certificate {subject} expires at {}", timestamp(not_after));
+    let mut finding = PreflightFinding::warning("CertificateExpiresSoon", message);
+    finding.expiring = Some(certificate.fingerprint());
+    now.checked_add(within).is_none_or(|limit| not_after <= limit).then_some(finding)
 }
 
-/// The host names and IP addresses in the certificate.
 pub fn host_names(leaf: &Certificate) -> Vec<String> {
     let addresses = leaf.ip_addresses().iter().map(ToString::to_string);
     leaf.dns_names().iter().cloned().chain(addresses).collect()
@@ -172,6 +163,7 @@ mod tests {
 
     use super::*;
     use crate::certificates::requirements::LeafAudience;
+    use crate::pki::chain;
     use crate::pki::private_key::PrivateKey;
     use crate::pki::testing;
     use crate::pki::testing::TestCertificate;

@@ -71,10 +71,6 @@ impl PreflightFinding {
         Self { is_refusal: false, ..Self::refusal(reason, message) }
     }
 
-    pub(crate) fn expires_soon(certificate: Fingerprint, message: String) -> Self {
-        Self { expiring: Some(certificate), ..Self::warning("CertificateExpiresSoon", message) }
-    }
-
     pub fn reason(&self) -> &'static str {
         self.reason
     }

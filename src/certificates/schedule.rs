@@ -28,6 +28,7 @@
 use std::time::{Duration, SystemTime};
 
 use crate::certificates::node_jitter::NodeJitter;
+use crate::pki::sign::MAX_BACKDATED_BY;
 use crate::pki::validity::{RenewPoint, Validity};
 
 /// When the leaves of one node are due.
@@ -42,9 +43,6 @@ pub struct RenewalSchedule {
     /// The position in the slot. It is in the first half, so that there is a pause between any two nodes.
     node_jitter: NodeJitter,
 }
-
-/// The maximum time by which an issuer backdates a certificate; see [`crate::pki::sign`]. More is unusual.
-const MAX_BACKDATED_BY: Duration = Duration::from_secs(5 * 60);
 
 /// The maximum delay before new files of an external issuer are installed. A person may be waiting for them.
 pub const MAX_INSTALL_DELAY: Duration = Duration::from_secs(10 * 60);
@@ -94,7 +92,7 @@ impl RenewalSchedule {
 
     /// When a leaf with this validity is due: after it was issued and no later than its renew point.
     pub fn due_at(&self, leaf: Validity) -> SystemTime {
-        let latest_at = self.renew_point.latest_renewal(leaf);
+        let latest_at = self.renew_point_at(leaf);
         let backdated_by = MAX_BACKDATED_BY.min(leaf.lifetime() / 20);
         let room = self.renew_point.latest_renewal_age(leaf).saturating_sub(backdated_by);
         let period_ms = round_period_down(whole_ms(room) / 4 * 3);

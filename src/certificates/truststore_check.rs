@@ -9,7 +9,8 @@ use crate::pki::chain;
 use crate::pki::chain::ChainVerifyError;
 
 pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: SystemTime) -> Vec<PreflightFinding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(order_finding(bundle));
+    let is_in_order = findings.is_empty();
     let leaf = bundle.leaf();
     let name = fingerprint_and_subject(leaf);
     let mut anchors = bundle.anchors().to_vec();
@@ -17,12 +18,7 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
         // The truststore of clients is unknown. The chain is verified up to its last certificate.
         anchors.extend(bundle.intermediates().last().cloned());
     }
-    let order = chain::check_order(bundle.chain());
-    if let Err(error) = &order {
-        // Java's `KeyStore` rejects the chain (`Certificate chain is not valid`), and Kafka does not start.
-        findings.push(PreflightFinding::refusal(error.reason(), format!("the chain is not in order: {error}")));
-    }
-    if bundle.was_reordered() {
+    if bundle.was_reordered {
         // The file should still be corrected, because other programs use its first certificate as the leaf.
         let message =
             format!("the certificate file is not in order; it is installed with leaf {name} first, then the issuers");
@@ -43,11 +39,11 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
                            certificates.<name>.trust lists";
             findings.push(PreflightFinding::refusal("TrustAnchorsMissing", message));
         }
-        Err(ChainVerifyError::UnknownIssuer { .. }) => match audience {
-            LeafAudience::Peers if order.is_ok() => findings.push(untrusted_leaf_finding(bundle)),
-            // A chain that is out of order is already reported, and its missing issuer is a consequence.
-            LeafAudience::Peers | LeafAudience::Clients => {}
-        },
+        Err(ChainVerifyError::UnknownIssuer { .. }) if audience == LeafAudience::Peers && is_in_order => {
+            findings.push(untrusted_leaf_finding(bundle));
+        }
+        // A chain that is out of order is already reported, and its missing issuer is a consequence.
+        Err(ChainVerifyError::UnknownIssuer { .. }) => {}
         // The validity periods do not overlap. The certificate that is not valid now is already reported.
         Err(ChainVerifyError::Expired | ChainVerifyError::NotYetValid) => {}
         // Already reported too.
@@ -61,16 +57,19 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
     findings
 }
 
+/// Java's `KeyStore` rejects a chain that is not in order (`Certificate chain is not valid`), and Kafka does not start.
+pub fn order_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
+    let error = chain::check_order(bundle.chain()).err()?;
+    Some(PreflightFinding::refusal(error.reason(), format!("the chain is not in order: {error}")))
+}
+
 /// Follows the issuer names from the leaf upwards, to report where the chain ends.
 fn untrusted_leaf_finding(bundle: &CertificateBundle) -> PreflightFinding {
     let mut last = bundle.leaf();
     // Each certificate is used at most once.
     for _ in bundle.intermediates() {
         let next = bundle.intermediates().iter().find(|next| last.names_as_issuer(next) && *next != last);
-        match next.filter(|_| !last.is_self_issued()) {
-            Some(next) => last = next,
-            None => break,
-        }
+        last = next.filter(|_| !last.is_self_issued()).unwrap_or(last);
     }
     let end = subject_or_fingerprint(last);
     if last.is_self_issued() {
@@ -95,7 +94,6 @@ pub fn fingerprint_and_subject(certificate: &Certificate) -> String {
     format!("{} ({})", certificate.fingerprint().short(), subject_or_fingerprint(certificate))
 }
 
-/// The subject, or the fingerprint if the subject is empty.
 pub fn subject_or_fingerprint(certificate: &Certificate) -> String {
     match certificate.subject() {
         "" => certificate.fingerprint().short(),

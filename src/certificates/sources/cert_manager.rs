@@ -26,8 +26,8 @@ use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api::SignerApiResponse;
 use crate::certificates::sources::{
-    BundleSource, SourceError, block_on, cache_anchors, cached_anchors, csr_error, disk_error, key_error,
-    runtime_error, small_file,
+    BundleSource, STORE_FOLDER_MODE, SourceError, block_on, cache_anchors, cached_anchors, csr_error, disk_error,
+    key_error, runtime_error, small_file,
 };
 use crate::cluster::source::Issuer;
 use crate::disk::io::SymlinkHandling;
@@ -56,7 +56,6 @@ pub struct CertManagerClient {
     pub ready_timeout: Duration,
 }
 
-/// The fields of a CertificateRequest that kraftlet reads.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct CertificateRequest {
@@ -97,9 +96,6 @@ const PENDING_FILE: &str = "cert-manager-pending.pem";
 /// The file contains a key, so only the agent can read it.
 const PENDING_FILE_MODE: u32 = 0o600;
 
-/// The mode of the store folder, as `init` sets it.
-const STORES_MODE: u32 = 0o750;
-
 /// An issuer with a remote CA needs some seconds. The renewal state machine limits a fetch to 30 s.
 const READY_TIMEOUT: Duration = Duration::from_secs(22);
 
@@ -129,7 +125,6 @@ impl CertManagerClient {
         }
     }
 
-    /// All parameters of the request as JSON.
     fn request_parameters(&self, spec: &LeafSpec) -> String {
         let Issuer { name, kind, group } = &self.issuer;
         let hosts: Vec<String> = spec.hosts().iter().map(ToString::to_string).collect();
@@ -147,12 +142,10 @@ impl CertManagerClient {
     fn create_request(&self, spec: &LeafSpec, parameters: String) -> Result<PendingRequest, SourceError> {
         let key = pki::io::generate_key(spec.key_algorithm()).map_err(key_error)?;
         let csr = csr::create_with_names(&key, spec.common_name(), spec.hosts()).map_err(csr_error)?;
-        let random = pki::io::random_serial().map_err(key_error)?;
-        let name = format!("{}-{}-{}", self.pod, self.certificate, random.short());
-        let pending = PendingRequest { name, parameters, key };
+        let random = pki::io::random_serial().map_err(key_error)?.short();
+        let pending = PendingRequest { name: format!("{}-{}-{random}", self.pod, self.certificate), parameters, key };
         write_pending(&self.folder, &pending)?;
-        let created = block_on(self.post_request(&pending.name, &csr, spec.lifetime())).map_err(runtime_error)?;
-        if let Err(error) = created {
+        if let Err(error) = block_on(self.post_request(&pending.name, &csr, spec.lifetime())).map_err(runtime_error)? {
             // If the response was lost, the next fetch finds out whether the object exists.
             if has_created_nothing(&error) {
                 clear_pending(&self.folder);
@@ -235,14 +228,12 @@ impl CertManagerClient {
         }
         block_on(wait_until_valid(leaf.not_before())).map_err(runtime_error)?;
         let trust_anchors = anchors.iter().map(pki::stores::certificate_pem).collect();
-        let cached = SignerApiResponse { trust_anchors, ..SignerApiResponse::default() };
-        cache_anchors(&self.folder, CACHE_FILE, cached);
+        cache_anchors(&self.folder, CACHE_FILE, SignerApiResponse { trust_anchors, ..SignerApiResponse::default() });
         Ok(CertificateBundle::new(key, leaf, chain, spec.all_anchors(anchors)))
     }
 }
 
-/// Waits until the leaf is valid by the local clock. Does not wait for a leaf that becomes valid much later; the
-/// preflight check reports that.
+/// Does not wait for a leaf that becomes valid much later by the local clock; the preflight check reports that.
 async fn wait_until_valid(not_before: SystemTime) {
     let ahead = not_before.duration_since(SystemTime::now()).unwrap_or_default();
     if ahead <= MAX_CLOCK_SKEW {
@@ -260,8 +251,7 @@ impl BundleSource for CertManagerClient {
         let deadline = Instant::now() + self.ready_timeout;
         let decision = |name: &str| block_on(self.await_decision(name, deadline)).map_err(runtime_error).flatten();
         let parameters = self.request_parameters(spec);
-        let stored = read_pending(&self.folder).filter(|stored| stored.parameters == parameters);
-        if let Some(stored) = stored
+        if let Some(stored) = read_pending(&self.folder).filter(|stored| stored.parameters == parameters)
             && let Ok(status) = decision(&stored.name)?
         {
             let bundle = self.signed_bundle(stored, &status, spec)?;
@@ -306,7 +296,7 @@ fn write_pending(folder: &Path, pending: &PendingRequest) -> Result<(), SourceEr
     let head = format!("{}\n{}\n", pending.name, pending.parameters);
     // This allocates the full size. A buffer that grows would leave copies of the key in memory.
     let content = [head.as_bytes(), pem.as_bytes()].concat();
-    let mut steps = disk::io::create_dir_steps(folder, STORES_MODE);
+    let mut steps = disk::io::create_dir_steps(folder, STORE_FOLDER_MODE);
     steps.push(DiskStep::replace(folder.join(PENDING_FILE), content, PENDING_FILE_MODE));
     disk::io::apply(&steps).map_err(|error| disk_error(error, "cannot store the key of the CertificateRequest"))
 }
@@ -338,19 +328,17 @@ fn has_created_nothing(error: &ApiError) -> bool {
 fn pending_cause(name: &str, status: &CertificateRequestStatus) -> Result<Option<String>, SourceError> {
     let condition = |kind: &str| status.conditions.iter().find(|one| one.r#type == kind);
     let message = |one: &CertificateRequestCondition| one.message.chars().take(500).collect::<String>();
-    let refusal = |reason, state: &str, one| {
-        SourceError::new(reason, format!("CertificateRequest {name} is {state}: {}", message(one)))
-    };
+    let refusal = |state: &str, one| format!("CertificateRequest {name} is {state}: {}", message(one));
     for (kind, reason) in [("Denied", "CertificateRequestDenied"), ("InvalidRequest", "CertificateRequestInvalid")] {
         if let Some(one) = condition(kind).filter(|one| one.status == "True") {
-            return Err(refusal(reason, kind, one));
+            return Err(SourceError::new(reason, refusal(kind, one)));
         }
     }
     match condition("Ready") {
         Some(one) if one.status == "True" && !status.certificate.is_empty() => Ok(None),
         // The issuer may have failed for a transient reason.
         Some(one) if one.reason == "Failed" => {
-            Err(refusal("CertificateRequestFailed", "Failed", one).retryable_if(true))
+            Err(SourceError::retryable("CertificateRequestFailed", refusal("Failed", one)))
         }
         Some(one) => Ok(Some(message(one))),
         None => Ok(Some("the request has no conditions yet".to_owned())),
@@ -361,7 +349,6 @@ fn api_error(message: String, error: ApiError) -> SourceError {
     SourceError::new(error.reason(), message).with_source(&error).retryable_if(error.is_retryable())
 }
 
-/// `field` is `certificate` or `ca`.
 fn certificates(name: &str, field: &str, encoded: &str) -> Result<Vec<Certificate>, SourceError> {
     let content = format!("the {field} of CertificateRequest {name}");
     let pem = STANDARD.decode(encoded).map_err(|error| {

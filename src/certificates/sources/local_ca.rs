@@ -54,10 +54,10 @@ impl LocalCa {
     fn load_or_create(&self, now: SystemTime) -> Result<LoadedCa, SourceError> {
         write(&disk::io::create_dir_steps(&self.folder, 0o700))?;
         let _lock = self.lock()?;
-        let Some((ca, anchors)) = self.load()? else { return self.create(now) };
-        let (certificate_path, _) = self.paths();
-        if !certificate_path.exists() {
-            self.write_copy(ca.certificate())?;
+        let (ca, anchors) = self.load()?.map_or_else(|| self.create(now), Ok)?;
+        let (copy_path, _) = self.paths();
+        if !copy_path.exists() {
+            write(&[DiskStep::replace(copy_path, stores::certificate_pem(ca.certificate()), 0o644)])?;
         }
         Ok((ca, anchors))
     }
@@ -111,11 +111,8 @@ impl LocalCa {
         let beside_key = chain::parse_optional_pem(&secret).map_err(invalid_certificate(&key_path))?;
         let certificate = match (beside_key.into_iter().next(), public.first()) {
             (None, None) => {
-                let message = format!(
-                    "{key_file} contains no certificate and {certificate_file} does not exist; restore it from \
-                     a backup"
-                );
-                return Err(SourceError::new("CaCertificateMissing", message));
+                let found = format!("{key_file} contains no certificate and {certificate_file} does not exist");
+                return Err(SourceError::new("CaCertificateMissing", format!("{found}; restore it from a backup")));
             }
             (Some(own), Some(copy)) if own != *copy => {
                 let message = format!("the certificate in {certificate_file} differs from the one in {key_file}");
@@ -140,14 +137,8 @@ impl LocalCa {
         let (_, key_path) = self.paths();
         let mut secret = stores::keystore_pem(ca.key(), [ca.certificate()]);
         write(&[DiskStep::replace(key_path, std::mem::take(&mut *secret), 0o600)])?;
-        self.write_copy(ca.certificate())?;
         let anchors = vec![ca.certificate().clone()];
         Ok((ca, anchors))
-    }
-
-    fn write_copy(&self, certificate: &Certificate) -> Result<(), SourceError> {
-        let (path, _) = self.paths();
-        write(&[DiskStep::replace(path, stores::certificate_pem(certificate), 0o644)])
     }
 
     /// The certificate is not a CA certificate, or does not match the key.
@@ -175,9 +166,8 @@ impl BundleSource for LocalCa {
     fn fetch(&self, spec: &LeafSpec, now: SystemTime) -> Result<CertificateBundle, SourceError> {
         let (ca, anchors) = self.load_or_create(now)?;
         let key = pki::io::generate_key(spec.key_algorithm()).map_err(|error| self.cannot_issue(error))?;
-        let public_key_info = sign::public_key_info(&key).map_err(|error| self.cannot_sign(error))?;
         let leaf_request = LeafRequest {
-            public_key_info: &public_key_info,
+            public_key_info: &sign::public_key_info(&key).map_err(|error| self.cannot_sign(error))?,
             common_name: spec.common_name(),
             hosts: spec.hosts(),
             lifetime: spec.lifetime(),

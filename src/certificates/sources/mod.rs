@@ -24,6 +24,8 @@ use crate::pki::sign::SignError;
 /// Why a source provides no certificate.
 pub type SourceError = ReportedError;
 
+pub const STORE_FOLDER_MODE: u32 = 0o750;
+
 pub trait BundleSource: Send + Sync {
     /// Describes what [`fetch`](Self::fetch) would do, for `kraftlet explain`. Has no side effects.
     fn describe(&self) -> String;

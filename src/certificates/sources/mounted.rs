@@ -38,7 +38,6 @@ impl MountedFolder {
         Self { chain: "bundle.pem", key: "bundle.pem", ..Self::new(folder) }
     }
 
-    /// The file names without duplicates.
     fn names(&self) -> Vec<&'static str> {
         let mut names = vec![self.chain, self.key, self.anchors];
         names.dedup();
@@ -51,9 +50,7 @@ impl MountedFolder {
         let chain = parse(&chain, read(&chain), chain::parse_pem).map_err(|error| errors.push(error)).ok();
         let key = parse(&key, read(&key), PrivateKey::from_pem).map_err(|error| errors.push(error)).ok();
         let anchors = match read(&ca) {
-            Err(SmallFileError::Missing | SmallFileError::Empty) if !spec.further_anchors().is_empty() => {
-                Ok(Vec::new())
-            }
+            Err(SmallFileError::Missing | SmallFileError::Empty) if !spec.further_anchors.is_empty() => Ok(Vec::new()),
             // If other files are missing too, the Secret does not exist yet, and a missing CA has no meaning.
             Err(error @ (SmallFileError::Missing | SmallFileError::Empty)) if errors.is_empty() => {
                 let message = format!(

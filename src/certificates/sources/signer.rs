@@ -18,7 +18,7 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper::header::HeaderValue;
-use hyper::{Method, Request as HttpRequest, header};
+use hyper::{Method, Request, header};
 use hyper_util::rt::TokioIo;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::ServerName;
@@ -105,15 +105,17 @@ impl SignerClient {
         let deadline = Instant::now() + within;
         let mut delay = NOT_LEADER_DELAY;
         loop {
-            let request = self.send_once(method.clone(), path, body.clone(), deadline);
-            let response = timeout_at(deadline, request).await.map_err(|_| {
-                let message = format!("the signer at {} does not answer within {} s", self.address, within.as_secs());
-                SourceError::retryable("SignerNotResponding", message)
-            })?;
-            let (status, refusal) = match response? {
-                Ok(response) => return Ok(response),
-                Err(refused) => refused,
-            };
+            let request = self.build_request(method.clone(), path, body.clone())?;
+            let (status, response) =
+                timeout_at(deadline, self.send_once(request, deadline)).await.map_err(|_| {
+                    let message =
+                        format!("the signer at {} does not answer within {} s", self.address, within.as_secs());
+                    SourceError::retryable("SignerNotResponding", message)
+                })??;
+            if status == 200 {
+                return serde_json::from_slice(&response).map_err(|error| self.invalid_response(&error));
+            }
+            let refusal: SignerApiRefusal = serde_json::from_slice(&response).unwrap_or_default();
             if refusal.reason != signer_api::NOT_LEADING || Instant::now() + delay >= deadline {
                 return Err(refusal_error(status, refusal));
             }
@@ -122,15 +124,8 @@ impl SignerClient {
         }
     }
 
-    /// The response, or the HTTP status and the refusal of the signer.
-    async fn send_once(
-        &self,
-        method: Method,
-        path: &str,
-        body: Bytes,
-        deadline: Instant,
-    ) -> Result<Result<SignerApiResponse, (u16, SignerApiRefusal)>, SourceError> {
-        let request = self.build_request(method, path, body)?;
+    /// The HTTP status and the body of the response.
+    async fn send_once(&self, request: Request<Full<Bytes>>, deadline: Instant) -> Result<(u16, Bytes), SourceError> {
         let config = self.tls_config()?;
         let host = self.address.rsplit_once(':').map_or(self.address.as_str(), |(host, _)| host);
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
@@ -146,14 +141,10 @@ impl SignerClient {
         let response = sender.send_request(request).await.map_err(|error| self.invalid_response(&error))?;
         let status = response.status().as_u16();
         let body = http_body::read(response.into_body(), signer_api::MAX_RESPONSE_BYTES).await;
-        let body = body.map_err(|error| self.invalid_response(&error))?;
-        if status != 200 {
-            return Ok(Err((status, serde_json::from_slice(&body).unwrap_or_default())));
-        }
-        serde_json::from_slice(&body).map(Ok).map_err(|error| self.invalid_response(&error))
+        Ok((status, body.map_err(|error| self.invalid_response(&error))?))
     }
 
-    fn build_request(&self, method: Method, path: &str, body: Bytes) -> Result<HttpRequest<Full<Bytes>>, SourceError> {
+    fn build_request(&self, method: Method, path: &str, body: Bytes) -> Result<Request<Full<Bytes>>, SourceError> {
         let file = format!("the signer's token {}", self.token.display());
         let token = small_file::read(&self.token).map_err(|error| {
             SourceError::new(error.reason(), format!("{file} {error}")).retryable_if(error.is_retryable())
@@ -163,7 +154,7 @@ impl SignerClient {
         let bearer = Zeroizing::new(format!("Bearer {}", text.trim()));
         let mut bearer = HeaderValue::from_str(&bearer).map_err(|_| invalid_token())?;
         bearer.set_sensitive(true);
-        HttpRequest::builder()
+        Request::builder()
             .method(method)
             .uri(format!("{path}?certificate={}", self.certificate))
             .header(header::HOST, &self.address)
@@ -178,10 +169,8 @@ impl SignerClient {
         let mut roots = RootCertStore::empty();
         for (pem, what) in [(&self.first_anchors, SIGNER_CA), (&cached, "the cached CA of the signer")] {
             if !pem.trim().is_empty() {
-                for anchor in certificates(pem, what)? {
-                    // A root that rustls does not accept is ignored.
-                    let _ = roots.add(anchor.der().clone());
-                }
+                // A root that rustls does not accept is ignored.
+                roots.add_parsable_certificates(certificates(pem, what)?.iter().map(|anchor| anchor.der().clone()));
             }
         }
         if roots.is_empty() {
@@ -241,15 +230,12 @@ impl BundleSource for SignerClient {
         Ok(CertificateBundle::new(key, leaf, chain, spec.all_anchors(anchors)))
     }
 
-    /// The trust anchors of the cluster, cached or from the signer.
     fn current_anchors(&self, spec: &LeafSpec) -> Result<Option<Vec<Certificate>>, SourceError> {
         if !self.folder.exists() {
             return Ok(None);
         }
         let (cached, age) = cached_anchors(&self.folder, CACHE_FILE);
-        if let (Some(cached), Some(age)) = (&cached, age)
-            && age < MAX_ANCHORS_AGE
-        {
+        if let Some(cached) = cached.as_ref().filter(|_| age.is_some_and(|age| age < MAX_ANCHORS_AGE)) {
             // The signer has signed a leaf since.
             OUTAGES.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.folder);
             return Ok(Some(spec.all_anchors(trust_anchors(cached)?)));

@@ -14,8 +14,7 @@ use crate::pki::reported_error::ReportedError;
 /// A Secret or ConfigMap has at most 1 MiB. A larger file does not come from one.
 pub(crate) const MAX_BYTES: u64 = 1024 * 1024;
 
-/// The kubelet updates a volume at most once a minute, so files that change during five attempts are being written
-/// continuously.
+/// The kubelet updates a volume at most once a minute. Files that change during five attempts are written all the time.
 pub(crate) const MAX_READS: usize = 5;
 
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +37,6 @@ pub enum SmallFileError {
 /// The content of a file, which is wiped on drop, or why it cannot be used.
 pub type SmallFileResult = Result<Zeroizing<Vec<u8>>, SmallFileError>;
 
-/// A function that reads files, such as `read`.
 pub type ReadFile<'a> = dyn FnMut(&Path) -> SmallFileResult + 'a;
 
 /// The hash of each file, or the reason why it cannot be read. It shows which changes matter: file system events can be
@@ -72,7 +70,6 @@ impl SmallFileError {
         }
     }
 
-    /// The error with the path of the file.
     pub fn at(&self, path: &Path) -> ReportedError {
         ReportedError::new(self.reason(), format!("{} {self}", path.display())).retryable_if(self.is_retryable())
     }
