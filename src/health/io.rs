@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::health::address::AgentListenAddresses;
 use crate::health::connections::io as connections;
-use crate::health::connections::io::{Encryption, HttpPort, HttpResponse, READ_TIMEOUT, RefusalBody, nosniff_response};
+use crate::health::connections::io::{Encryption, HttpPort, HttpResponse, READ_TIMEOUT, RefusalBody, response};
 use crate::health::connections::rate_limiter::{AGENT_RATES, HandshakeLimiter};
 use crate::health::metrics::ProbeDurations;
 use crate::health::order::{AcceptedOrder, OrderAcceptedBody, OrderKind, OrderState, OrderStatus};
@@ -110,7 +110,7 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::Metrics) => {
             let (resident_bytes, durations) = (resident_bytes(), server.probe_durations.clone());
             let text = metrics::render(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);
-            nosniff_response(StatusCode::OK, metrics::CONTENT_TYPE, text)
+            response(StatusCode::OK, metrics::CONTENT_TYPE, text)
         }
         Ok(HttpRoute::OrderStatus(number)) => order_status_response(&server, number),
         Err(refusal) => {
@@ -138,10 +138,10 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
         let failed: Vec<_> = result.failed().map(|one| one.message.as_str()).collect();
         let message = if failed.is_empty() { "this node is safe to stop".to_owned() } else { failed.join("; ") };
         let body = status_document::render_stop(result.passes(), &message, snapshot.stop.as_ref());
-        nosniff_response(status, "application/json", body)
+        response(status, "application/json", body)
     } else {
         let body = if verbose { result.verbose() } else { result.brief() };
-        nosniff_response(status, "text/plain; charset=utf-8", body)
+        response(status, "text/plain; charset=utf-8", body)
     };
     server.probe_durations.get_or_create(&[("path", probe.path())]).observe(began.elapsed().as_secs_f64());
     answer
@@ -162,11 +162,11 @@ async fn prestop_response(context: &AgentServerContext) -> HttpResponse {
     let snapshot = snapshots.borrow();
     let stop = snapshot.stop.as_ref();
     let (is_safe, message) = prestop::outcome(waited, stop);
-    nosniff_response(StatusCode::OK, "application/json", status_document::render_stop(is_safe, &message, stop))
+    response(StatusCode::OK, "application/json", status_document::render_stop(is_safe, &message, stop))
 }
 
 fn page_response(snapshot: &Snapshot) -> HttpResponse {
-    let mut answer = nosniff_response(StatusCode::OK, page::CONTENT_TYPE, page::render(snapshot, SystemTime::now()));
+    let mut answer = response(StatusCode::OK, page::CONTENT_TYPE, page::render(snapshot, SystemTime::now()));
     let policy = HeaderValue::from_static(page::CONTENT_SECURITY_POLICY);
     answer.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
     answer
@@ -227,5 +227,5 @@ fn refusal_response(status: StatusCode, reason: &str, message: impl fmt::Display
 }
 
 fn json_response(status: StatusCode, value: &impl Serialize) -> HttpResponse {
-    nosniff_response(status, "application/json", status_document::render(value))
+    response(status, "application/json", status_document::render(value))
 }

@@ -344,23 +344,18 @@ impl HttpRefusal {
         };
         let refusal = RefusalBody { reason: reason.to_owned(), message: self.to_string() };
         // Two strings can always be represented in JSON.
-        nosniff_response(status, "application/json", serde_json::to_vec(&refusal).unwrap_or_default())
+        response(status, "application/json", serde_json::to_vec(&refusal).unwrap_or_default())
     }
 }
 
-/// A response that no client may cache.
+/// A response that no client may cache, and whose content type no browser may guess.
 pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
-}
-
-/// The same, and a browser may not guess another content type.
-pub(crate) fn nosniff_response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
-    let mut response = response(status, content_type, body);
-    response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 
