@@ -109,7 +109,8 @@ fn add_mount(kafka: &mut KafkaContainer<'_>, mount: Value) {
 /// Puts the engine's jar at the beginning of the class path.
 fn add_engine_to_class_path(kafka: &mut KafkaContainer<'_>, run_folder: &str) -> Result<(), InjectionRefusal> {
     let jar = ssl_engine::jar_path(run_folder.as_ref()).display().to_string();
-    let found = kafka.list("env").iter().enumerate().find(|(_, one)| text(one, "name") == Some(CLASS_PATH));
+    // Of several variables with the same name, the kubelet uses the last.
+    let found = kafka.list("env").iter().enumerate().rfind(|(_, one)| text(one, "name") == Some(CLASS_PATH));
     match found.map(|(index, one)| (index, text(one, "value"))) {
         None => kafka.patch.push(&kafka.pointer, "env", json!({"name": CLASS_PATH, "value": jar})),
         Some((_, Some(value))) if value.split(':').any(|part| part == jar) => {}

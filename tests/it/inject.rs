@@ -259,6 +259,15 @@ fn agent_gets_the_volume_with_additional_anchors() {
 }
 
 #[test]
+fn engine_is_added_to_the_last_class_path() {
+    let mut pod = pod();
+    let variables = ["/x.jar", "/y.jar"].map(|value| json!({"name": "CLASSPATH", "value": value}));
+    pod["spec"]["containers"][0]["env"] = json!(variables);
+    let plan = manage(&pod, &cluster("certificates: {node: {source: {signer: {}}}}\n")).unwrap();
+    assert_eq!(patched(&pod, &plan)["spec"]["containers"][0]["env"][1]["value"], "/run/kraftlet/ssl-engine.jar:/y.jar");
+}
+
+#[test]
 fn existing_fields_are_kept_with_a_warning() {
     let mut pod = pod();
     pod["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("CommandMismatch");
