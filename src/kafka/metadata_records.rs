@@ -195,11 +195,11 @@ impl InitialVoter {
         let node_id = NodeId::try_from(id)
             .map_err(|_| MetadataRecordError::InvalidField { field: "voterId", value: id.into() })?;
         let directory_id = value.uuid()?;
-        let mut endpoints = value.compact_structs(|value| {
+        let endpoints = value.compact_structs(|value| {
             Ok::<_, WireError>((value.compact_string()?, value.compact_string()?, value.u16()?))
         })?;
-        let (Some((listener_name, host, port)), 0) = (endpoints.pop(), endpoints.len()) else {
-            let value = i64::try_from(endpoints.len()).unwrap_or(i64::MAX).saturating_add(1);
+        let &[(listener_name, host, port)] = endpoints.as_slice() else {
+            let value = i64::try_from(endpoints.len()).unwrap_or(i64::MAX);
             return Err(MetadataRecordError::InvalidField { field: "endpoint count", value });
         };
         let (_min_supported, _max_supported) = (value.i16()?, value.i16()?);

@@ -106,7 +106,7 @@ impl ControllerStatusEvaluator {
                 (ControllerStatus::NotAVoter, format!("{listed}, but the settings also list node {node_id}"))
             }
             (Some(observer), _, _) if observer.status == VoterStatus::Silent => {
-                (ControllerStatus::Silent, describe_silence("observer", observer, &of))
+                (ControllerStatus::Silent, describe_silence("an observer", observer, &of))
             }
             (Some(_), true, QuorumKind::Dynamic) => {
                 (ControllerStatus::NotAVoter, format!("{listed}; node {node_id} is an observer until it is added"))
@@ -142,14 +142,14 @@ fn status_of_voter(voter: &QuorumVoter, is_stalled: bool, epoch: i32, of: &str) 
             (ControllerStatus::Wedged, message)
         }
         VoterStatus::Behind => (ControllerStatus::Behind, format!("a voter {of}, {lag} records behind")),
-        VoterStatus::Silent => (ControllerStatus::Silent, describe_silence("voter", voter, of)),
+        VoterStatus::Silent => (ControllerStatus::Silent, describe_silence("a voter", voter, of)),
     }
 }
 
 fn describe_silence(what: &str, voter: &QuorumVoter, of: &str) -> String {
     match voter.last_fetch_ago {
-        Some(ago) => format!("a {what} {of} that has not fetched for {}", format_seconds(ago)),
-        None => format!("a {what} {of} that has not fetched yet"),
+        Some(ago) => format!("{what} {of} that has not fetched for {}", format_seconds(ago)),
+        None => format!("{what} {of} that has not fetched yet"),
     }
 }
 
