@@ -95,15 +95,13 @@ impl DrainPlanner {
         if self.is_moved_by_another_agent(&replicas) {
             return;
         }
-        let can_take = |(id, load): (&NodeId, &BrokerLoad)| load.is_wanted && !replicas.contains(id);
-        if !self.brokers.iter().any(can_take) {
+        let (index, count) = (partition.index, replicas.len());
+        if !self.brokers.iter().any(|(id, load)| load.is_wanted && !replicas.contains(id)) {
             let wanted = self.brokers.values().filter(|load| load.is_wanted).count();
-            let (index, count) = (partition.index, replicas.len());
             let message = || format!("{topic}-{index} has {count} replicas, and the settings have {wanted} brokers");
             self.blocked.get_or_insert_with(message);
         } else if let Some(id) = replicas.iter().find(|id| self.is_missing(id)) {
             // Kafka 3.8 and newer complete a move only when all replicas are in sync (KAFKA-15665).
-            let (index, id) = (partition.index, *id);
             self.blocked.get_or_insert_with(|| format!("{topic}-{index} has a replica on broker {id}, which is down"));
         } else if self.movable.len() < MAX_MOVES && self.target(&replicas).is_some() {
             self.movable.push(ReplicaAssignment { topic: topic.to_owned(), partition: partition.index, replicas });
@@ -178,14 +176,11 @@ impl StoppedBrokers {
         wanted: &BTreeSet<NodeId>,
         now: Instant,
     ) -> BTreeMap<NodeId, &'a ListedBroker> {
-        let is_stopped = |one: &&ListedBroker| one.is_fenced && !wanted.contains(&one.node_id);
-        let stopped: Vec<&ListedBroker> = listed.iter().filter(is_stopped).collect();
-        self.0.retain(|id, _| stopped.iter().any(|one| one.node_id == *id));
-        let mut is_due = |one: &&ListedBroker| {
-            let since = *self.0.entry(one.node_id).or_insert(now);
-            now.duration_since(since) >= UNREGISTER_AFTER
-        };
-        stopped.into_iter().filter(|one| is_due(one)).map(|one| (one.node_id, one)).collect()
+        let stopped = listed.iter().filter(|one| one.is_fenced && !wanted.contains(&one.node_id));
+        let mut stopped: BTreeMap<NodeId, &ListedBroker> = stopped.map(|one| (one.node_id, one)).collect();
+        self.0.retain(|id, _| stopped.contains_key(id));
+        stopped.retain(|id, _| now.duration_since(*self.0.entry(*id).or_insert(now)) >= UNREGISTER_AFTER);
+        stopped
     }
 
     /// The others come first then.

@@ -58,8 +58,8 @@ struct SeenVoters {
 }
 
 /// The replicas in a leader's response. One is alive if it fetches and has all records.
-struct ObservedReplicas {
-    leader_id: NodeId,
+struct ObservedReplicas<'a> {
+    leader: &'a ReplicaState,
     voters: BTreeMap<NodeId, Uuid>,
     alive_voters: BTreeSet<NodeId>,
     alive_observers: BTreeMap<NodeId, Uuid>,
@@ -101,7 +101,7 @@ impl VoterPlanner {
             return VoterPlan::Waiting("the leader was removed from the voters, and resigns".to_owned());
         };
         let mut replicas = ObservedReplicas::new(info, leader);
-        let is_settled = self.is_settled(info, leader, &replicas.voters, now);
+        let is_settled = self.is_settled(info, &replicas, now);
         self.alive_since.retain(|(id, directory_id), _| replicas.alive_observers.get(id) == Some(directory_id));
         replicas.alive_observers.retain(|id, directory_id| {
             let since = self.alive_since.entry((*id, *directory_id)).or_insert(now);
@@ -135,13 +135,8 @@ impl VoterPlanner {
 
     /// Whether the last change is over. The leader reports new voters before they are committed, and an election may
     /// revert them.
-    fn is_settled(
-        &mut self,
-        info: &QuorumInfo,
-        leader: &ReplicaState,
-        voters: &BTreeMap<NodeId, Uuid>,
-        now: Instant,
-    ) -> bool {
+    fn is_settled(&mut self, info: &QuorumInfo, replicas: &ObservedReplicas<'_>, now: Instant) -> bool {
+        let ObservedReplicas { leader, voters, .. } = replicas;
         // After the leader's clock was set back, the times of dead and alive voters remain ahead of it
         // (`LeaderState.ReplicaState`). When it catches up with them, all look recent for a moment.
         if info.voters.iter().any(|row| row.last_fetch_timestamp_ms > leader.last_fetch_timestamp_ms) {
@@ -160,8 +155,8 @@ impl VoterPlanner {
     }
 
     /// The most urgent change, whether it is possible now or not.
-    fn next_change(&self, replicas: &ObservedReplicas, wanted: &[WantedController], now: Instant) -> VoterPlan {
-        let ObservedReplicas { leader_id, voters, alive_voters, alive_observers } = replicas;
+    fn next_change(&self, replicas: &ObservedReplicas<'_>, wanted: &[WantedController], now: Instant) -> VoterPlan {
+        let ObservedReplicas { leader, voters, alive_voters, alive_observers } = replicas;
         // As long as wanted controllers are missing, others stay in their place.
         let is_surplus = |id: &NodeId| {
             let is_due = |since: &Instant| now.duration_since(*since) >= REMOVE_AFTER;
@@ -175,7 +170,8 @@ impl VoterPlanner {
         // In turn, so that the others do not wait for one that the leader does not reach.
         let turn = |id: NodeId| (Some(id) <= self.last_added, id);
         // The leader is last, because its removal causes an election.
-        let surplus = voters.iter().filter(|(id, _)| is_surplus(id)).max_by_key(|(id, _)| (*id != leader_id, **id));
+        let surplus = voters.iter().filter(|(id, _)| is_surplus(id));
+        let surplus = surplus.max_by_key(|(id, _)| (**id != leader.replica_id, **id));
         let remove = |(node_id, directory_id): (&NodeId, &Uuid)| {
             VoterPlan::Change(VoterChange::Remove { node_id: *node_id, directory_id: *directory_id })
         };
@@ -195,15 +191,15 @@ impl VoterPlanner {
     }
 }
 
-impl ObservedReplicas {
-    fn new(info: &QuorumInfo, leader: &ReplicaState) -> Self {
+impl<'a> ObservedReplicas<'a> {
+    fn new(info: &QuorumInfo, leader: &'a ReplicaState) -> Self {
         let is_alive = |row: &&ReplicaState| is_alive(row, leader);
         let key = |row: &ReplicaState| Some((row.replica_id, row.directory_id?));
         // The old directory of a replaced disk remains an observer for a while. The latest fetch decides.
         let mut observers: Vec<_> = info.observers.iter().filter(is_alive).collect();
         observers.sort_by_key(|row| row.last_fetch_timestamp_ms);
         Self {
-            leader_id: leader.replica_id,
+            leader,
             voters: info.voters.iter().filter_map(key).collect(),
             alive_voters: info.voters.iter().filter(is_alive).map(|row| row.replica_id).collect(),
             alive_observers: observers.into_iter().filter_map(key).collect(),
@@ -223,7 +219,7 @@ impl ObservedReplicas {
                 alive.remove(node_id);
                 // If the leader removes itself and stops, the change may be in its log only. Then it is no candidate
                 // (`QuorumState.isVoter`), and votes for no shorter log. So the others must be a majority without it.
-                let counted = self.voters.len() - usize::from(*node_id != self.leader_id);
+                let counted = self.voters.len() - usize::from(*node_id != self.leader.replica_id);
                 (self.voters.len() - 1, majority(counted))
             }
         };
@@ -235,7 +231,7 @@ impl ObservedReplicas {
         if dead.is_empty() {
             // One of the last two voters is not wanted, and leads.
             let next = "restart its pod, so that the other one leads";
-            return Err(format!("voter {} is not in the settings, but leads; {next}", self.leader_id));
+            return Err(format!("voter {} is not in the settings, but leads; {next}", self.leader.replica_id));
         }
         Err(format!(
             "{alive} of {voters} voters would be alive after the next change, want {needed}; not alive: {dead}"
