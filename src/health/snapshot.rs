@@ -388,6 +388,11 @@ impl HealthCondition {
     /// The reason of the condition that a pod could not start again with the current settings.
     pub const SETTINGS_REFUSED: ReasonText = ReasonText::of("SettingsRefused");
 
+    /// A condition without a remedy.
+    pub fn new(reason: impl Into<ReasonText>, message: &str, since: SystemTime, deadline: SystemTime) -> Self {
+        Self { reason: reason.into(), message: BoundedText::new(message), since, deadline, remedy: None }
+    }
+
     pub fn affects_service(&self, now: SystemTime) -> bool {
         self.deadline <= now
     }

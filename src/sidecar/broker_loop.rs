@@ -12,18 +12,14 @@ use tokio::time::sleep;
 
 use crate::error_chain::error_chain;
 use crate::health::snapshot::HealthCondition;
-use crate::health::text::{BoundedText, ReasonText};
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::reassignments::ReplicaAssignment;
-use crate::kafka::topics::TopicPage;
 use crate::membership::broker_removal::{DrainPlan, DrainPlanner, StoppedBrokers};
-use crate::pki::reported_error::ReportedError;
-use crate::sidecar::cluster_queries::ClusterEndpoints;
+use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::drain_throttle::{DrainThrottle, MovingReplicas, WantedThrottle};
+use crate::sidecar::drain_throttle::DrainThrottle;
 use crate::sidecar::removed_nodes::has_stopped;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
@@ -137,23 +133,13 @@ impl BrokerDrain {
         let remaining = self.remaining.map_or_else(|| "its".to_owned(), |count| count.to_string());
         let message = format!("broker {broker} is not in the settings; {remaining} replicas are left to move");
         let Some(failure) = failure.filter(|_| self.failures >= MAX_FAILURES) else {
-            return Some(condition("BrokerDraining", message, since, since + DAY));
+            return Some(HealthCondition::new("BrokerDraining", &message, since, since + DAY));
         };
         let message = format!("{message}: {failure}");
         if self.failures == MAX_FAILURES {
             publisher.publish_warning("BrokerDrainBlocked", &message);
         }
-        Some(condition("BrokerDrainBlocked", message, now, now))
-    }
-}
-
-fn condition(reason: &'static str, message: String, since: SystemTime, deadline: SystemTime) -> HealthCondition {
-    HealthCondition {
-        reason: ReasonText::of(reason),
-        message: BoundedText::new(message),
-        since,
-        deadline,
-        remedy: None,
+        Some(HealthCondition::new("BrokerDrainBlocked", &message, now, now))
     }
 }
 
@@ -166,15 +152,19 @@ impl ReplicaMover<'_> {
     ) -> Result<DrainPlan, ConnectionError> {
         let broker = self.context.channels.node_id;
         let mut connection = KafkaConnection::open(endpoint, deadline()).await?;
-        let (listed, reassignments) =
-            (connection.describe_cluster().await?, connection.reassignments_of(broker).await?);
+        let listed = connection.describe_cluster().await?;
+        let reassignments = connection.reassignments_of(broker).await?;
         sleep(METADATA_DELAY).await;
         let mut planner = DrainPlanner::new(broker, listed, wanted, reassignments);
-        read_topics(&mut connection, |page| planner.add_page(page)).await?;
+        read_topics(&mut connection, async |_, page| {
+            planner.add_page(page);
+            Ok(())
+        })
+        .await?;
         let mut plan = planner.plan();
         if self.throttle.needs_update(self.context.controllers().drain_throttle(), plan.remaining > 0) {
             self.throttle.assume_in_use();
-            self.update_throttle(&mut connection, &plan.moves).await?;
+            self.throttle.update(self.context, self.endpoints, &mut connection, &plan.moves).await?;
         }
         if !plan.moves.is_empty() {
             // Another tool may have started one meanwhile.
@@ -190,58 +180,10 @@ impl ReplicaMover<'_> {
     async fn end_throttle(&mut self, endpoint: &Endpoint) -> Result<(), ConnectionError> {
         if self.throttle.needs_update(self.context.controllers().drain_throttle(), false) {
             let mut connection = KafkaConnection::open(endpoint, deadline()).await?;
-            self.update_throttle(&mut connection, &[]).await?;
+            self.throttle.update(self.context, self.endpoints, &mut connection, &[]).await?;
             connection.close().await;
         }
         Ok(())
-    }
-
-    /// Throttles the moves in progress and the `next` ones.
-    async fn update_throttle(
-        &mut self,
-        connection: &mut KafkaConnection,
-        next: &[ReplicaAssignment],
-    ) -> Result<(), ConnectionError> {
-        let drained = self.context.channels.node_id;
-        let leader = self.context.publisher.latest().quorum.as_ref().and_then(|quorum| quorum.leader);
-        let Some(leader) = self.endpoints.controllers.iter().find(|one| leader.is_some() && one.node_id == leader)
-        else {
-            return Err(ConnectionError::Other(ReportedError::new(
-                "QuorumUnknown",
-                "the leader of the quorum is unknown",
-            )));
-        };
-        let mut moving = MovingReplicas::new();
-        let mut add = |topic: &str, partition: i32, replicas: &[NodeId]| {
-            moving.entry(topic.to_owned()).or_default().extend(replicas.iter().map(|id| (partition, *id)));
-        };
-        let ongoing = connection.reassignments_of(drained).await?;
-        for ((topic, partition), one) in ongoing.iter().filter(|(_, one)| one.removing.contains(&drained)) {
-            add(topic, *partition, &one.replicas);
-        }
-        next.iter().for_each(|one| add(&one.topic, one.partition, &one.replicas));
-        let brokers = connection.describe_cluster().await?.iter().map(|one| one.node_id).collect();
-        let rate = self.context.controllers().drain_throttle();
-        self.throttle
-            .apply(connection, WantedThrottle { drained, rate, moving, brokers, leader: &leader.endpoint })
-            .await
-    }
-}
-
-/// Reads the partitions of all topics, page by page.
-async fn read_topics(
-    connection: &mut KafkaConnection,
-    mut add_page: impl FnMut(&TopicPage),
-) -> Result<(), ConnectionError> {
-    let mut cursor = None;
-    // Each page begins after the one before, and the connection has a deadline.
-    loop {
-        let page = connection.topics_page(cursor.as_ref()).await?;
-        add_page(&page);
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(());
-        }
     }
 }
 
@@ -258,10 +200,11 @@ async fn unregister_stopped(
     let due = stopped.update(&listed, wanted, Instant::now());
     let mut with_replicas = BTreeSet::new();
     if !due.is_empty() {
-        read_topics(&mut connection, |page| {
+        read_topics(&mut connection, async |_, page| {
             let partitions = page.topics.iter().flat_map(|topic| &topic.partitions);
             let replicas = partitions.flat_map(|partition| &partition.replicas);
             with_replicas.extend(replicas.filter(|id| due.contains_key(id)));
+            Ok(())
         })
         .await?;
     }
@@ -277,7 +220,7 @@ async fn unregister_stopped(
     connection.close().await;
     let (names, now) = (with_replicas.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "), SystemTime::now());
     let message = format!("brokers that are not in the settings are down, but still have replicas: {names}");
-    Ok((!with_replicas.is_empty()).then(|| condition("StoppedBrokerHasReplicas", message, now, now)))
+    Ok((!with_replicas.is_empty()).then(|| HealthCondition::new("StoppedBrokerHasReplicas", &message, now, now)))
 }
 
 fn deadline() -> tokio::time::Instant {

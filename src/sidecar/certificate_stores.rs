@@ -80,13 +80,8 @@ pub trait CertificateStores {
         Ok(None)
     }
 
-    /// Refuses a certificate that would not work. `in_use` is the one that it would replace.
-    fn check(
-        &self,
-        candidate: &CertificateBundle,
-        in_use: Option<&CertificateBundle>,
-        now: SystemTime,
-    ) -> Result<(), RenewalReason>;
+    /// Refuses a certificate that would not work now. `in_use` is the one that it would replace.
+    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalReason>;
 
     /// Writes one store. With `keep`, its former content becomes the backup.
     fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalReason>;
@@ -197,21 +192,16 @@ impl CertificateStores for ManagedStores {
 
     fn fetch_task(&self) -> Result<FetchTask, RenewalReason> {
         let provisioner = self.provisioner_with_ca()?;
-        Ok(Box::new(move || provisioner.fetch(SystemTime::now()).map_err(RenewalReason::from)))
+        Ok(Box::new(move || Ok(provisioner.fetch(SystemTime::now())?)))
     }
 
     fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalReason> {
         let provisioner = self.provisioner_with_ca()?;
-        let fetch = move || provisioner.fetch_trust_anchors(SystemTime::now()).map_err(RenewalReason::from);
-        Ok(Some(Box::new(fetch)))
+        Ok(Some(Box::new(move || Ok(provisioner.fetch_trust_anchors(SystemTime::now())?))))
     }
 
-    fn check(
-        &self,
-        candidate: &CertificateBundle,
-        in_use: Option<&CertificateBundle>,
-        now: SystemTime,
-    ) -> Result<(), RenewalReason> {
+    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalReason> {
+        let now = SystemTime::now();
         check_refusals(&self.provisioner()?.preflight(candidate, now))?;
         let in_use = in_use.filter(|_| self.inputs.cluster.settings.reload == ReloadSetting::AdminApi);
         let Some(in_use) = in_use else { return Ok(()) };
@@ -237,13 +227,10 @@ impl CertificateStores for ManagedStores {
 
     fn roll_back(&self, part: StoreRole) -> Result<(), RenewalReason> {
         let provisioner = self.provisioner()?;
-        let path = provisioner.folder.join(provisioner.store_kind.file_name(part));
-        let step = install::copy_step(part, &provisioner.last_good(), path);
-        let step = step.ok_or_else(|| {
-            let name = provisioner.store_kind.backup_name(part);
-            RenewalReason::new("StoreBackupMissing", format!("{} is missing", provisioner.folder.join(name).display()))
-        })?;
-        apply(&[step])
+        let (folder, kind) = (&provisioner.folder, &provisioner.store_kind);
+        let step = install::copy_step(part, &provisioner.last_good(), folder.join(kind.file_name(part)));
+        let message = format!("{} is missing", folder.join(kind.backup_name(part)).display());
+        apply(&[step.ok_or_else(|| RenewalReason::new("StoreBackupMissing", message))?])
     }
 }
 
@@ -268,7 +255,7 @@ impl AttachedStores {
         if let Ok(found) = stores.read_bundle() {
             // Kafka may present this leaf even if it has expired.
             stores.remember_leaf(&found);
-            let is_good = stores.check(&found, None, SystemTime::now()).is_ok();
+            let is_good = stores.check(&found, None).is_ok();
             stores.loaded.replace(is_good.then_some(found));
         }
         stores
@@ -330,12 +317,8 @@ impl CertificateStores for AttachedStores {
         Ok(Box::new(move || found))
     }
 
-    fn check(
-        &self,
-        candidate: &CertificateBundle,
-        in_use: Option<&CertificateBundle>,
-        now: SystemTime,
-    ) -> Result<(), RenewalReason> {
+    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalReason> {
+        let now = SystemTime::now();
         let (attached, certificate) = self.read()?;
         let requirements = attached.requirements(&certificate, in_use.map(CertificateBundle::leaf));
         check_refusals(&preflight::preflight(candidate, &requirements, now))?;

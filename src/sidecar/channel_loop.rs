@@ -12,7 +12,7 @@ use crate::certificates::ca_rotation;
 use crate::disk::io as disk_io;
 use crate::disk::step::DiskStep;
 use crate::health::snapshot::{ChannelSnapshot, HealthCondition, LeafInUse, RenewalPhase};
-use crate::health::text::{BoundedText, ReasonText};
+use crate::health::text::BoundedText;
 use crate::kafka::io::KafkaConnection;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::reload::channel::{ChannelName, ReloadMethod};
@@ -24,12 +24,16 @@ use crate::reload::node_properties::ListenerName;
 use crate::reload::observations::ChannelObservations;
 use crate::reload::start_note::{InstalledFingerprints, StoreFingerprint};
 use crate::reload::verify::{ListenerReport, ListenerVerdict};
-use crate::sidecar::certificate_stores::CertificateStores;
+use crate::sidecar::certificate_stores::CertificateProfile;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::publish_renewal::issuing_anchor;
 use crate::sidecar::reload::listener_checks;
 
-type StoresWithBundle<'a> = (&'a dyn CertificateStores, CertificateBundle);
+/// One iteration of the loop, with the certificates that were installed when it began.
+struct ChannelRound<'a> {
+    context: &'a SidecarContext,
+    installed: Vec<(&'a CertificateProfile, CertificateBundle)>,
+}
 
 /// The interval while Kafka runs. Handshakes cost CPU time on both sides, and the end of Kafka shows by the open
 /// connection.
@@ -56,11 +60,11 @@ pub async fn run(context: Rc<SidecarContext>) {
     loop {
         heartbeat.record(std::time::Instant::now());
         let now = SystemTime::now();
-        let with_bundle = |one| Some((one, CertificateStores::installed(one).ok()??));
-        let bundles: Vec<StoresWithBundle<'_>> =
-            context.certificate_stores.iter().map(Rc::as_ref).filter_map(with_bundle).collect();
-        for (stores, bundle) in &bundles {
-            for channel in context.channels_of(&stores.profile().listeners) {
+        let stores = context.certificate_stores.iter();
+        let installed = stores.filter_map(|one| Some((one.profile(), one.installed().ok()??))).collect();
+        let round = ChannelRound { context: &context, installed };
+        for (profile, bundle) in &round.installed {
+            for channel in context.channels_of(&profile.listeners) {
                 observed.record_installed(&channel.listener, InstalledFingerprints::of(bundle), now);
             }
         }
@@ -68,14 +72,14 @@ pub async fn run(context: Rc<SidecarContext>) {
         write_start_note(&context, &observed, &mut written_note);
         let mut reports: Vec<ListenerReport> = context.state.reports.take().into_values().flatten().collect();
         if reports.is_empty() {
-            reports = perform_handshakes(&context, &bundles).await;
+            reports = round.perform_handshakes().await;
         }
-        record_handshakes(&context, &reports, &bundles, &mut observed, now);
-        record_engine_report(&context, &bundles, &mut observed);
-        publish(&context, &channel_statuses(&context.channels, &observed), &bundles);
+        round.record_handshakes(&reports, &mut observed, now);
+        round.record_engine_report(&mut observed);
+        round.publish(&channel_statuses(&context.channels, &observed));
         write_start_note(&context, &observed, &mut written_note);
         if connection.is_none() && !reports.iter().any(is_refused) {
-            connection = open_connection(&context, &bundles).await;
+            connection = round.open_connection().await;
         }
         let is_idle = connection.is_some() || reports.is_empty();
         let pause = if is_idle { IDLE_INTERVAL } else { DISCONNECTED_INTERVAL };
@@ -86,12 +90,137 @@ pub async fn run(context: Rc<SidecarContext>) {
     }
 }
 
-/// Opens a connection to the first listener. It shows when Kafka ends. Kafka closes it after ten idle minutes
-/// (`connections.max.idle.ms`), which only costs one additional observation.
-async fn open_connection(context: &SidecarContext, installed: &[StoresWithBundle<'_>]) -> Option<KafkaConnection> {
-    let (stores, bundle) = installed.first()?;
-    let check = listener_checks(context, *stores, bundle, None).ok()?.into_iter().next()?;
-    KafkaConnection::open(&check.endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await.ok()
+impl ChannelRound<'_> {
+    /// Opens a connection to the first listener. It shows when Kafka ends. Kafka closes it after ten idle minutes
+    /// (`connections.max.idle.ms`), which only costs one additional observation.
+    async fn open_connection(&self) -> Option<KafkaConnection> {
+        let (profile, bundle) = self.installed.first()?;
+        let check = listener_checks(self.context, profile, bundle, None).ok()?.into_iter().next()?;
+        KafkaConnection::open(&check.endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await.ok()
+    }
+
+    async fn perform_handshakes(&self) -> Vec<ListenerReport> {
+        let all = self.installed.iter().map(|(profile, bundle)| listener_checks(self.context, profile, bundle, None));
+        let all = all.filter_map(Result::ok).flatten();
+        let checks: Vec<ListenerCheck> = all.map(|check| ListenerCheck { handshakes: 1, ..check }).collect();
+        reload_io::verify_once(&checks, Instant::now() + HANDSHAKE_TIMEOUT).await
+    }
+
+    fn record_handshakes(&self, reports: &[ListenerReport], observed: &mut ChannelObservations, now: SystemTime) {
+        let channels = &self.context.channels;
+        let tls_listeners = self.installed.iter().flat_map(|(profile, _)| channels.tls_listeners(&profile.listeners));
+        // Kafka counts as stopped only if every listener refuses connections. A timeout is not enough.
+        if !reports.is_empty() && reports.len() == tls_listeners.count() && reports.iter().all(is_refused) {
+            return observed.record_stopped(now);
+        }
+        let served = |one: &ListenerReport| Some((ListenerName::new(&one.listener), self.presented_leaf(one)?));
+        let served: Vec<(ListenerName, StoreFingerprint)> = reports.iter().filter_map(served).collect();
+        // A combined node opens its broker's listeners only with a quorum. Until then Kafka may read their stores.
+        if !served.is_empty() && !reports.iter().any(is_refused) {
+            observed.start_note.record_running();
+        }
+        served.into_iter().for_each(|(listener, leaf)| observed.record_served(listener, leaf));
+    }
+
+    /// The leaf that a listener presents: the installed one, or a former one that Kafka has not replaced yet.
+    fn presented_leaf(&self, report: &ListenerReport) -> Option<StoreFingerprint> {
+        match &report.verdict {
+            ListenerVerdict::Served => {
+                let mut leaves = self.installed.iter().map(|(_, bundle)| bundle.leaf());
+                leaves.find(|leaf| leaf.fingerprint() == report.want).map(StoreFingerprint::of_leaf)
+            }
+            ListenerVerdict::PreviousLeaf(fingerprint) | ListenerVerdict::UnknownLeaf(fingerprint) => {
+                let not_after = *self.context.former_leaves(&ListenerName::new(&report.listener)).get(fingerprint)?;
+                Some(StoreFingerprint { not_after, fingerprint: *fingerprint })
+            }
+            _ => None,
+        }
+    }
+
+    /// Records what the engines have loaded. Of several instances for the same channel, an outdated one counts.
+    fn record_engine_report(&self, observed: &mut ChannelObservations) {
+        let report = self.context.engine_report.as_deref().map(reload_io::read_engine_report);
+        let Some(Ok(Some(states))) = report else { return };
+        for channel in &self.context.channels.channels {
+            let other_side = match channel.name {
+                ChannelName::Listener(_) => EngineUsage::Client,
+                ChannelName::Client(_) => EngineUsage::Server,
+            };
+            let bundle = self.certificate_of(&channel.listener).map(|(_, bundle)| bundle);
+            let is_outdated = |state: &&EngineState| bundle.is_none_or(|bundle| !state.has_loaded(bundle));
+            let of_listener = states.iter().filter(|state| ListenerName::new(&state.listener) == channel.listener);
+            let mut of_channel = of_listener.filter(|state| state.usage != other_side);
+            if let Some(state) = of_channel.clone().find(is_outdated).or_else(|| of_channel.next_back()) {
+                observed.record_loaded(channel.name.clone(), state.clone());
+            }
+        }
+    }
+
+    fn certificate_of(&self, listener: &ListenerName) -> Option<&(&CertificateProfile, CertificateBundle)> {
+        self.installed.iter().find(|(profile, _)| profile.listeners.contains(listener))
+    }
+
+    /// Publishes all channels, and for each certificate which trust anchors and leaves its channels use.
+    fn publish(&self, statuses: &[TlsChannelStatus<'_>]) {
+        let now = SystemTime::now();
+        let snapshot_of = |status: &TlsChannelStatus<'_>| {
+            let owner = self.certificate_of(&status.channel.listener);
+            let anchor = owner.filter(|_| status.uses_installed_leaf()).and_then(|(_, bundle)| issuing_anchor(bundle));
+            ChannelSnapshot {
+                name: BoundedText::new(&status.channel.name),
+                certificate: BoundedText::new(owner.map_or("", |(profile, _)| &profile.name)),
+                leaf: status.leaf.map(|fingerprint| LeafInUse { fingerprint, not_after: status.not_after, anchor }),
+                status: status.leaf_status,
+                observed_at: (status.leaf_status != LeafStatus::Unknown).then_some(now),
+                restart_needed_by: status.restart_needed_by,
+            }
+        };
+        let mut snapshots: Vec<ChannelSnapshot> = statuses.iter().map(snapshot_of).collect();
+        self.context.publisher.update(|snapshot| {
+            for channel in snapshots.iter_mut().filter(|one| one.observed_at.is_none()) {
+                let previous = snapshot.channels.iter().find(|one| one.name == channel.name);
+                channel.observed_at = previous.and_then(|one| one.observed_at);
+            }
+            snapshot.channels = snapshots;
+        });
+        for status in statuses {
+            let owner = format!("channel {}", status.channel.name);
+            self.context.publisher.set_conditions(&owner, restart_condition(status, now));
+        }
+        for (profile, bundle) in &self.installed {
+            let own = statuses.iter().filter(|status| profile.listeners.contains(&status.channel.listener));
+            self.publish_trust(&profile.name, bundle, &own.collect::<Vec<_>>());
+        }
+    }
+
+    fn publish_trust(&self, name: &str, bundle: &CertificateBundle, channels: &[&TlsChannelStatus<'_>]) {
+        let trust = StoreFingerprint::of_trust(bundle.anchors()).map(|trust| trust.fingerprint);
+        let is_reloaded = self.context.state.reloaded_trust.borrow().get(name).copied() == trust;
+        // The engines of a node reload together. One without connections does not exist yet, and loads the current
+        // files later: a broker that rejects the leaves of its peers opens no listener for clients.
+        let is_engine_current = channels.iter().any(|one| one.trust_status == TrustStatus::Current);
+        let is_current = !channels.is_empty()
+            && channels.iter().all(|one| match one.channel.trust_reload {
+                ReloadMethod::AdminApi => is_reloaded,
+                ReloadMethod::Engine if one.trust_status == TrustStatus::Unknown => is_engine_current,
+                ReloadMethod::Engine | ReloadMethod::NotReloadable(_) => one.trust_status == TrustStatus::Current,
+            });
+        let is_leaf_used = !channels.is_empty() && channels.iter().all(|one| one.uses_installed_leaf());
+        let at = SystemTime::now().max(bundle.leaf().not_before()).min(bundle.leaf().not_after());
+        let issuers = ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at);
+        self.context.publisher.update_certificate(name, |status| {
+            let anchors: Vec<Fingerprint> = bundle.anchors().iter().map(Certificate::fingerprint).collect();
+            if is_current {
+                status.trust.loaded_anchors = anchors;
+            } else {
+                // While channels load added anchors, the anchors that they had before remain proven.
+                status.trust.loaded_anchors.retain(|one| anchors.contains(one));
+            }
+            // During a renewal, a rollback may restore the former leaf.
+            let is_served = is_leaf_used && status.phase == RenewalPhase::Serving;
+            status.trust.needed_anchors = is_served.then(|| issuers.into_iter().collect());
+        });
+    }
 }
 
 /// Returns when the connection has ended, but not before `earliest`: a listener that rejects the agent's leaf closes
@@ -106,85 +235,8 @@ async fn connection_ended(open: &mut Option<KafkaConnection>, earliest: Instant)
     }
 }
 
-async fn perform_handshakes(context: &SidecarContext, installed: &[StoresWithBundle<'_>]) -> Vec<ListenerReport> {
-    let all = installed.iter().filter_map(|(stores, bundle)| listener_checks(context, *stores, bundle, None).ok());
-    let checks: Vec<ListenerCheck> = all.flatten().map(|check| ListenerCheck { handshakes: 1, ..check }).collect();
-    reload_io::verify_once(&checks, Instant::now() + HANDSHAKE_TIMEOUT).await
-}
-
 fn is_refused(report: &ListenerReport) -> bool {
     matches!(report.verdict, ListenerVerdict::ConnectionRefused(_))
-}
-
-fn record_handshakes(
-    context: &SidecarContext,
-    reports: &[ListenerReport],
-    installed: &[StoresWithBundle<'_>],
-    observed: &mut ChannelObservations,
-    now: SystemTime,
-) {
-    let tls_listeners =
-        installed.iter().flat_map(|(stores, _)| context.channels.tls_listeners(&stores.profile().listeners));
-    // Kafka counts as stopped only if every listener refuses connections. A timeout is not enough.
-    if !reports.is_empty() && reports.len() == tls_listeners.count() && reports.iter().all(is_refused) {
-        return observed.record_stopped(now);
-    }
-    let served = |report: &ListenerReport| {
-        Some((ListenerName::new(&report.listener), presented_leaf(context, report, installed)?))
-    };
-    let served: Vec<(ListenerName, StoreFingerprint)> = reports.iter().filter_map(served).collect();
-    // A combined node opens its broker's listeners only with a quorum. Until then Kafka may still read their stores.
-    if !served.is_empty() && !reports.iter().any(is_refused) {
-        observed.start_note.record_running();
-    }
-    served.into_iter().for_each(|(listener, leaf)| observed.record_served(listener, leaf));
-}
-
-/// The leaf that a listener presents: the installed one, or a former one that Kafka has not replaced yet.
-fn presented_leaf(
-    context: &SidecarContext,
-    report: &ListenerReport,
-    installed: &[StoresWithBundle<'_>],
-) -> Option<StoreFingerprint> {
-    match &report.verdict {
-        ListenerVerdict::Served => {
-            let mut leaves = installed.iter().map(|(_, bundle)| bundle.leaf());
-            leaves.find(|leaf| leaf.fingerprint() == report.want).map(StoreFingerprint::of_leaf)
-        }
-        ListenerVerdict::PreviousLeaf(fingerprint) | ListenerVerdict::UnknownLeaf(fingerprint) => {
-            let not_after = *context.former_leaves(&ListenerName::new(&report.listener)).get(fingerprint)?;
-            Some(StoreFingerprint { not_after, fingerprint: *fingerprint })
-        }
-        _ => None,
-    }
-}
-
-/// Records what the engines have loaded. Of several instances for the same channel, an outdated one counts.
-fn record_engine_report(
-    context: &SidecarContext,
-    installed: &[StoresWithBundle<'_>],
-    observed: &mut ChannelObservations,
-) {
-    let report = context.engine_report.as_deref().map(reload_io::read_engine_report);
-    let Some(Ok(Some(states))) = report else { return };
-    for channel in &context.channels.channels {
-        let other_side = match channel.name {
-            ChannelName::Listener(_) => EngineUsage::Client,
-            ChannelName::Client(_) => EngineUsage::Server,
-        };
-        let bundle = stores_of(installed, &channel.listener).map(|(_, bundle)| bundle);
-        let is_outdated = |state: &&EngineState| bundle.is_none_or(|bundle| !state.has_loaded(bundle));
-        let of_channel =
-            |state: &&EngineState| ListenerName::new(&state.listener) == channel.listener && state.usage != other_side;
-        let states = || states.iter().filter(of_channel);
-        if let Some(state) = states().find(is_outdated).or_else(|| states().next_back()) {
-            observed.record_loaded(channel.name.clone(), state.clone());
-        }
-    }
-}
-
-fn stores_of<'a>(installed: &'a [StoresWithBundle<'a>], listener: &ListenerName) -> Option<&'a StoresWithBundle<'a>> {
-    installed.iter().find(|(stores, _)| stores.profile().listeners.contains(listener))
 }
 
 /// Writes the start note if it has changed. A note that cannot be written may cause an unnecessary restart later.
@@ -196,85 +248,12 @@ fn write_start_note(context: &SidecarContext, observed: &ChannelObservations, wr
     }
 }
 
-/// Publishes all channels, and for each certificate which trust anchors and leaves its channels use.
-fn publish(context: &SidecarContext, statuses: &[TlsChannelStatus<'_>], installed: &[StoresWithBundle<'_>]) {
-    let now = SystemTime::now();
-    let snapshot_of = |status: &TlsChannelStatus<'_>| {
-        let owner = stores_of(installed, &status.channel.listener);
-        let anchor = owner.filter(|_| status.uses_installed_leaf()).and_then(|(_, bundle)| issuing_anchor(bundle));
-        ChannelSnapshot {
-            name: BoundedText::new(&status.channel.name),
-            certificate: BoundedText::new(owner.map(|(stores, _)| stores.profile().name.as_str()).unwrap_or_default()),
-            leaf: status.leaf.map(|fingerprint| LeafInUse { fingerprint, not_after: status.not_after, anchor }),
-            status: status.leaf_status,
-            observed_at: (status.leaf_status != LeafStatus::Unknown).then_some(now),
-            restart_needed_by: status.restart_needed_by,
-        }
-    };
-    let mut snapshots: Vec<ChannelSnapshot> = statuses.iter().map(snapshot_of).collect();
-    context.publisher.update(|snapshot| {
-        for channel in snapshots.iter_mut().filter(|one| one.observed_at.is_none()) {
-            let previous = snapshot.channels.iter().find(|one| one.name == channel.name);
-            channel.observed_at = previous.and_then(|one| one.observed_at);
-        }
-        snapshot.channels = snapshots;
-    });
-    for status in statuses {
-        let owner = format!("channel {}", status.channel.name);
-        context.publisher.set_conditions(&owner, restart_condition(status, now));
-    }
-    for (stores, bundle) in installed {
-        let own = statuses.iter().filter(|status| stores.profile().listeners.contains(&status.channel.listener));
-        publish_trust(context, *stores, bundle, &own.collect::<Vec<_>>());
-    }
-}
-
-fn publish_trust(
-    context: &SidecarContext,
-    stores: &dyn CertificateStores,
-    bundle: &CertificateBundle,
-    channels: &[&TlsChannelStatus<'_>],
-) {
-    let name = &stores.profile().name;
-    let trust = StoreFingerprint::of_trust(bundle.anchors()).map(|trust| trust.fingerprint);
-    let is_reloaded = context.state.reloaded_trust.borrow().get(name).copied() == trust;
-    // The engines of a node reload together. One without connections does not exist yet, and loads the current files
-    // later: a broker that rejects the leaves of its peers opens no listener for clients.
-    let is_engine_current = channels.iter().any(|one| one.trust_status == TrustStatus::Current);
-    let is_current = !channels.is_empty()
-        && channels.iter().all(|one| match one.channel.trust_reload {
-            ReloadMethod::AdminApi => is_reloaded,
-            ReloadMethod::Engine if one.trust_status == TrustStatus::Unknown => is_engine_current,
-            ReloadMethod::Engine | ReloadMethod::NotReloadable(_) => one.trust_status == TrustStatus::Current,
-        });
-    let is_leaf_used = !channels.is_empty() && channels.iter().all(|one| one.uses_installed_leaf());
-    let at = SystemTime::now().max(bundle.leaf().not_before()).min(bundle.leaf().not_after());
-    let issuers = ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at);
-    context.publisher.update_certificate(name, |status| {
-        let anchors: Vec<Fingerprint> = bundle.anchors().iter().map(Certificate::fingerprint).collect();
-        // While channels load added anchors, the anchors that they had before remain proven.
-        status.trust.loaded_anchors = if is_current {
-            anchors
-        } else {
-            status.trust.loaded_anchors.iter().copied().filter(|one| anchors.contains(one)).collect()
-        };
-        // During a renewal, a rollback may restore the former leaf.
-        let is_served = is_leaf_used && status.phase == RenewalPhase::Serving;
-        status.trust.needed_anchors = is_served.then(|| issuers.into_iter().collect());
-    });
-}
-
 fn restart_condition(status: &TlsChannelStatus<'_>, now: SystemTime) -> Option<HealthCondition> {
     let deadline = status.restart_needed_by?;
     let cause = status.condition.as_ref();
     let suffix = cause.map(|cause| format!(" ({cause})")).unwrap_or_default();
-    Some(HealthCondition {
-        reason: ReasonText::of(cause.map_or("RestartNeeded", |cause| cause.reason())),
-        message: BoundedText::new(format!("{status}{suffix}")),
-        since: now,
-        deadline,
-        remedy: None,
-    })
+    let reason = cause.map_or("RestartNeeded", |cause| cause.reason());
+    Some(HealthCondition::new(reason, &format!("{status}{suffix}"), now, deadline))
 }
 
 #[cfg(test)]

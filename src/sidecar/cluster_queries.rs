@@ -1,5 +1,4 @@
-//! The endpoints of the cluster for the quorum loop, and the slow queries that run beside it: the replicas of this
-//! broker's partitions, and the agents of the other nodes.
+//! The endpoints of the cluster, and the slow queries: the partitions of all topics, and the agents of other nodes.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,9 +10,11 @@ use tokio::time::Instant;
 use crate::certificates::bundle::CertificateBundle;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as agent_client;
+use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::topics::TopicPage;
 use crate::pki::io as pki_io;
 use crate::program::run_concurrently;
 use crate::quorum::io::ControllerEndpoint;
@@ -84,8 +85,7 @@ impl ClusterEndpoints {
             let server_config = pki_io::tls_server(bundle.key(), bundle.chain(), clients).ok();
             context.state.peer_tls.send_replace(server_config);
         }
-        let [controllers, own, _] =
-            self.bundles.each_ref().map(|bundle| bundle.as_ref().and_then(|one| tls_client(one).ok()));
+        let [controllers, own, _] = self.bundles.each_ref().map(|bundle| tls_client(bundle.as_ref()?).ok());
         self.controllers = cluster.endpoints(controllers.as_ref());
         if let Some(listener) = brokers {
             let client = own.as_ref();
@@ -107,6 +107,23 @@ impl ClusterEndpoints {
         let start = round.checked_rem(self.other_brokers.len()).unwrap_or(0);
         let count = PEER_BROKERS_PER_ROUND.min(self.other_brokers.len());
         self.other_brokers.iter().cycle().skip(start).take(count).cloned().collect()
+    }
+}
+
+/// Reads the partitions of all topics, page by page. `add_page` may send further requests.
+pub async fn read_topics(
+    connection: &mut KafkaConnection,
+    mut add_page: impl AsyncFnMut(&mut KafkaConnection, &TopicPage) -> Result<(), ConnectionError>,
+) -> Result<(), ConnectionError> {
+    let mut cursor = None;
+    // Each page begins after the one before, and the connection has a deadline.
+    loop {
+        let page = connection.topics_page(cursor.as_ref()).await?;
+        add_page(connection, &page).await?;
+        cursor = page.next;
+        if cursor.is_none() {
+            return Ok(());
+        }
     }
 }
 

@@ -58,7 +58,7 @@ impl Controllers {
         properties: &NodeProperties,
         channels: &NodeChannels,
     ) -> Result<Self, CommandError> {
-        let mut controllers = Self::new(properties, channels, inputs.login.clone(), Vec::new());
+        let mut controllers = Self::from_properties(properties, channels, inputs.login.clone());
         controllers.nodes = vec![inputs.node.clone()];
         controllers.node_config.formed = inputs.cluster.settings.formed;
         Ok(controllers.with_nodes(inputs, &inputs.cluster, &[])?)
@@ -115,34 +115,13 @@ impl Controllers {
     /// The same while the settings are refused: the last valid ones may be outdated, so no member is changed.
     pub fn without_settings(&self) -> Self {
         let throttle_bytes_per_second = self.membership.throttle_bytes_per_second;
-        Self {
-            membership: MembershipSettings { throttle_bytes_per_second, ..MembershipSettings::MANUAL },
-            ..self.clone()
-        }
+        let membership = MembershipSettings { throttle_bytes_per_second, ..MembershipSettings::MANUAL };
+        Self { membership, ..self.clone() }
     }
 
-    /// From the properties of an attached node: `controller.quorum.voters` or `controller.quorum.bootstrap.servers`.
+    /// From the properties alone, as for an attached node.
     pub fn from_properties(properties: &NodeProperties, channels: &NodeChannels, login: Option<SaslLogin>) -> Self {
-        let voters = properties.list("controller.quorum.voters");
-        let voters = voters.iter().filter_map(|voter| {
-            let (node_id, address) = voter.split_once('@')?;
-            Some((node_id.parse().ok(), address))
-        });
-        let servers = properties.list("controller.quorum.bootstrap.servers");
-        let servers = servers.iter().map(|address| (None, *address));
-        let address = |(node_id, text): (Option<NodeId>, &str)| {
-            let (host, port) = listener::host_and_port(text)?;
-            Some(NodeAddress { node_id, host, port })
-        };
-        Self::new(properties, channels, login, voters.chain(servers).filter_map(address).collect())
-    }
-
-    fn new(
-        properties: &NodeProperties,
-        channels: &NodeChannels,
-        login: Option<SaslLogin>,
-        addresses: Vec<NodeAddress>,
-    ) -> Self {
+        let addresses = parse_addresses(properties);
         // As in Kafka, `log.dirs` takes precedence over `log.dir`.
         let keys = ["log.dirs", "log.dir"].map(|key| properties.list(key));
         let log_dirs = keys.into_iter().find(|list| !list.is_empty()).unwrap_or_default();
@@ -218,11 +197,7 @@ impl Controllers {
 
     /// `None` if it needs TLS and there is no client, or if its host is no valid TLS server name.
     fn endpoint(&self, one: &NodeAddress, protocol: SecurityProtocol, client: Option<&TlsClient>) -> Option<Endpoint> {
-        let tls = match client {
-            _ if !protocol.has_tls() => None,
-            Some(client) => Some(EndpointTls::new(client.clone(), &one.host)?),
-            None => return None,
-        };
+        let tls = if protocol.has_tls() { Some(EndpointTls::new(client?.clone(), &one.host)?) } else { None };
         let login = self.login.clone().filter(|_| protocol.has_sasl());
         Some(Endpoint { address: host_port(&one.host, one.port), tls, login })
     }
@@ -230,6 +205,14 @@ impl Controllers {
 
 fn with_role(nodes: &[ClusterNode], has_role: fn(ProcessRoles) -> bool) -> BTreeSet<NodeId> {
     nodes.iter().filter(|node| has_role(node.pool.roles)).map(|node| node.node_id).collect()
+}
+
+fn parse_addresses(properties: &NodeProperties) -> Vec<NodeAddress> {
+    let address = |node_id, text| listener::host_and_port(text).map(|(host, port)| NodeAddress { node_id, host, port });
+    let voters = properties.list("controller.quorum.voters").into_iter().filter_map(|voter| voter.split_once('@'));
+    let voters = voters.filter_map(|(node_id, text)| address(node_id.parse().ok(), text));
+    let servers = properties.list("controller.quorum.bootstrap.servers");
+    voters.chain(servers.into_iter().filter_map(|text| address(None, text))).collect()
 }
 
 /// Kafka's defaults apply to properties that are not set.

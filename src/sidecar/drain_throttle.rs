@@ -7,14 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::reassignments::ReplicaAssignment;
 use crate::kafka::topics::TopicDescription;
 use crate::membership::throttled_replicas;
+use crate::pki::reported_error::ReportedError;
+use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
+use crate::sidecar::context::SidecarContext;
 
 /// By topic, each partition that is being moved with each of its new replicas.
-pub type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;
+type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;
 
 /// What one agent has configured in Kafka.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -27,24 +30,12 @@ pub enum DrainThrottle {
     InUse(Option<(u32, BTreeSet<NodeId>)>),
 }
 
-/// The throttle that a drain needs now.
-pub struct WantedThrottle<'a> {
-    pub drained: NodeId,
-    /// Bytes per second; `None` if the settings have no throttle.
-    pub rate: Option<u32>,
-    pub moving: MovingReplicas,
-    /// All registered brokers.
-    pub brokers: BTreeSet<NodeId>,
-    /// The active controller, which accepts the configuration of every broker.
-    pub leader: &'a Endpoint,
-}
-
 const LIST_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
 const RATE_KEYS: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 
 impl DrainThrottle {
-    /// Whether [`Self::apply`] may have something to do. Without a `rate`, a throttle of other tools is never changed.
+    /// Whether [`Self::update`] may have something to do. Without a `rate`, a throttle of other tools is never changed.
     pub fn needs_update(&self, rate: Option<u32>, is_draining: bool) -> bool {
         match self {
             Self::Unknown => rate.is_some(),
@@ -60,28 +51,42 @@ impl DrainThrottle {
         }
     }
 
-    /// Reads the lists of all topics from `broker`, and changes lists and rates.
-    pub async fn apply(
+    /// Throttles the moves in progress and the `next` ones. Reads the lists of all topics from the node's own `broker`.
+    /// Changes go to the active controller, which accepts the configuration of every broker.
+    pub async fn update(
         &mut self,
+        context: &SidecarContext,
+        endpoints: &ClusterEndpoints,
         broker: &mut KafkaConnection,
-        mut wanted: WantedThrottle<'_>,
+        next: &[ReplicaAssignment],
     ) -> Result<(), ConnectionError> {
-        let mut leader = KafkaConnection::open(wanted.leader, broker.deadline).await?;
-        let rate = wanted.rate.filter(|_| !wanted.moving.is_empty());
-        if rate.is_none() {
-            wanted.moving.clear();
+        let (drained, leader) = (context.channels.node_id, context.publisher.leader());
+        let leader = endpoints.controllers.iter().find(|one| leader.is_some() && one.node_id == leader);
+        let unknown = ReportedError::new("QuorumUnknown", "the leader of the quorum is unknown");
+        let leader = leader.ok_or(ConnectionError::Other(unknown))?;
+        let mut moving = MovingReplicas::new();
+        let mut add = |topic: &str, partition: i32, replicas: &[NodeId]| {
+            moving.entry(topic.to_owned()).or_default().extend(replicas.iter().map(|id| (partition, *id)));
+        };
+        let ongoing = broker.reassignments_of(drained).await?;
+        for ((topic, partition), one) in ongoing.iter().filter(|(_, one)| one.removing.contains(&drained)) {
+            add(topic, *partition, &one.replicas);
         }
-        let (mut has_markers, mut cursor) = (false, None);
-        // Each page begins after the one before, and the connection has a deadline.
-        loop {
-            let page = broker.topics_page(cursor.as_ref()).await?;
-            page.topics.iter().for_each(|topic| add_present_replicas(&mut wanted.moving, topic));
+        next.iter().for_each(|one| add(&one.topic, one.partition, &one.replicas));
+        let brokers = broker.describe_cluster().await?.iter().map(|one| one.node_id).collect();
+        let rate = context.controllers().drain_throttle().filter(|_| !moving.is_empty());
+        if rate.is_none() {
+            moving.clear();
+        }
+        let mut leader = KafkaConnection::open(&leader.endpoint, broker.deadline).await?;
+        let mut has_markers = false;
+        read_topics(broker, async |broker, page| {
+            page.topics.iter().for_each(|topic| add_present_replicas(&mut moving, topic));
             let names: Vec<&str> = page.topics.iter().map(|topic| topic.name.as_str()).collect();
             for key in LIST_KEYS {
                 for (topic, present) in broker.topic_configs(&names, key, |list| Ok(list.to_owned())).await? {
                     let none = BTreeSet::new();
-                    let moving = wanted.moving.get(&topic).unwrap_or(&none);
-                    let changed = throttled_replicas::plan(&present, wanted.drained, moving);
+                    let changed = throttled_replicas::plan(&present, drained, moving.get(&topic).unwrap_or(&none));
                     has_markers |= throttled_replicas::is_marked(changed.as_ref().unwrap_or(&present));
                     let Some(list) = changed else { continue };
                     if !matches!(self, Self::InUse(_)) {
@@ -91,16 +96,15 @@ impl DrainThrottle {
                     leader.alter_config(ConfigResource::Topic(&topic), key, list).await?;
                 }
             }
-            cursor = page.next;
-            if cursor.is_none() {
-                break;
-            }
-        }
-        self.apply_rates(&mut leader, rate, wanted.brokers, has_markers).await?;
+            Ok(())
+        })
+        .await?;
+        self.apply_rates(&mut leader, rate, brokers, has_markers).await?;
         leader.close().await;
         Ok(())
     }
 
+    /// `rate` is in bytes per second, and `brokers` are all registered ones.
     async fn apply_rates(
         &mut self,
         leader: &mut KafkaConnection,

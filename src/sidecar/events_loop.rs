@@ -24,15 +24,11 @@ const EVENT_QUEUE_LENGTH: usize = 2 * MAX_EVENTS;
 /// Never returns. Without `agent.events` no client of the API server is created.
 pub async fn run(context: Rc<SidecarContext>, snapshots: watch::Receiver<Arc<Snapshot>>) {
     if context.inputs.as_ref().is_some_and(|inputs| inputs.cluster.settings.agent.events) {
+        let log = |reason: &str, cause: &str| tracing::info!(reason, "cannot create Events of this pod: {cause}");
         match (ApiClient::in_cluster(), std::env::var("POD_UID")) {
             (Ok(api), Ok(uid)) => publish_events(api, &context.pod, &uid, snapshots).await,
-            (Err(error), _) => {
-                let cause = error_chain(&error);
-                tracing::info!(reason = error.reason(), "cannot create Events of this pod: {cause}");
-            }
-            (Ok(_), Err(_)) => {
-                tracing::info!(reason = "PodMetadataInvalid", "cannot create Events of this pod: POD_UID is not set");
-            }
+            (Err(error), _) => log(error.reason(), &error_chain(&error)),
+            (Ok(_), Err(_)) => log("PodMetadataInvalid", "POD_UID is not set"),
         }
     }
     pending().await

@@ -48,16 +48,14 @@ pub async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> OrderRe
     let mut endpoints = ClusterEndpoints::default();
     endpoints.refresh(context);
     let nodes = endpoints.by_node(context.channels.node_id);
-    let leader = context.publisher.latest().quorum.as_ref().and_then(|quorum| quorum.leader);
-    let Some(leader) = leader.and_then(|leader| nodes.get(&leader)) else {
+    let Some(leader) = context.publisher.leader().and_then(|leader| nodes.get(&leader)) else {
         return (OrderState::Failed, "QuorumUnknown", "the leader of the quorum is unknown".to_owned());
     };
     let result = match order {
         FeatureUpgrade::Check => upgrade(context, &nodes, leader, false).await,
         FeatureUpgrade::Finalize => upgrade(context, &nodes, leader, true).await,
         FeatureUpgrade::Unblock | FeatureUpgrade::DynamicQuorum if context.inputs.is_none() => {
-            let message = "the node is attached; change the quorum with the tool that configures it".to_owned();
-            Ok((OrderState::Refused, "FeatureUpgradeBlocked", message))
+            Ok(blocked("the node is attached; change the quorum with the tool that configures it".to_owned()))
         }
         FeatureUpgrade::Unblock => unblock(context, leader).await,
         FeatureUpgrade::DynamicQuorum => make_quorum_dynamic(context, &nodes, leader).await,
@@ -70,7 +68,7 @@ pub async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> OrderRe
         // brokers.
         let hint = "a node runs an older Kafka, or was removed and is still registered; for a removed controller, run \
                     kubectl kraftlet upgrade --unblock";
-        (OrderState::Refused, "FeatureUpgradeBlocked", format!("{}; {hint}", error_chain(&error)))
+        blocked(format!("{}; {hint}", error_chain(&error)))
     })
 }
 
@@ -100,16 +98,18 @@ async fn upgrade(
     let mut messages = vec![message];
     // The new level may allow to remove registrations. After a failure they only remain listed.
     if context.inputs.is_some() {
-        messages.extend(release_controllers(context, leader).await.map(|done| done.messages()).unwrap_or_default());
+        let found = release_controllers(context, leader).await.unwrap_or_default();
+        messages.extend(found.released.into_iter().chain(found.not_stopped));
     }
     Ok((state, reason, messages.join("; ")))
 }
 
 async fn unblock(context: &SidecarContext, leader: &Endpoint) -> Result<OrderResult, ConnectionError> {
-    let released = release_controllers(context, leader).await?;
-    let message = released.messages().join("; ");
-    Ok(if !released.not_stopped.is_empty() {
-        (OrderState::Refused, "FeatureUpgradeBlocked", message)
+    let found = release_controllers(context, leader).await?;
+    let are_stopped = found.not_stopped.is_empty();
+    let message = [found.released, found.not_stopped].concat().join("; ");
+    Ok(if !are_stopped {
+        blocked(message)
     } else if message.is_empty() {
         let message = "every registered controller is in the settings, has a vote, or has run in the last ten seconds";
         (OrderState::Done, "RegistrationsUnchanged", message.to_owned())
@@ -154,6 +154,10 @@ async fn raise_levels(
     if finalize { connection.update_features(levels, false).await } else { Ok(()) }
 }
 
+fn blocked(message: String) -> OrderResult {
+    (OrderState::Refused, "FeatureUpgradeBlocked", message)
+}
+
 fn is_unsupported(error: &ConnectionError) -> bool {
     let ConnectionError::Response { source, .. } = error else { return false };
     matches!(source, ResponseError::Rejected { code: ErrorCode::INVALID_UPDATE_VERSION, .. })
@@ -165,7 +169,7 @@ fn check_settings(release: KafkaVersion, levels: &[(&str, i16)]) -> Option<Order
     let wanted = MetadataVersion::from_level(*level);
     let next = "set the release of the image, then run kubectl kraftlet restart";
     let message = format!("{wanted} needs a newer kafkaVersion than {release} in the settings: {next}");
-    release.is_too_old_for(wanted).then_some((OrderState::Refused, "FeatureUpgradeBlocked", message))
+    release.is_too_old_for(wanted).then_some(blocked(message))
 }
 
 /// The features of each node, with the name of its pod. Fails if a node does not respond.
@@ -190,19 +194,14 @@ async fn query_features(
 
 /// The levels to finalize, and the present state. There are none while some nodes run an older release than others.
 fn evaluate(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, OrderResult) {
-    // A level that a node does not have yet counts as 0.
-    let finalized = |name: &str| {
-        let levels = nodes.iter().map(|(_, features)| features.finalized.get(name).copied());
-        levels.min().flatten().unwrap_or_default()
-    };
     let newest = nodes.iter().map(|(_, features)| supported_version(features)).max();
     let newest = newest.unwrap_or(MetadataVersion::from_level(0));
-    let present = format!("metadata.version is {}", MetadataVersion::from_level(finalized("metadata.version")));
+    let present = format!("metadata.version is {}", MetadataVersion::from_level(finalized(nodes, "metadata.version")));
     if let Some(refusal) = check_releases(nodes, newest, &format!("{present}; {newest} needs a newer Kafka")) {
         return (Vec::new(), refusal);
     }
     let mut levels = default_levels(newest);
-    levels.retain(|(name, level)| finalized(name) < *level);
+    levels.retain(|(name, level)| finalized(nodes, name) < *level);
     if levels.is_empty() {
         let message = format!("{present}, the newest that all nodes support");
         return (levels, (OrderState::Done, "FeaturesFinalized", message));
@@ -216,21 +215,21 @@ fn evaluate(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, Orde
 /// The result if the quorum is dynamic or cannot be; `None` if `kraft.version` must be raised.
 fn evaluate_quorum(nodes: &[(String, NodeFeatures)], voters: &[ReplicaState]) -> Option<OrderResult> {
     // The leader of a static quorum lists no directory ids.
-    if voters.is_empty() || voters.iter().any(|voter| voter.directory_id.is_none()) {
-        if let Some(refusal) = check_releases(nodes, DYNAMIC_QUORUM_SINCE, "a dynamic quorum needs Kafka 4.1 or newer")
-        {
-            return Some(refusal);
-        }
-        // Kafka does not check this. Releases before 3.9 could not read the metadata any more.
-        let finalized = nodes.iter().map(|(_, features)| features.finalized.get("metadata.version").copied());
-        let is_old = MetadataVersion::from_level(finalized.min().flatten().unwrap_or_default()) < KRAFT_VERSION_SINCE;
-        let message =
-            format!("a dynamic quorum needs metadata.version {KRAFT_VERSION_SINCE} or newer; first finalize it");
-        return is_old.then_some((OrderState::Refused, "FeatureUpgradeBlocked", message));
+    if !voters.is_empty() && voters.iter().all(|voter| voter.directory_id.is_some()) {
+        let message = "the quorum is dynamic; the settings need quorum: {type: dynamic} and formed: true; after this \
+                       change, run kubectl kraftlet restart --only-pending";
+        return Some((OrderState::Done, "QuorumDynamic", message.to_owned()));
     }
-    let message = "the quorum is dynamic; the settings need quorum: {type: dynamic} and formed: true; after this \
-                   change, run kubectl kraftlet restart --only-pending";
-    Some((OrderState::Done, "QuorumDynamic", message.to_owned()))
+    // Kafka does not check this. Releases before 3.9 could not read the metadata any more.
+    let is_old = MetadataVersion::from_level(finalized(nodes, "metadata.version")) < KRAFT_VERSION_SINCE;
+    let message = format!("a dynamic quorum needs metadata.version {KRAFT_VERSION_SINCE} or newer; first finalize it");
+    let refusal = check_releases(nodes, DYNAMIC_QUORUM_SINCE, "a dynamic quorum needs Kafka 4.1 or newer");
+    refusal.or(is_old.then_some(blocked(message)))
+}
+
+/// The lowest finalized level of a feature among the nodes. A level that a node does not have yet counts as 0.
+fn finalized(nodes: &[(String, NodeFeatures)], name: &str) -> i16 {
+    nodes.iter().map(|(_, features)| features.finalized.get(name).copied()).min().flatten().unwrap_or_default()
 }
 
 /// Refuses if the release of a node does not support `wanted`. The message begins with `need`.
@@ -239,7 +238,7 @@ fn check_releases(nodes: &[(String, NodeFeatures)], wanted: MetadataVersion, nee
     let older: Vec<&str> = older.map(|(node, _)| node.as_str()).collect();
     let next = "change their image, then run kubectl kraftlet restart";
     let message = format!("{need} on {}: {next}", older.join(", "));
-    (!older.is_empty()).then_some((OrderState::Refused, "FeatureUpgradeBlocked", message))
+    (!older.is_empty()).then_some(blocked(message))
 }
 
 fn supported_version(features: &NodeFeatures) -> MetadataVersion {

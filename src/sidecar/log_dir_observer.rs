@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use crate::disk::io as disk_io;
 use crate::health::log_dir_condition::{FreeSpaceHistory, is_read_only};
 use crate::health::snapshot::{HealthCondition, LogDirSnapshot};
-use crate::health::text::{BoundedText, ReasonText};
+use crate::health::text::BoundedText;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
@@ -54,8 +54,7 @@ impl LogDirObserver {
                 if previous != Some(one.reason) {
                     publisher.publish_warning(one.reason, &one.message);
                 }
-                let (reason, message) = (ReasonText::of(one.reason), BoundedText::new(one.message));
-                conditions.push(HealthCondition { reason, message, since: now, deadline: one.deadline, remedy: None });
+                conditions.push(HealthCondition::new(one.reason, &one.message, now, one.deadline));
             }
             snapshots.extend(found.ok());
         }

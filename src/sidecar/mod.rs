@@ -95,9 +95,8 @@ pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
         .max_blocking_threads(MAX_BLOCKING_THREADS)
         .thread_keep_alive(THREAD_KEEP_ALIVE)
         .build()
-        .map_err(|error| {
-            CommandError::new(Exit::Retryable, "RuntimeFailed", format!("cannot start the event loop: {error}"))
-        })?;
+        .map_err(|error| format!("cannot start the event loop: {error}"))
+        .map_err(|message| CommandError::new(Exit::Retryable, "RuntimeFailed", message))?;
     LocalSet::new().block_on(&runtime, async {
         match setup {
             Ok(setup) => run_loops(setup, args.inputs.clone()).await,
@@ -139,12 +138,8 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
     for stores in &context.certificate_stores {
         let (sender, receiver) = mpsc::channel(ORDER_QUEUE_LENGTH);
         renewal_loops.insert(stores.profile().name.clone(), sender);
-        loops.spawn_local(renewal_loop::run(
-            renewal_loop::SystemEnvironment,
-            Rc::clone(&context),
-            Rc::clone(stores),
-            receiver,
-        ));
+        let (context, stores) = (Rc::clone(&context), Rc::clone(stores));
+        loops.spawn_local(renewal_loop::run(renewal_loop::SystemEnvironment, context, stores, receiver));
     }
     loops.spawn_local(orders::dispatch(Rc::clone(&context), received_orders, renewal_loops));
     loops.spawn_local(channel_loop::run(Rc::clone(&context)));
@@ -155,15 +150,12 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
     loops.spawn_local(events_loop::run(Rc::clone(&context), snapshots));
     let node_id = context.channels.node_id;
     context.publisher.publish_info("AgentStarted", &format!("kraftlet sidecar of {} (node {node_id})", context.pod));
+    let loop_ended = CommandError::new(Exit::Retryable, "LoopEnded", "one of the agent's loops has ended unexpectedly");
     let signal = https_server::termination_signal()?;
-    let is_signalled = tokio::select! {
-        () = signal => true,
-        _ = loops.join_next() => false,
-        _ = &mut server => false,
-    };
-    if !is_signalled {
-        let message = "one of the agent's loops has ended unexpectedly";
-        return Err(CommandError::new(Exit::Retryable, "LoopEnded", message));
+    tokio::select! {
+        () = signal => {}
+        _ = loops.join_next() => return Err(loop_ended),
+        _ = &mut server => return Err(loop_ended),
     }
     loops.shutdown().await;
     // This drops the snapshot's only writer, so requests that wait for a change get their response: a preStop call

@@ -40,17 +40,7 @@ pub fn publish(
     let (publisher, name) = (&executor.context.publisher, executor.name());
     let installed = executor.installed().ok();
     let installed = installed.as_ref();
-    let outcome = outcome.map(|outcome| {
-        let (reason, message) = reason_and_message(executor, &outcome.result);
-        log_outcome(executor, installed, outcome, reason, &message, failures);
-        RenewalOutcome {
-            reason: ReasonText::of(reason),
-            message: BoundedText::new(message),
-            ended_at: outcome.at,
-            duration: outcome.duration,
-            verify_duration: executor.verify_duration.take(),
-        }
-    });
+    let outcome = outcome.map(|outcome| report_outcome(executor, installed, outcome, failures));
     publisher.update_certificate(name, |status| {
         status.installed = installed.map(|bundle| InstalledLeaf::new(bundle.leaf(), issuing_anchor(bundle)));
         let anchors = installed.iter().flat_map(|bundle| bundle.anchors());
@@ -75,8 +65,7 @@ pub fn issuing_anchor(bundle: &CertificateBundle) -> Option<Fingerprint> {
     // When the newest certificate began. The leaf may have expired, and the chain may have an old root that had expired
     // before the leaf was issued.
     let at = bundle.chain().map(Certificate::not_before).fold(SystemTime::UNIX_EPOCH, SystemTime::max);
-    let anchors = ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at);
-    anchors.first().copied()
+    ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at).first().copied()
 }
 
 fn renewal_phase(state: &RenewalState) -> RenewalPhase {
@@ -98,28 +87,26 @@ fn renewal_phase(state: &RenewalState) -> RenewalPhase {
 pub fn reason_and_message(executor: &RenewalExecutor, ending: &RenewalResult) -> (&'static str, String) {
     let unreloadable = executor.unreloadable_channels().join(", ");
     let subject = if unreloadable.is_empty() { "every channel" } else { "every listener" };
+    let renewed = format!("{subject} uses the new leaf");
     match ending {
-        RenewalResult::Renewed if unreloadable.is_empty() => {
-            (RenewalOutcome::RENEWED, format!("{subject} uses the new leaf"))
-        }
+        RenewalResult::Renewed if unreloadable.is_empty() => (RenewalOutcome::RENEWED, renewed),
         RenewalResult::Renewed => {
-            let message = format!("{subject} uses the new leaf; after a restart also {unreloadable}");
-            (RenewalOutcome::LISTENERS_RENEWED, message)
+            (RenewalOutcome::LISTENERS_RENEWED, format!("{renewed}; after a restart also {unreloadable}"))
         }
         RenewalResult::Verified => (RenewalOutcome::VERIFIED, format!("{subject} uses the installed leaf")),
         RenewalResult::Failed(reason) | RenewalResult::Waiting(reason) => (reason.name, reason.message.clone()),
     }
 }
 
-fn log_outcome(
+/// Logs the outcome, and returns it for the snapshot.
+fn report_outcome(
     executor: &RenewalExecutor,
     installed: Option<&CertificateBundle>,
     outcome: &LastRenewal,
-    reason: &'static str,
-    message: &str,
     failures: &mut FailureLog,
-) {
+) -> RenewalOutcome {
     let (publisher, name) = (&executor.context.publisher, executor.name());
+    let (reason, message) = reason_and_message(executor, &outcome.result);
     match &outcome.result {
         RenewalResult::Renewed | RenewalResult::Verified => {
             *failures = FailureLog::default();
@@ -134,22 +121,22 @@ fn log_outcome(
             }
         }
     }
+    RenewalOutcome {
+        reason: ReasonText::of(reason),
+        message: BoundedText::new(message),
+        ended_at: outcome.at,
+        duration: outcome.duration,
+        verify_duration: executor.verify_duration.take(),
+    }
 }
 
 fn condition(name: &str, last: &LastRenewal, state: &RenewalState) -> Option<HealthCondition> {
     let (RenewalResult::Failed(reason) | RenewalResult::Waiting(reason)) = &last.result else { return None };
-    let attempts = match state.failures {
-        0 | 1 => String::new(),
-        more => format!(" ({more} attempts)"),
-    };
-    Some(HealthCondition {
-        reason: ReasonText::of(reason.name),
-        message: BoundedText::new(format!("certificate {name}: {}{attempts}", reason.message)),
-        since: last.at,
-        // Without an installed leaf the deadline has passed already.
-        deadline: state.installed.map_or(last.at, |leaf| leaf.validity.not_after),
-        remedy: None,
-    })
+    let attempts = if state.failures > 1 { format!(" ({} attempts)", state.failures) } else { String::new() };
+    let message = format!("certificate {name}: {}{attempts}", reason.message);
+    // Without an installed leaf the deadline has passed already.
+    let deadline = state.installed.map_or(last.at, |leaf| leaf.validity.not_after);
+    Some(HealthCondition::new(reason.name, &message, last.at, deadline))
 }
 
 #[cfg(test)]

@@ -13,8 +13,7 @@ use tokio::time::{sleep_until, timeout_at};
 
 use crate::cluster::io as cluster_io;
 use crate::health::snapshot::HealthCondition;
-use crate::health::text::{BoundedText, ReasonText};
-use crate::kafka::endpoint::Endpoint;
+use crate::health::text::BoundedText;
 use crate::kafka::meta_properties::MetaProperties;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
@@ -28,8 +27,7 @@ use crate::quorum::startup::tracker::OwnListenerObservation;
 use crate::quorum::status::{BrokerStatus, QuorumEvaluation, QuorumState, StopDecision, StopFinding};
 use crate::quorum::stop::{PeerShutdown, StopInputs};
 use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::cluster_queries;
-use crate::sidecar::cluster_queries::ClusterEndpoints;
+use crate::sidecar::cluster_queries::{ClusterEndpoints, query_peer_agents, read_isr};
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::controllers::Controllers;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -114,15 +112,12 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
         state.observe(&context).await;
         state.run_background_tasks(&context).await;
         let stop = state.evaluate_stop(&context);
-        let mut current = conditions(&state.evaluator);
-        current.extend(state.voter_changes.condition(SystemTime::now()));
-        publish(&context.publisher, &state.evaluator, stop, current, &mut logged);
+        state.publish(&context.publisher, stop, &mut logged);
         state.round = state.round.wrapping_add(1);
         let next = Instant::now() + interval;
         if timeout_at(next.into(), prestop_calls.notified()).await.is_ok() {
             let previous = state.shutdown;
-            state.shutdown = previous.announce(now());
-            log_shutdown_phase(&context.publisher, previous, state.shutdown, &[]);
+            state.enter_phase(&context.publisher, previous.announce(now()), &[]);
             // The first preStop call triggers an observation at once. Further calls wait for the next regular one.
             if previous != ShutdownPhase::NotAnnounced {
                 sleep_until(next.into()).await;
@@ -214,12 +209,12 @@ impl QuorumLoop {
         if node_config.roles.is_broker() && self.partitions_task.is_due(task_interval(is_shutting_down)) {
             // The own broker comes last, because it may have outdated metadata just when the result is needed.
             let others = self.endpoints.peer_brokers(self.round).into_iter().map(|(_, endpoint)| endpoint);
-            let brokers: Vec<Endpoint> = others.chain(self.endpoints.own_broker.clone()).collect();
-            self.partitions_task.start(spawn_local(cluster_queries::read_isr(node_config.node_id, brokers)));
+            let brokers = others.chain(self.endpoints.own_broker.clone()).collect();
+            self.partitions_task.start(spawn_local(read_isr(node_config.node_id, brokers)));
         }
         let is_needed = is_shutting_down || self.evaluator.disagreement.is_some();
         if self.peer_agents_task.is_due(task_interval(is_needed)) {
-            self.peer_agents_task.start(spawn_local(cluster_queries::query_peer_agents(Rc::clone(context))));
+            self.peer_agents_task.start(spawn_local(query_peer_agents(Rc::clone(context))));
         }
     }
 
@@ -227,14 +222,63 @@ impl QuorumLoop {
     fn evaluate_stop(&mut self, context: &SidecarContext) -> StopDecision {
         let now = now();
         let peers: Vec<PeerShutdown> = self.peer_stops.values().copied().collect();
-        let previous = self.shutdown;
-        let announced_at = previous.announced_at();
+        let announced_at = self.shutdown.announced_at();
         let stop = StopInputs { evaluator: &self.evaluator, peers: &peers, announced_at, now: now.system }.evaluate();
         let is_observed = announced_at.is_some_and(|at| stop.observed_at.is_some_and(|seen_at| at < seen_at));
         let may_stop = is_observed && stop.blockers.is_empty();
-        self.shutdown = previous.after_observation(may_stop, self.kafka, context.shutdown_timeouts, now);
-        log_shutdown_phase(&context.publisher, previous, self.shutdown, &stop.blockers);
+        let phase = self.shutdown.after_observation(may_stop, self.kafka, context.shutdown_timeouts, now);
+        self.enter_phase(&context.publisher, phase, &stop.blockers);
         StopDecision { announced_at: self.shutdown.announced_at(), released_at: self.shutdown.released_at(), ..stop }
+    }
+
+    /// Sets the phase of this node's shutdown, and logs a new one. `blockers` are the reasons against it.
+    fn enter_phase(&mut self, publisher: &SnapshotPublisher, phase: ShutdownPhase, blockers: &[StopFinding]) {
+        match (std::mem::replace(&mut self.shutdown, phase), phase) {
+            (ShutdownPhase::NotAnnounced, ShutdownPhase::Waiting { .. }) => {
+                let message =
+                    "a shutdown of this node was announced; it waits until the cluster can run without this node";
+                publisher.publish_info("StopAnnounced", message);
+            }
+            (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) if blockers.is_empty() => {
+                publisher.publish_info("StopAllowed", "this node may shut down");
+            }
+            (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) => {
+                let reasons = blockers.iter().map(|one| one.message.as_str()).collect::<Vec<_>>().join("; ");
+                let message = format!("this node shuts down although the cluster still needs it: {reasons}");
+                publisher.publish_warning("StopForced", &message);
+            }
+            (ShutdownPhase::Released { .. }, ShutdownPhase::NotAnnounced) => {
+                let message = "the shutdown of this node is over: Kafka has restarted, or was not stopped";
+                publisher.publish_info("StopEnded", message);
+            }
+            (ShutdownPhase::NotAnnounced | ShutdownPhase::Waiting { .. } | ShutdownPhase::Released { .. }, _) => {}
+        }
+    }
+
+    /// Publishes everything in one change, so that readers always get a consistent snapshot.
+    fn publish(&self, publisher: &SnapshotPublisher, stop: StopDecision, logged: &mut LoggedConditions) {
+        let evaluator = &self.evaluator;
+        let mut current = conditions(evaluator);
+        current.extend(self.voter_changes.condition(SystemTime::now()));
+        let mut previous = None;
+        publisher.update(|snapshot| {
+            previous = std::mem::replace(&mut snapshot.quorum, evaluator.quorum.clone());
+            snapshot.broker = evaluator.broker.clone();
+            snapshot.controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
+            snapshot.stop = Some(stop);
+        });
+        if let Some(quorum) = &evaluator.quorum {
+            log_quorum_change(publisher, previous.as_ref(), quorum);
+        }
+        for one in logged.add_due(&current, SystemTime::now()) {
+            let message = format!("{}; to find the cause: {}", one.message, one.remedy);
+            publisher.publish_warning(one.reason, &message);
+        }
+        let condition = |one: QuorumCondition| HealthCondition {
+            remedy: Some(BoundedText::new(one.remedy)),
+            ..HealthCondition::new(one.reason, &one.message, one.since, one.deadline)
+        };
+        publisher.set_conditions("quorum", current.into_iter().map(condition));
     }
 }
 
@@ -250,38 +294,6 @@ fn task_interval(is_needed: bool) -> Duration {
 fn directory_id(log_dir: &Path) -> Option<Uuid> {
     let bytes = cluster_io::read(&log_dir.join("meta.properties")).ok()?;
     MetaProperties::decode(&bytes).ok()?.directory_id
-}
-
-/// Publishes everything in one change, so that readers always get a consistent snapshot.
-fn publish(
-    publisher: &SnapshotPublisher,
-    evaluator: &QuorumEvaluator,
-    stop: StopDecision,
-    current: Vec<QuorumCondition>,
-    logged: &mut LoggedConditions,
-) {
-    let mut previous = None;
-    publisher.update(|snapshot| {
-        previous = std::mem::replace(&mut snapshot.quorum, evaluator.quorum.clone());
-        snapshot.broker = evaluator.broker.clone();
-        snapshot.controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
-        snapshot.stop = Some(stop);
-    });
-    if let Some(quorum) = &evaluator.quorum {
-        log_quorum_change(publisher, previous.as_ref(), quorum);
-    }
-    for one in logged.add_due(&current, SystemTime::now()) {
-        let message = format!("{}; to find the cause: {}", one.message, one.remedy);
-        publisher.publish_warning(one.reason, &message);
-    }
-    let condition = |one: QuorumCondition| HealthCondition {
-        reason: ReasonText::of(one.reason),
-        message: BoundedText::new(one.message),
-        since: one.since,
-        deadline: one.deadline,
-        remedy: Some(BoundedText::new(one.remedy)),
-    };
-    publisher.set_conditions("quorum", current.into_iter().map(condition));
 }
 
 /// Logs a new leader, and the state changes of a quorum that has a leader. The other states are logged as conditions.
@@ -303,36 +315,6 @@ fn log_quorum_change(publisher: &SnapshotPublisher, previous: Option<&QuorumEval
     {
         let message = format!("the quorum leader changed from node {previous} to node {leader}");
         publisher.publish_info("LeaderChanged", &message);
-    }
-}
-
-/// Logs a new phase of this node's shutdown. `blockers` are the reasons against it.
-fn log_shutdown_phase(
-    publisher: &SnapshotPublisher,
-    previous: ShutdownPhase,
-    current: ShutdownPhase,
-    blockers: &[StopFinding],
-) {
-    match (previous, current) {
-        (ShutdownPhase::NotAnnounced, ShutdownPhase::Waiting { .. }) => {
-            publisher.publish_info(
-                "StopAnnounced",
-                "a shutdown of this node was announced; it waits until the cluster can run without this node",
-            );
-        }
-        (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) if blockers.is_empty() => {
-            publisher.publish_info("StopAllowed", "this node may shut down");
-        }
-        (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) => {
-            let reasons: Vec<_> = blockers.iter().map(|one| one.message.as_str()).collect();
-            let message = format!("this node shuts down although the cluster still needs it: {}", reasons.join("; "));
-            publisher.publish_warning("StopForced", &message);
-        }
-        (ShutdownPhase::Released { .. }, ShutdownPhase::NotAnnounced) => {
-            let message = "the shutdown of this node is over: Kafka has restarted, or was not stopped";
-            publisher.publish_info("StopEnded", message);
-        }
-        (ShutdownPhase::NotAnnounced | ShutdownPhase::Waiting { .. } | ShutdownPhase::Released { .. }, _) => {}
     }
 }
 

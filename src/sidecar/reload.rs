@@ -25,7 +25,7 @@ use crate::reload::io::ListenerCheck;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::ListenerName;
 use crate::reload::verify::{ExpectedLeaf, ListenerReport, ListenerVerdict};
-use crate::sidecar::certificate_stores::CertificateStores;
+use crate::sidecar::certificate_stores::CertificateProfile;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::renewal_executor::RenewalExecutor;
 
@@ -45,17 +45,16 @@ const ENGINE_LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 impl RenewalExecutor {
     /// Has Kafka reload its stores. The engine does so by itself; without it Kafka needs a request.
     pub(crate) async fn reload(&self) -> Result<TaskResult, RenewalReason> {
-        if self.context.reload == ReloadSetting::AdminApi {
-            self.request_reload().await?;
+        match self.context.reload {
+            ReloadSetting::Engine => {}
+            ReloadSetting::AdminApi if self.context.channels.roles.is_broker() => self.request_from_broker().await?,
+            ReloadSetting::AdminApi => self.request_from_controller().await?,
         }
         Ok(TaskResult::Reloaded)
     }
 
-    async fn request_reload(&self) -> Result<(), RenewalReason> {
+    async fn request_from_broker(&self) -> Result<(), RenewalReason> {
         let channels = &self.context.channels;
-        if !channels.roles.is_broker() {
-            return self.request_reload_from_controller().await;
-        }
         let listeners = channels.listeners.iter().filter(|one| one.purpose != ListenerPurpose::Controllers);
         // The inter-broker listener first: certificates of client listeners may have other names.
         let listener = listeners.min_by_key(|one| one.purpose == ListenerPurpose::Clients);
@@ -66,19 +65,18 @@ impl RenewalExecutor {
         let Err(error) = response else { return Ok(()) };
         // A broker whose leaf has expired responds with UNKNOWN_SERVER_ERROR (observed on 4.4.0). If the controller
         // rejects the request as well, the broker's error is the useful one.
-        if error.is_rejection() && self.request_reload_from_controller().await.is_ok() {
+        if error.is_rejection() && self.request_from_controller().await.is_ok() {
             return Ok(());
         }
         Err(reload_io::reload_error(&error).into())
     }
 
-    async fn request_reload_from_controller(&self) -> Result<(), RenewalReason> {
+    async fn request_from_controller(&self) -> Result<(), RenewalReason> {
         let context = &self.context;
         let controllers = context.controllers();
         let name = controllers.listener().ok_or_else(no_reload_listener)?;
-        let client = reload_client(context, name)?;
-        let endpoints: Vec<Endpoint> =
-            controllers.endpoints(Some(&client)).into_iter().map(|one| one.endpoint).collect();
+        let endpoints = controllers.endpoints(Some(&reload_client(context, name)?));
+        let endpoints: Vec<Endpoint> = endpoints.into_iter().map(|one| one.endpoint).collect();
         let (node_id, deadline) = (context.channels.node_id, Instant::now() + RELOAD_TIMEOUT);
         Ok(reload_io::reload_controller(&endpoints, node_id, name, context.kafka_version, deadline).await?)
     }
@@ -86,9 +84,14 @@ impl RenewalExecutor {
     /// Waits until every listener presents the installed leaf and every engine has loaded it, or until the timeout.
     pub(crate) async fn verify(&self) -> Result<TaskResult, RenewalReason> {
         let bundle = self.installed()?;
-        let checks = listener_checks(&self.context, self.stores.as_ref(), &bundle, self.previous_leaf.get())?;
+        let checks = listener_checks(&self.context, self.stores.profile(), &bundle, self.previous_leaf.get())?;
         let deadline = Instant::now() + VERIFY_TIMEOUT;
-        self.wait_for_engines(&bundle, &checks).await;
+        if self.context.engine_report.is_some() {
+            // One connection has all engines of the node check their files. Until they have loaded them, handshakes
+            // would only show the old leaf and cost CPU time.
+            let (first, deadline) = (checks.get(..1).unwrap_or_default(), Instant::now() + ENGINE_LOAD_TIMEOUT);
+            let _ = tokio::join!(reload_io::verify_once(first, deadline), self.wait_until_loaded(&bundle, deadline));
+        }
         let reports = reload_io::verify(&checks, deadline).await;
         self.context.state.record_verification(self.name(), &bundle, &reports);
         let rejected = reports.iter().find(|report| matches!(report.verdict, ListenerVerdict::NewLeafBroken(_)));
@@ -112,22 +115,10 @@ impl RenewalExecutor {
         let listener = listeners.iter().find(|one| one.name.as_str() == report.listener)?;
         let ended_at = *self.context.former_leaves(&listener.name).get(leaf)?;
         let can_reload = listener.purpose.accepts_new_leaf(ended_at, SystemTime::now());
-        (self.context.reload == ReloadSetting::AdminApi && !can_reload).then(|| {
-            let (listener, leaf) = (&listener.name, leaf.short());
-            let message =
-                format!("listener {listener} presents the expired leaf {leaf}; only a restart of Kafka renews it");
-            RenewalReason::new("RestartNeeded", message)
-        })
-    }
-
-    /// Makes one connection, which has all engines of the node check their files, and waits until they have loaded
-    /// them. Earlier handshakes would only show the old leaf and cost CPU time.
-    async fn wait_for_engines(&self, bundle: &CertificateBundle, checks: &[ListenerCheck]) {
-        if self.context.engine_report.is_some() {
-            let first = checks.get(..1).unwrap_or_default();
-            let deadline = Instant::now() + ENGINE_LOAD_TIMEOUT;
-            let _ = tokio::join!(reload_io::verify_once(first, deadline), self.wait_until_loaded(bundle, deadline));
-        }
+        let (name, leaf) = (&listener.name, leaf.short());
+        let message = format!("listener {name} presents the expired leaf {leaf}; only a restart of Kafka renews it");
+        let needs_restart = self.context.reload == ReloadSetting::AdminApi && !can_reload;
+        needs_restart.then(|| RenewalReason::new("RestartNeeded", message))
     }
 
     /// Waits until all engines have loaded the bundle, if there are any. Fails if one has not by the deadline.
@@ -163,7 +154,7 @@ fn no_reload_listener() -> RenewalReason {
 /// The handshakes that verify the bundle on all listeners that use it. `previous` is the former leaf, if it is known.
 pub(crate) fn listener_checks(
     context: &SidecarContext,
-    stores: &dyn CertificateStores,
+    profile: &CertificateProfile,
     bundle: &CertificateBundle,
     previous: Option<Fingerprint>,
 ) -> Result<Vec<ListenerCheck>, RenewalReason> {
@@ -185,7 +176,7 @@ pub(crate) fn listener_checks(
             is_client_trusted: is_trusted,
         },
     };
-    Ok(context.channels.tls_listeners(&stores.profile().listeners).map(check).collect())
+    Ok(context.channels.tls_listeners(&profile.listeners).map(check).collect())
 }
 
 /// Why not every engine uses the bundle; `None` if all do.

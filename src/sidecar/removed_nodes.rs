@@ -14,20 +14,17 @@ use crate::kafka::describe_cluster::EndpointType;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::features::default_levels;
 use crate::kafka::io::{KafkaConnection, connect_tcp, host_and_port};
-use crate::kafka::node_id::NodeId;
 use crate::kafka::registrations::UnlimitedRegistration;
 use crate::kafka::version::MetadataVersion;
 use crate::membership::removed_controllers;
 use crate::sidecar::context::SidecarContext;
 
-/// What [`release_controllers`] has found and done.
+/// What [`release_controllers`] has found and done, in one sentence for each controller.
 #[derive(Debug, Default)]
 pub struct ReleasedControllers {
-    pub unregistered: Vec<NodeId>,
-    /// Their registrations have no limits now.
-    pub replaced: Vec<NodeId>,
+    pub released: Vec<String>,
     /// They were not changed, because their addresses accept connections or do not respond.
-    pub not_stopped: Vec<NodeId>,
+    pub not_stopped: Vec<String>,
 }
 
 /// For a new connection, which only shows whether something listens.
@@ -44,19 +41,14 @@ pub async fn release_controllers(
     context: &SidecarContext,
     leader: &Endpoint,
 ) -> Result<ReleasedControllers, ConnectionError> {
-    let (controllers, mut released) = (context.controllers(), ReleasedControllers::default());
+    let (controllers, mut found) = (context.controllers(), ReleasedControllers::default());
     let mut connection = KafkaConnection::open(leader, Instant::now() + TIMEOUT).await?;
     let levels = connection.api_versions().await?.features;
     let can_unregister = levels.finalized.get("metadata.version").is_some_and(|level| *level >= UNREGISTRATION_SINCE);
     // The response omits features that can be turned off (KAFKA-17492).
-    let known = default_levels(MetadataVersion::from_level(i16::MAX)).into_iter().map(|(name, _)| name);
-    let features: BTreeSet<&str> = levels
-        .supported
-        .keys()
-        .map(String::as_str)
-        .chain(known.map(|name| -> &str { name }))
-        .chain(["kraft.version"])
-        .collect();
+    let known = default_levels(MetadataVersion::from_level(i16::MAX));
+    let mut features: BTreeSet<&str> = known.into_iter().map(|(name, _)| name).chain(["kraft.version"]).collect();
+    features.extend(levels.supported.keys().map(String::as_str));
     let features = &Vec::from_iter(features);
     let listener_name = controllers.listener().map_or("", |name| name.as_str());
     let registered = connection.registered_nodes(EndpointType::Controllers).await?;
@@ -64,33 +56,18 @@ pub async fn release_controllers(
     for one in removed_controllers::find(registered, &quorum, &controllers.node_config.controllers) {
         let (node_id, (host, port)) = (one.node_id, host_and_port(&one.address)?);
         if Instant::now() >= connection.deadline || !has_stopped(context, &one.address).await {
-            released.not_stopped.push(node_id);
+            found.not_stopped.push(format!("removed controller {node_id} may still run: stop its pod"));
         } else if can_unregister {
             connection.unregister_controller(node_id).await?;
-            released.unregistered.push(node_id);
+            found.released.push(format!("removed controller {node_id} is not registered any more"));
         } else {
             let registration = UnlimitedRegistration { node_id, listener_name, host, port, features };
             connection.register_controller(&registration).await?;
-            released.replaced.push(node_id);
+            found.released.push(format!("removed controller {node_id} does not block an upgrade any more"));
         }
     }
     connection.close().await;
-    Ok(released)
-}
-
-impl ReleasedControllers {
-    /// One sentence for each controller.
-    pub fn messages(&self) -> Vec<String> {
-        let groups = [
-            (&self.unregistered, "is not registered any more"),
-            (&self.replaced, "does not block an upgrade any more"),
-            (&self.not_stopped, "may still run: stop its pod"),
-        ];
-        let sentences = groups.into_iter().flat_map(|(nodes, state)| {
-            nodes.iter().map(move |node_id| format!("removed controller {node_id} {state}"))
-        });
-        sentences.collect()
-    }
+    Ok(found)
 }
 
 /// Whether nothing listens at the address of a node, nor at the port of its agent.

@@ -1,9 +1,8 @@
-//! Executes the renewal steps of one certificate, as the state machine in [`crate::certificates::renewal`] decides
-//! them.
+//! Executes the tasks that the state machine in [`crate::certificates::renewal`] returns for one certificate.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -65,7 +64,8 @@ impl RenewalExecutor {
             RenewalTask::Fetch => self.fetch().await,
             RenewalTask::Preflight => self.preflight(),
             RenewalTask::CheckPeers => self.plan_rotation_step().await.map(|step| step.task_result()),
-            RenewalTask::Install(part) => self.install(part),
+            RenewalTask::Install(StoreRole::Keystore) => self.install_leaf(),
+            RenewalTask::Install(StoreRole::Truststore) => self.install_anchors(),
             RenewalTask::Reload(_) => self.reload().await,
             RenewalTask::Verify(_) => self.verify().await,
             RenewalTask::RollBack(part) => self.stores.roll_back(part).map(|()| TaskResult::RolledBack),
@@ -118,32 +118,28 @@ impl RenewalExecutor {
     }
 
     fn preflight(&self) -> Result<TaskResult, RenewalReason> {
-        let candidate = self.candidate()?;
-        self.stores.check(&candidate, self.in_use.borrow().as_ref(), SystemTime::now())?;
+        self.stores.check(&self.candidate()?, self.in_use.borrow().as_ref())?;
         Ok(TaskResult::Passed)
     }
 
-    fn install(&self, part: StoreRole) -> Result<TaskResult, RenewalReason> {
-        if part == StoreRole::Truststore && self.planned_anchors.borrow().is_empty() {
+    fn install_leaf(&self) -> Result<TaskResult, RenewalReason> {
+        let installed = self.stores.installed().ok().flatten().map(|bundle| bundle.leaf().fingerprint());
+        // A leaf that was never verified is not worth a rollback.
+        let keep = installed.is_some() && installed == self.verified_leaf.get();
+        let new = self.candidate()?;
+        self.stores.install(StoreRole::Keystore, &new, keep)?;
+        self.installed_at.set(Some(Instant::now()));
+        self.previous_leaf.set(self.in_use.replace(Some(new)).map(|bundle| bundle.leaf().fingerprint()));
+        self.fetched.replace(None);
+        Ok(TaskResult::Installed)
+    }
+
+    fn install_anchors(&self) -> Result<TaskResult, RenewalReason> {
+        if self.planned_anchors.borrow().is_empty() {
             return Ok(TaskResult::NothingToInstall);
         }
-        let (new, keep) = match part {
-            StoreRole::Keystore => {
-                let installed = self.stores.installed().ok().flatten().map(|bundle| bundle.leaf().fingerprint());
-                // A leaf that was never verified is not worth a rollback.
-                (self.candidate()?, installed.is_some() && installed == self.verified_leaf.get())
-            }
-            StoreRole::Truststore => {
-                (self.installed()?.with_anchors(self.planned_anchors.borrow().iter().cloned()), true)
-            }
-        };
-        self.stores.install(part, &new, keep)?;
-        if part == StoreRole::Keystore {
-            let previous = self.in_use.borrow().as_ref().map(|bundle| bundle.leaf().fingerprint());
-            self.installed_at.set(Some(Instant::now()));
-            self.previous_leaf.set(previous);
-            self.fetched.replace(None);
-        }
+        let new = self.installed()?.with_anchors(self.planned_anchors.borrow().iter().cloned());
+        self.stores.install(StoreRole::Truststore, &new, true)?;
         self.in_use.replace(Some(new));
         Ok(TaskResult::Installed)
     }

@@ -89,10 +89,24 @@ impl RenewalExecutor {
         let now = SystemTime::now();
         let Some(installed) = self.stores.installed()? else { return Ok(CaRotationStep::Settled) };
         let combined = installed.with_anchors(installed.anchors().iter().chain(&source).cloned());
-        let mut situation = self.rotation_situation(&installed, &source, &combined, now);
+        let issuers = |bundle: &CertificateBundle| {
+            let at = now.max(bundle.leaf().not_before()).min(bundle.leaf().not_after());
+            // The source may have had another CA when a leaf was fetched.
+            let anchors = combined.anchors().iter().chain(bundle.anchors());
+            ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), anchors, at)
+        };
+        let mut situation = CaRotationObservation {
+            reload: self.context.reload,
+            installed_anchors: installed.anchors().iter().map(|one| (one.fingerprint(), one.not_after())).collect(),
+            source_anchors: source.iter().map(Certificate::fingerprint).collect(),
+            installed_leaf: installed.leaf().validity().is_valid_at(now).then(|| issuers(&installed)),
+            fetched_leaf: self.fetched.borrow().as_ref().map(issuers),
+            peers: Vec::new(),
+            verifies_clients: self.context.verifies_external_clients(&self.stores.profile().listeners),
+            forgotten_anchors: self.anchors_to_remove(&source, &installed),
+        };
         let mut planned = ca_rotation::next_step(&situation, now);
-        let installed_leaf = situation.installed_leaf.as_ref();
-        let is_regular = |next| ca_rotation::is_regular_renewal(installed_leaf, next);
+        let is_regular = |next| ca_rotation::is_regular_renewal(situation.installed_leaf.as_ref(), next);
         let is_regular = situation.fetched_leaf.as_ref().is_none_or(is_regular);
         if matches!(planned, CaRotationStep::RemoveAnchors(_))
             || matches!(planned, CaRotationStep::InstallLeaf) && !is_regular
@@ -116,32 +130,6 @@ impl RenewalExecutor {
             self.publish_stage(&planned, now);
         }
         Ok(planned)
-    }
-
-    fn rotation_situation(
-        &self,
-        installed: &CertificateBundle,
-        source: &[Certificate],
-        combined: &CertificateBundle,
-        now: SystemTime,
-    ) -> CaRotationObservation {
-        let issuers = |bundle: &CertificateBundle| {
-            let at = now.max(bundle.leaf().not_before()).min(bundle.leaf().not_after());
-            // The source may have had another CA when a leaf was fetched.
-            let anchors = combined.anchors().iter().chain(bundle.anchors());
-            ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), anchors, at)
-        };
-        let is_valid = installed.leaf().validity().is_valid_at(now);
-        CaRotationObservation {
-            reload: self.context.reload,
-            installed_anchors: installed.anchors().iter().map(|one| (one.fingerprint(), one.not_after())).collect(),
-            source_anchors: source.iter().map(Certificate::fingerprint).collect(),
-            installed_leaf: is_valid.then(|| issuers(installed)),
-            fetched_leaf: self.fetched.borrow().as_ref().map(issuers),
-            peers: Vec::new(),
-            verifies_clients: self.context.verifies_external_clients(&self.stores.profile().listeners),
-            forgotten_anchors: self.anchors_to_remove(source, installed),
-        }
     }
 
     /// Observes every node of the settings that uses this certificate, including this one: the reports of their agents,
@@ -211,8 +199,7 @@ impl RenewalExecutor {
             CaRotationStep::Wait(wait) => (wait.reason().name, Some(wait)),
         };
         let (publisher, name) = (&self.context.publisher, self.name());
-        let mut is_new = false;
-        let mut waited = Duration::ZERO;
+        let (mut is_new, mut waited) = (false, Duration::ZERO);
         publisher.update_certificate(name, |status| {
             if status.trust.stage.as_str() != stage {
                 status.trust.stage = ReasonText::of(stage);
@@ -223,19 +210,14 @@ impl RenewalExecutor {
             status.trust.waits_for = peers.map(BoundedText::new).collect();
             waited = now.duration_since(status.trust.since).unwrap_or_default();
         });
-        let message = match wait {
-            Some(wait) => format!("certificate {name}: {}", wait.reason().message),
-            None => format!("certificate {name}: CA rotation: {stage}"),
-        };
+        let state = wait.map_or_else(|| format!("CA rotation: {stage}"), |wait| wait.reason().message);
+        let message = format!("certificate {name}: {state}");
         if is_new {
             publisher.publish_info(stage, &message);
         }
-        let stalled = wait.filter(|wait| wait.is_stalled(waited)).map(|wait| HealthCondition {
-            reason: ReasonText::of(wait.reason().name),
-            message: BoundedText::new(message),
-            since: now,
-            deadline: now,
+        let stalled = wait.filter(|wait| wait.is_stalled(waited)).map(|_| HealthCondition {
             remedy: Some(BoundedText::new("kraftlet status --all")),
+            ..HealthCondition::new(stage, &message, now, now)
         });
         publisher.set_conditions(&format!("trust of {name}"), stalled);
     }
@@ -250,19 +232,13 @@ fn min_observe_interval(context: &SidecarContext) -> Duration {
 
 /// The endpoints of a node's listeners for peers that use this certificate.
 fn endpoints(cluster: &Cluster, name: &str, node: &ClusterNode, client: &TlsClient) -> Vec<Endpoint> {
-    let for_peers = cluster
-        .listeners_of(node)
-        .filter(|one| one.certificate.as_deref() == Some(name))
-        .filter(|one| one.is_for_controllers() || one.is_for_brokers());
+    let with_certificate = cluster.listeners_of(node).filter(|one| one.certificate.as_deref() == Some(name));
     let endpoint = |listener| {
         let (host, port) = cluster.address(node, listener).ok()?;
-        Some(Endpoint {
-            address: host_port(&host, port),
-            tls: Some(EndpointTls::new(client.clone(), &host)?),
-            login: None,
-        })
+        let tls = EndpointTls::new(client.clone(), &host)?;
+        Some(Endpoint { address: host_port(&host, port), tls: Some(tls), login: None })
     };
-    for_peers.filter_map(endpoint).collect()
+    with_certificate.filter(|one| one.is_for_controllers() || one.is_for_brokers()).filter_map(endpoint).collect()
 }
 
 fn trust_report(status: &Snapshot, name: &str) -> Option<PeerTrustReport> {

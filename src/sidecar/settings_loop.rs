@@ -43,9 +43,7 @@ type ChangedKeys = Option<Vec<BoundedText>>;
 pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let Some(inputs) = &context.inputs else { return pending().await };
     let heartbeat = context.state.watchdog.watch_loop("settings", HEARTBEAT_TIMEOUT, Instant::now());
-    // The present settings, and the comparison for this pod. An error is the reason why they are refused.
-    let mut comparison_task: BackgroundTask<(Result<Cluster, String>, Result<ChangedKeys, String>)> =
-        BackgroundTask::default();
+    let mut comparison_task = BackgroundTask::default();
     let mut published = None;
     loop {
         heartbeat.record(Instant::now());
@@ -58,17 +56,17 @@ pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
         }
         if comparison_task.is_due(COMPARE_INTERVAL) {
             let (args, run_folder) = (args.clone(), inputs.run_folder.clone());
-            comparison_task.start(spawn_blocking(move || {
-                let present = inputs::read_cluster(&args.settings).map_err(|failure| failure.message());
-                let comparison = present.clone().and_then(|cluster| {
-                    let inputs = inputs::read_for_pod(cluster, &args).map_err(|failure| failure.message())?;
-                    Ok(changed_keys(&inputs, &run_folder))
-                });
-                (present, comparison)
-            }));
+            comparison_task.start(spawn_blocking(move || compare(&args, &run_folder)));
         }
         sleep(LOOP_INTERVAL).await;
     }
+}
+
+/// The present settings, and the comparison for this pod. An error is the reason why they are refused.
+fn compare(args: &InputArgs, run_folder: &Path) -> (Result<Cluster, String>, Result<ChangedKeys, String>) {
+    let present = inputs::read_cluster(&args.settings).map_err(|failure| failure.message());
+    let of_pod = present.clone().and_then(|cluster| inputs::read_for_pod(cluster, args).map_err(|one| one.message()));
+    (present, of_pod.map(|inputs| changed_keys(&inputs, run_folder)))
 }
 
 /// Passes the nodes in the settings to the other loops. Returns why the settings are refused.
@@ -129,13 +127,8 @@ fn publish(context: &SidecarContext, comparison: Result<ChangedKeys, String>) {
         context.publisher.publish_info("RestartPending", &message);
     }
     let now = SystemTime::now();
-    let condition = refusal.map(|message| HealthCondition {
-        reason: HealthCondition::SETTINGS_REFUSED,
-        message: BoundedText::new(format_args!("this pod cannot start again with its present settings: {message}")),
-        since: now,
-        deadline: now,
-        remedy: None,
-    });
+    let message = refusal.map(|cause| format!("this pod cannot start again with its present settings: {cause}"));
+    let condition = message.map(|message| HealthCondition::new(HealthCondition::SETTINGS_REFUSED, &message, now, now));
     context.publisher.set_conditions("settings", condition);
     context.publisher.update(|snapshot| snapshot.set_changed_keys(changed_keys));
 }

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use crate::health::snapshot::{AgentEvent, CertificateSnapshot, HealthCondition, Snapshot};
 use crate::health::text::{BoundedText, ReasonText};
+use crate::kafka::node_id::NodeId;
 
 /// The snapshot's only writer; each loop has a clone.
 #[derive(Clone)]
@@ -28,6 +29,11 @@ impl SnapshotPublisher {
 
     pub fn latest(&self) -> Arc<Snapshot> {
         Arc::clone(&self.snapshots.borrow())
+    }
+
+    /// The leader of the quorum in the latest snapshot.
+    pub fn leader(&self) -> Option<NodeId> {
+        self.latest().quorum.as_ref()?.leader
     }
 
     /// Changes the snapshot and sets its time.
@@ -74,8 +80,6 @@ impl SnapshotPublisher {
             HealthCondition { since, ..one }
         };
         all.insert(owner.to_owned(), current.into_iter().map(keep_since).collect());
-        let conditions = all.values().flatten().cloned().collect();
-        drop(all);
-        self.update(|snapshot| snapshot.conditions = conditions);
+        self.update(|snapshot| snapshot.conditions = all.values().flatten().cloned().collect());
     }
 }

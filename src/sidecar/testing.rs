@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::mpsc as threads;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -95,7 +95,7 @@ impl CertificateStores for MemoryStores {
         Ok(self.source_anchors.borrow().clone().map(task))
     }
 
-    fn check(&self, _: &CertificateBundle, _: Option<&CertificateBundle>, _: SystemTime) -> Result<(), RenewalReason> {
+    fn check(&self, _: &CertificateBundle, _: Option<&CertificateBundle>) -> Result<(), RenewalReason> {
         Ok(())
     }
 
