@@ -5,8 +5,10 @@ use std::fmt;
 pub trait NamedEnum: Copy + PartialEq + fmt::Display + 'static {
     const ALL: &'static [Self];
 
+    fn name(self) -> &'static str;
+
     fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|one| one.to_string() == name)
+        Self::ALL.iter().copied().find(|one| one.name() == name)
     }
 }
 
@@ -18,11 +20,15 @@ macro_rules! named_enum {
     ($type:ident: $($variant:ident = $name:expr),+) => {
         impl $crate::named_enum::NamedEnum for $type {
             const ALL: &'static [Self] = &[$(Self::$variant),+];
+
+            fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name),+ }
+            }
         }
 
         impl std::fmt::Display for $type {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.pad(match self { $(Self::$variant => $name),+ })
+                f.pad($crate::named_enum::NamedEnum::name(*self))
             }
         }
     };

@@ -162,13 +162,15 @@ pub struct RenewalOutcome {
 /// The outcomes of a renewal that are no failure. Each prints as its reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RenewalSuccess {
+    /// Every channel presents the new leaf.
     Renewed,
+    /// Every listener presents the new leaf, but other channels need a restart of Kafka.
     ListenersRenewed,
+    /// The previous leaf was verified instead of renewed.
     Verified,
 }
 
-named_enum!(RenewalSuccess: Renewed = RenewalOutcome::RENEWED, ListenersRenewed = RenewalOutcome::LISTENERS_RENEWED,
-    Verified = RenewalOutcome::VERIFIED);
+named_enum!(RenewalSuccess: Renewed = "LeafRenewed", ListenersRenewed = "ListenersRenewed", Verified = "LeafVerified");
 
 /// The trust anchors of a certificate, and the progress of a CA rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -339,13 +341,6 @@ impl CertificateSnapshot {
 }
 
 impl RenewalOutcome {
-    /// The reason if every channel presents the new leaf.
-    pub const RENEWED: &'static str = "LeafRenewed";
-    /// The reason if every listener presents the new leaf, but other channels need a restart of Kafka.
-    pub const LISTENERS_RENEWED: &'static str = "ListenersRenewed";
-    /// The reason if the previous leaf was verified instead of renewed.
-    pub const VERIFIED: &'static str = "LeafVerified";
-
     /// `None` if the renewal has failed or must wait.
     pub fn success(&self) -> Option<RenewalSuccess> {
         RenewalSuccess::from_name(self.reason.as_str())

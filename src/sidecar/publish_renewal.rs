@@ -7,8 +7,11 @@ use crate::certificates::ca_rotation;
 use crate::certificates::renewal::RenewalState;
 use crate::certificates::renewal_task::{LastRenewal, RenewalPolicy, RenewalResult, RenewalTask};
 use crate::health::pod_events;
-use crate::health::snapshot::{AnchorSnapshot, HealthCondition, InstalledLeaf, RenewalOutcome, RenewalPhase};
+use crate::health::snapshot::{
+    AnchorSnapshot, HealthCondition, InstalledLeaf, RenewalOutcome, RenewalPhase, RenewalSuccess,
+};
 use crate::health::text::{BoundedText, ReasonText};
+use crate::named_enum::NamedEnum;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::program::log::LoggedReasons;
 use crate::sidecar::renewal_executor::RenewalExecutor;
@@ -89,11 +92,11 @@ pub fn reason_and_message(executor: &RenewalExecutor, ending: &RenewalResult) ->
     let subject = if unreloadable.is_empty() { "every channel" } else { "every listener" };
     let renewed = format!("{subject} uses the new leaf");
     match ending {
-        RenewalResult::Renewed if unreloadable.is_empty() => (RenewalOutcome::RENEWED, renewed),
+        RenewalResult::Renewed if unreloadable.is_empty() => (RenewalSuccess::Renewed.name(), renewed),
         RenewalResult::Renewed => {
-            (RenewalOutcome::LISTENERS_RENEWED, format!("{renewed}; after a restart also {unreloadable}"))
+            (RenewalSuccess::ListenersRenewed.name(), format!("{renewed}; after a restart also {unreloadable}"))
         }
-        RenewalResult::Verified => (RenewalOutcome::VERIFIED, format!("{subject} uses the installed leaf")),
+        RenewalResult::Verified => (RenewalSuccess::Verified.name(), format!("{subject} uses the installed leaf")),
         RenewalResult::Failed(reason) | RenewalResult::Waiting(reason) => (reason.name, reason.message.clone()),
     }
 }

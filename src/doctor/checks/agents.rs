@@ -9,9 +9,10 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, N
 use crate::doctor::checks::quorum::reported_state;
 use crate::error_chain::error_chain;
 use crate::health::client::io::AgentError;
-use crate::health::snapshot::{AgentEvent, HealthCondition, RenewalOutcome, Snapshot};
+use crate::health::snapshot::{AgentEvent, HealthCondition, RenewalSuccess, Snapshot};
 use crate::health::text::rfc3339;
 use crate::kafka::node_id::NodeId;
+use crate::named_enum::NamedEnum;
 use crate::quorum::status::QuorumState;
 
 #[derive(Debug)]
@@ -25,9 +26,6 @@ pub struct AgentReport {
 }
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-/// The reasons of events after which earlier errors of a renewal do not count.
-const SUCCESSES: [&str; 3] = [RenewalOutcome::RENEWED, RenewalOutcome::LISTENERS_RENEWED, RenewalOutcome::VERIFIED];
 
 /// Checks all agents. `known` has the findings of all other checks.
 pub fn evaluate(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
@@ -109,7 +107,8 @@ fn renewal_errors(snapshot: &Snapshot) -> Vec<HealthCondition> {
             event.message.as_str().starts_with(&prefix) && certificate.renewals_by_reason.contains_key(&event.reason)
         };
         let results = snapshot.events.iter().rev().filter(is_result);
-        for event in results.take_while(|event| !SUCCESSES.contains(&event.reason.as_str())) {
+        // Errors before the last success do not count.
+        for event in results.take_while(|event| RenewalSuccess::from_name(event.reason.as_str()).is_none()) {
             if errors.iter().any(|one| one.reason == event.reason && one.message == event.message) {
                 continue;
             }
