@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use anstream::adapter::strip_str;
 use anyhow::{Result, ensure};
 use kraftlet::cli::table::{Cell, render};
 
 use crate::harness::case::CaseContext;
-use crate::process::output_of;
+use crate::process::{BUILD_DEADLINE, output_within};
 use crate::testbed::programs::{cargo, target_folder};
 use crate::testbed::repository;
 
@@ -67,7 +68,7 @@ impl BenchmarkFigure {
 /// Adds the figures to the report at the end of the run, and fails if one misses its limit.
 pub fn report(context: &CaseContext<'_>, figures: &[BenchmarkFigure]) -> Result<()> {
     let rows: Vec<[Cell; 5]> = figures.iter().map(BenchmarkFigure::row).collect();
-    context.report(&render(["FIGURE", "MEASURED", "GOAL", "LIMIT", ""], &rows));
+    context.report(&strip_str(&render(["FIGURE", "MEASURED", "GOAL", "LIMIT", ""], &rows)).to_string());
     let missed: Vec<&str> = figures.iter().filter(|one| !one.meets(one.limit)).map(|one| one.name.as_str()).collect();
     ensure!(missed.is_empty(), "figures miss their limits: {missed:?}");
     Ok(())
@@ -75,7 +76,7 @@ pub fn report(context: &CaseContext<'_>, figures: &[BenchmarkFigure]) -> Result<
 
 /// Builds the release binary of kraftlet, or of `fleet`, and returns its path.
 pub fn build_release_binary(arguments: &[&str]) -> Result<PathBuf> {
-    let output = output_of(Command::new(repository().join("e2e/release.sh")).args(arguments))?;
+    let output = output_within(Command::new(repository().join("e2e/release.sh")).args(arguments), BUILD_DEADLINE)?;
     Ok(output.trim().into())
 }
 

@@ -4,17 +4,26 @@
 //! reaches only the harness. If the harness itself is killed, `supervisor.rs` ends the processes.
 
 use std::fs::{File, OpenOptions};
-use std::io::Write;
+use std::io::{Read, Seek, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::mpsc::RecvTimeoutError;
+use std::sync::{Mutex, PoisonError, mpsc};
+use std::thread;
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use crate::wait;
+
+/// Ends a command that hangs. The longest ones, such as a rolling restart, take five minutes on a busy machine.
+const COMMAND_DEADLINE: Duration = Duration::from_mins(25);
+
+/// The same for builds and for tests that cargo runs. It is the limit of a whole run with `--all`.
+pub const BUILD_DEADLINE: Duration = Duration::from_hours(2);
 
 #[derive(Debug)]
 pub struct ChildProcess {
@@ -68,6 +77,19 @@ impl ChildProcess {
 
     pub fn wait(&self) -> Result<ExitStatus> {
         wait::until(&format!("{} ends", self.name), || self.exit_status().context("it is still running"))
+    }
+
+    /// Waits without polling, because most commands take milliseconds. Kills the process group at the deadline.
+    fn wait_within(&self, deadline: Duration) -> Result<ExitStatus> {
+        let (ended, has_ended) = mpsc::channel::<()>();
+        let group = self.group();
+        let watchdog = thread::spawn(move || {
+            has_ended.recv_timeout(deadline) == Err(RecvTimeoutError::Timeout) && killpg(group, Signal::SIGKILL).is_ok()
+        });
+        let status = self.child().wait()?;
+        drop(ended);
+        ensure!(matches!(watchdog.join(), Ok(false)), "{} did not end within {} s", self.name, deadline.as_secs());
+        Ok(status)
     }
 
     /// Sends SIGTERM and waits for the end. The process is killed if it still runs after [`wait::DEADLINE`].
@@ -131,20 +153,36 @@ pub fn run_command(command: &mut Command) -> Result<ProcessOutput> {
 
 /// Runs a command with `input` as standard input and collects its output. Returns any exit code.
 pub fn run_command_with_input(command: &mut Command, input: &str) -> Result<ProcessOutput> {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
-    let child = command.spawn();
-    let mut child = child.with_context(|| format!("cannot start {}", command.get_program().display()))?;
-    if let Some(mut stdin) = child.stdin.take() {
-        stdin.write_all(input.as_bytes())?;
-    }
-    let output = child.wait_with_output()?;
-    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ok(ProcessOutput { status: output.status, stdout: text(output.stdout), stderr: text(output.stderr) })
+    run_within(command, input, COMMAND_DEADLINE)
+}
+
+/// The streams are files and not pipes, because a child of the command can keep a pipe open after the command's end.
+fn run_within(command: &mut Command, input: &str, deadline: Duration) -> Result<ProcessOutput> {
+    let (mut stdin, stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?, tempfile::tempfile()?);
+    stdin.write_all(input.as_bytes())?;
+    stdin.rewind()?;
+    command.stdin(stdin).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
+    let name = command.get_program().display().to_string();
+    let status = ChildProcess::spawn(&name, command, Path::new("its output"))?.wait_within(deadline);
+    let text = |mut file: File| -> Result<String> {
+        let mut bytes = Vec::new();
+        file.rewind()?;
+        file.read_to_end(&mut bytes)?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    };
+    let (stdout, stderr) = (text(stdout)?, text(stderr)?);
+    let status = status.map_err(|error| anyhow!("{error}\n{}", tail(&format!("{stdout}{stderr}"), 20)))?;
+    Ok(ProcessOutput { status, stdout, stderr })
 }
 
 /// Runs a command that must succeed, and returns its standard output. The error contains the end of its output.
 pub fn output_of(command: &mut Command) -> Result<String> {
-    let finished = run_command(command)?;
+    output_within(command, COMMAND_DEADLINE)
+}
+
+/// As [`output_of`], with another deadline.
+pub fn output_within(command: &mut Command, deadline: Duration) -> Result<String> {
+    let finished = run_within(command, "", deadline)?;
     if !finished.status.success() {
         let program = command.get_program().display();
         let arguments: Vec<_> = command.get_args().map(std::ffi::OsStr::to_string_lossy).collect();
@@ -157,7 +195,7 @@ pub fn output_of(command: &mut Command) -> Result<String> {
 pub fn run_with_log(command: &mut Command, log: &Path) -> Result<()> {
     let name = command.get_program().display().to_string();
     let process = ChildProcess::start(&name, command, log)?;
-    let status = process.child().wait()?;
+    let status = process.wait_within(BUILD_DEADLINE).with_context(|| format!("the output is in {}", log.display()))?;
     if !status.success() {
         let text = std::fs::read(log).unwrap_or_default();
         bail!("{name}: {status}; its output is in {}\n{}", log.display(), tail(&String::from_utf8_lossy(&text), 40));
@@ -208,6 +246,18 @@ mod tests {
             wait::holds(state.is_empty() || state.contains(") Z "), || state.clone())
         })
         .unwrap();
+    }
+
+    #[test]
+    fn surviving_child_does_not_delay_the_output() {
+        let output = output_within(Command::new("sh").args(["-c", "sleep 1000 & echo done"]), wait::DEADLINE);
+        assert_eq!(output.unwrap(), "done\n");
+    }
+
+    #[test]
+    fn command_is_killed_at_its_deadline() {
+        let error = output_within(Command::new("sleep").arg("1000"), Duration::ZERO).unwrap_err();
+        assert_eq!(error.to_string(), "sleep did not end within 0 s\n");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kraftlet_e2e::bench::percentile;
+use kraftlet_e2e::process::ChildProcess;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
 use tokio::sync::oneshot;
@@ -95,11 +96,14 @@ pub(crate) async fn measure(request: &ValidRequest) -> Result<()> {
 fn verify_renegotiation_refused(server: &ServerProcess) -> Result<()> {
     let mut openssl = Command::new("openssl");
     openssl.args(["s_client", "-tls1_2", "-connect", &server.address().to_string()]);
-    let mut client = openssl.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    let log = tempfile::NamedTempFile::new()?;
+    openssl.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log.reopen()?);
+    let client = ChildProcess::spawn("openssl", &mut openssl, log.path())?;
     // Stays open, because openssl would not wait for the response after the end of its input.
-    let mut input = client.stdin.take().context("openssl was started without a pipe")?;
+    let mut input = client.streams().0.context("openssl was started without a pipe")?;
     input.write_all(b"R\n")?;
-    let errors = String::from_utf8(client.wait_with_output()?.stderr)?;
+    client.wait()?;
+    let errors = std::fs::read_to_string(log.path())?;
     ensure!(errors.contains("no renegotiation"), "the server did not refuse a renegotiation: {errors}");
     Ok(())
 }

@@ -29,6 +29,8 @@ use kraftlet::signer::objects::CaOwner;
 use kraftlet_e2e::process::{ChildProcess, resident_kb};
 use kube::Client;
 use kube::client::Body;
+use nix::sys::prctl;
+use nix::sys::signal::Signal;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, ServerName};
@@ -99,6 +101,8 @@ where
     A: Fn(Request<Bytes>) -> F + Send + Sync + 'static,
     F: Future<Output = HttpResponse> + Send + 'static,
 {
+    // Also ends the server if the benchmark aborts.
+    prctl::set_pdeathsig(Signal::SIGKILL)?;
     let issuer = store.issuing_ca(&CaOwner::Signer, DAY).await?;
     let leaf = store.issue_serving_certificate(&["localhost".parse()?]).await?;
     let listener = connections::bind((Ipv4Addr::LOCALHOST, 0).into())?;
