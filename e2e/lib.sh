@@ -91,21 +91,21 @@ run_maven() {
 
 # Builds the release binary and sets RELEASE_BINARY. The binary is static, so that it runs in an image without a libc.
 #
-# Three linker options make the file, and the memory that `init` uses, a fifth smaller: packed relocations (RELR, which
-# needs glibc 2.36), no unwinding tables (a panic aborts the process), and on x86-64, where Rust links with lld, identical
-# code folding.
+# Linker options make the file and its resident memory smaller: packed relocations (RELR, which needs glibc 2.36),
+# images/layout.ld, and on x86-64, where Rust links with lld, identical code folding.
 build_release() {
-    release_build --bin kraftlet || return
+    release_build --bin kraftlet -- -C link-arg=-Wl,--no-eh-frame-hdr -C link-arg=-Wl,-T,images/layout.ld || return
     # shellcheck disable=SC2034  # read by the scripts that source this file
     RELEASE_BINARY="$RELEASE_FOLDER/kraftlet"
 }
 
-# Builds the benchmark of webhook and signer with the same options.
+# Builds the benchmark of webhook and signer with the same options, but with unwinding tables: with RUST_BACKTRACE set,
+# anyhow walks the stack for each error, and without the tables that aborts the process.
 build_fleet() {
     release_build -p kraftlet-e2e --bin fleet
 }
 
-# release_build ARGUMENT...: runs `cargo build` with the options of the release, and sets RELEASE_FOLDER. It runs in the
+# release_build ARGUMENT...: runs `cargo rustc` with the options of the release, and sets RELEASE_FOLDER. It runs in the
 # checkout, where cargo finds the toolchain and .cargo/config.toml.
 release_build() {
     local target=x86_64-unknown-linux-gnu flags="-C target-feature=+crt-static" glibc folder
@@ -114,15 +114,11 @@ release_build() {
     if [[ "$(printf '%s\n' "glibc 2.36" "$glibc" | sort -V | head -n 1)" == "glibc 2.36" ]]; then
         flags+=" -C link-arg=-Wl,-z,pack-relative-relocs"
     fi
-    # Uses a copy, because flags with the path of the checkout would make cargo compile all crates again for another checkout.
-    folder="$(target_folder)"
-    mkdir -p "$folder"
-    cp "$REPO_DIR/images/no-unwinding.ld" "$folder/"
-    flags+=" -C link-arg=-Wl,--no-eh-frame-hdr -C link-arg=-Wl,-T,$folder/no-unwinding.ld"
     [[ "$target" != x86_64-* ]] || flags+=" -C link-arg=-Wl,--icf=all"
     flags+="$(path_remap_flags)"
+    folder="$(target_folder)"
     RELEASE_FOLDER="$folder/$target/release"
-    (cd "$REPO_DIR" && RUSTFLAGS="$flags" cargo build --quiet --locked --release --target "$target" --target-dir "$folder" "$@")
+    (cd "$REPO_DIR" && RUSTFLAGS="$flags" cargo rustc --quiet --locked --release --target "$target" --target-dir "$folder" "$@")
 }
 
 # Prints flags that remove local paths from panic messages, so that the build is reproducible: the paths of crates, of
