@@ -18,7 +18,7 @@ use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::annotations::SETTINGS_KEY;
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
 use crate::inject::kafka_container::{
-    KafkaContainer, KafkaContainerMatch, annotation, annotation_lists, list, object_name, text,
+    KafkaContainer, KafkaContainerMatch, annotation, annotation_lists, object_name, text,
 };
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
@@ -36,33 +36,13 @@ pub fn requested(request: &AdmissionRequest) -> Result<InjectionRequest, Injecti
     if !matches!(resource, "pods" | "statefulsets") {
         return Ok(InjectionRequest::NotRequested);
     }
-    let pod = pod(request);
-    let requested = injection_request::parse(pod)?;
-    if requested != InjectionRequest::NotRequested {
-        check_lists(pod.get("spec"))?;
-    }
-    Ok(requested)
+    injection_request::parse(pod(request))
 }
 
 /// The pod, or the template of a StatefulSet.
 fn pod(request: &AdmissionRequest) -> &Value {
     let is_template = request.resource.resource == "statefulsets";
     request.object.pointer("/spec/template").filter(|_| is_template).unwrap_or(&request.object)
-}
-
-/// For containers, volumes and mounts. The API server has no limit, but each is compared with all others.
-const MAX_ITEMS: usize = 256;
-
-fn check_lists(spec: Option<&Value>) -> Result<(), InjectionRefusal> {
-    let containers = list(spec, "containers").iter().chain(list(spec, "initContainers"));
-    let of_pod = ["containers", "initContainers", "volumes"].map(|name| (name, list(spec, name).len()));
-    let of_containers =
-        containers.flat_map(|one| ["volumeMounts", "ports", "envFrom"].map(|name| (name, list(Some(one), name).len())));
-    if let Some((name, count)) = of_pod.into_iter().chain(of_containers).find(|(_, count)| *count > MAX_ITEMS) {
-        let message = format!("the pod has {count} {name}; want at most {MAX_ITEMS}");
-        return Err(InjectionRefusal::new("PodTooLarge", message));
-    }
-    Ok(())
 }
 
 /// The plan, with the settings in the ConfigMap that the pod names. StatefulSets are only checked.

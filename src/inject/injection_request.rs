@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::cluster::schema_check::nearest;
 use crate::inject::annotations;
-use crate::inject::kafka_container::annotation;
+use crate::inject::kafka_container::{annotation, list};
 use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::kafka::version::KafkaVersion;
 use crate::pod::name::is_dns_name;
@@ -46,8 +46,9 @@ pub fn parse(pod: &Value) -> Result<InjectionRequest, InjectionRefusal> {
         return Ok(InjectionRequest::NotRequested);
     }
     check(requested == "true", annotations::INJECT, "\"true\" or \"false\"")?;
-    for list in [annotations::SECRETS, annotations::ACCEPT] {
-        check(annotation(list).is_none_or(|text| text.len() <= MAX_LIST_BYTES), list, "at most 16384 bytes")?;
+    check_lists(pod.get("spec"))?;
+    for name in [annotations::SECRETS, annotations::ACCEPT] {
+        check(annotation(name).is_none_or(|text| text.len() <= MAX_LIST_BYTES), name, "at most 16384 bytes")?;
     }
     let cluster = annotation(annotations::CLUSTER);
     let mode = annotation(annotations::MODE).unwrap_or("manage");
@@ -70,6 +71,21 @@ pub fn parse(pod: &Value) -> Result<InjectionRequest, InjectionRefusal> {
         kafka_version: kafka_version.map(str::to_owned),
         cluster: cluster.map(str::to_owned),
     }))
+}
+
+/// For containers, volumes and mounts. The API server has no limit, but each is compared with all others.
+const MAX_ITEMS: usize = 256;
+
+fn check_lists(spec: Option<&Value>) -> Result<(), InjectionRefusal> {
+    let containers = list(spec, "containers").iter().chain(list(spec, "initContainers"));
+    let of_pod = ["containers", "initContainers", "volumes"].map(|name| (name, list(spec, name).len()));
+    let of_containers =
+        containers.flat_map(|one| ["volumeMounts", "ports", "envFrom"].map(|name| (name, list(Some(one), name).len())));
+    if let Some((name, count)) = of_pod.into_iter().chain(of_containers).find(|(_, count)| *count > MAX_ITEMS) {
+        let message = format!("the pod has {count} {name}; want at most {MAX_ITEMS}");
+        return Err(InjectionRefusal::new("PodTooLarge", message));
+    }
+    Ok(())
 }
 
 /// A warning for each of the first annotations in kraftlet's domain that have no effect.
