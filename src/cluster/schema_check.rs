@@ -29,10 +29,10 @@ struct SchemaCheck<'a> {
 impl<'a> SchemaCheck<'a> {
     /// `path` is the name of the value in messages, and `position` that of its key.
     fn check_value(&mut self, node: &SettingsNode, schema: &'a Json, position: SettingsPosition, path: &str) {
-        let schema = self.resolve(schema);
         if self.findings.len() >= MAX_FINDINGS || (is_null(node) && allows(schema, "null")) {
             return;
         }
+        let schema = self.resolve(schema);
         if let Some((count, max)) = length_over_limit(node, schema) {
             let message = format!("{} has {count} entries; want at most {max}", display_name(path));
             return self.add_finding(position, message);
@@ -117,7 +117,9 @@ fn is_null(node: &SettingsNode) -> bool {
 /// Whether the schema allows a value of type `kind`. An `anyOf` is an optional value of another settings type.
 fn allows(schema: &Json, kind: &str) -> bool {
     let is_kind = |one: &Json| one == kind;
+    let mut options = schema.get("anyOf").and_then(Json::as_array).into_iter().flatten();
     schema.get("type").is_some_and(|one| is_kind(one) || one.as_array().is_some_and(|all| all.iter().any(is_kind)))
+        || options.any(|option| allows(option, kind))
 }
 
 /// The values of an enum, which schemars writes as `oneOf` with `const`, or as `enum`.
@@ -204,7 +206,7 @@ mod tests {
     fn valid_settings_have_no_findings() {
         assert_eq!(findings(GOOD), Vec::<String>::new());
         assert_eq!(
-            findings(&format!("{GOOD}formed: true\nservice:\nproperties: {{all: {{a: 3}}}}\n")),
+            findings(&format!("{GOOD}formed: true\nservice:\nagent: {{sasl: null}}\nproperties: {{all: {{a: 3}}}}\n")),
             Vec::<String>::new()
         );
     }
