@@ -206,7 +206,7 @@ impl ChannelRound<'_> {
                 ReloadMethod::Engine | ReloadMethod::NotReloadable(_) => one.trust_status == TrustStatus::Current,
             });
         let is_leaf_used = !channels.is_empty() && channels.iter().all(|one| one.uses_installed_leaf());
-        let at = SystemTime::now().max(bundle.leaf().not_before()).min(bundle.leaf().not_after());
+        let at = bundle.valid_time(SystemTime::now());
         let issuers = ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at);
         self.context.publisher.update_certificate(name, |status| {
             let anchors: Vec<Fingerprint> = bundle.anchors().iter().map(Certificate::fingerprint).collect();

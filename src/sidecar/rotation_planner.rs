@@ -90,10 +90,9 @@ impl RenewalExecutor {
         let Some(installed) = self.stores.installed()? else { return Ok(CaRotationStep::Settled) };
         let combined = installed.with_anchors(installed.anchors().iter().chain(&source).cloned());
         let issuers = |bundle: &CertificateBundle| {
-            let at = now.max(bundle.leaf().not_before()).min(bundle.leaf().not_after());
             // The source may have had another CA when a leaf was fetched.
             let anchors = combined.anchors().iter().chain(bundle.anchors());
-            ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), anchors, at)
+            ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), anchors, bundle.valid_time(now))
         };
         let mut situation = CaRotationObservation {
             reload: self.context.reload,
