@@ -108,6 +108,8 @@ pub fn init_and_sidecar(
     let for_sidecar = own_mounts.into_iter().chain(kafka_mounts.for_sidecar());
     let mut sidecar = container(kafka, config, env, for_sidecar.collect())?;
     make_sidecar(&mut sidecar, cluster.settings.agent.port);
+    // Any of these variables can set a property, and admission does not see their names. `init` writes the properties,
+    // and the sidecar renders them again to report a pending restart. An attached sidecar does neither, and gets none.
     let env_from = kafka.list("envFrom");
     if !env_from.is_empty() {
         init["envFrom"] = env_from.into();

@@ -531,6 +531,7 @@ fn fields_changed_after_injection_are_restored() {
 #[test]
 fn attached_pod_gets_only_the_sidecar() {
     let mut pod = pod();
+    pod["spec"]["containers"][0]["envFrom"] = json!([{"secretRef": {"name": "passwords"}}]);
     pod["metadata"]["annotations"] = json!({
         "kraftlet.dev/inject": "true", "kraftlet.dev/mode": "attach", "kraftlet.dev/kafka-version": "4.4.0",
         "kraftlet.dev/server-properties": "/opt/kafka/config/kafka.properties"
@@ -543,6 +544,7 @@ fn attached_pod_gets_only_the_sidecar() {
     let added = patched["spec"]["initContainers"].as_array().unwrap();
     assert_eq!(added.len(), 1);
     assert_eq!(added[0]["args"], json!(["sidecar"]));
+    assert_eq!(added[0].get("envFrom"), None);
     assert!(added[0]["volumeMounts"].as_array().unwrap().iter().skip(1).all(|mount| mount["readOnly"] == true));
     let again = AdmissionRequest { object: patched, ..question };
     assert_eq!(admission::plan_attached(&again, &attach, &injection_config()).unwrap(), InjectionPlan::default());
