@@ -104,6 +104,7 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::Prestop) => prestop_response(&server.context).await,
         Ok(HttpRoute::Renew) => accept_order(&server, OrderKind::parse_renew(&body)),
         Ok(HttpRoute::ForgetOldTrust) => accept_order(&server, OrderKind::parse_forget_old_trust(&body)),
+        Ok(HttpRoute::LogLevel) => accept_order(&server, OrderKind::parse_log_level(&body)),
         Ok(HttpRoute::UpgradeFeatures(upgrade)) => accept_order(&server, Ok(OrderKind::UpgradeFeatures(upgrade))),
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
         Ok(HttpRoute::Status) => json_response(StatusCode::OK, &**snapshots.borrow()),

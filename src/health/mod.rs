@@ -2,6 +2,7 @@
 
 pub use crate::quorum::text;
 
+pub mod log_level;
 pub mod order;
 pub mod snapshot;
 pub mod log_dir_condition;

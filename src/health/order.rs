@@ -3,10 +3,11 @@
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
+use crate::health::log_level::LogLevel;
 use crate::health::text::{BoundedText, ReasonText};
-use crate::named_enum::named_enum;
+use crate::named_enum::{NamedEnum, named_enum};
 use crate::quorum::json_format;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub enum OrderKind {
     ForgetOldTrust { certificate: BoundedText },
     /// Raises the levels of Kafka's features.
     UpgradeFeatures(FeatureUpgrade),
+    /// Applies until the agent restarts.
+    SetLogLevel(LogLevel),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,11 +89,18 @@ impl OrderKind {
         Ok(Self::ForgetOldTrust { certificate: parse_certificate(body)?.ok_or(missing)? })
     }
 
+    pub fn parse_log_level(body: &[u8]) -> Result<Self, String> {
+        let body: Json = serde_json::from_slice(body).unwrap_or_default();
+        let level = body.get("level").and_then(Json::as_str).and_then(LogLevel::from_name);
+        let invalid = r#"the order names no log level; want {"level": "error|warn|info|debug"}"#;
+        Ok(Self::SetLogLevel(level.ok_or(invalid)?))
+    }
+
     pub fn certificate(&self) -> Option<&BoundedText> {
         match self {
             Self::Renew { certificate } => certificate.as_ref(),
             Self::ForgetOldTrust { certificate } => Some(certificate),
-            Self::UpgradeFeatures(_) => None,
+            Self::UpgradeFeatures(_) | Self::SetLogLevel(_) => None,
         }
     }
 
@@ -102,10 +112,14 @@ impl OrderKind {
             Self::UpgradeFeatures(FeatureUpgrade::Finalize) => FINALIZE_FEATURES_PATH,
             Self::UpgradeFeatures(FeatureUpgrade::Unblock) => UNBLOCK_FEATURES_PATH,
             Self::UpgradeFeatures(FeatureUpgrade::DynamicQuorum) => DYNAMIC_QUORUM_PATH,
+            Self::SetLogLevel(_) => LOG_LEVEL_PATH,
         }
     }
 
     pub fn body(&self) -> Json {
+        if let Self::SetLogLevel(level) = self {
+            return json!({"level": level.name()});
+        }
         self.certificate().map(|name| ("certificate", name.as_str())).into_iter().collect()
     }
 }
@@ -116,6 +130,7 @@ pub const CHECK_FEATURES_PATH: &str = "/v1/check-features";
 pub const FINALIZE_FEATURES_PATH: &str = "/v1/finalize-features";
 pub const UNBLOCK_FEATURES_PATH: &str = "/v1/unblock-features";
 pub const DYNAMIC_QUORUM_PATH: &str = "/v1/dynamic-quorum";
+pub const LOG_LEVEL_PATH: &str = "/v1/log-level";
 
 fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {
     if body.trim_ascii().is_empty() {
@@ -152,6 +167,17 @@ mod tests {
                 (Err(error), Err(want)) => assert!(error.starts_with(want), "{error}"),
                 (got, want) => panic!("{body:?}: {got:?}, want {want:?}"),
             }
+        }
+    }
+
+    #[test]
+    fn log_level_must_be_known() {
+        for level in LogLevel::ALL {
+            let order = OrderKind::SetLogLevel(*level);
+            assert_eq!(OrderKind::parse_log_level(order.body().to_string().as_bytes()), Ok(order));
+        }
+        for body in ["", "{}", r#"{"level": "trace"}"#, r#"{"level": 1}"#] {
+            assert!(OrderKind::parse_log_level(body.as_bytes()).is_err(), "{body}");
         }
     }
 

@@ -17,7 +17,7 @@ use hyper::{HeaderMap, Method, StatusCode, header};
 
 use crate::health::order::{
     CHECK_FEATURES_PATH, DYNAMIC_QUORUM_PATH, FINALIZE_FEATURES_PATH, FORGET_OLD_TRUST_PATH, FeatureUpgrade,
-    RENEW_PATH, UNBLOCK_FEATURES_PATH,
+    LOG_LEVEL_PATH, RENEW_PATH, UNBLOCK_FEATURES_PATH,
 };
 use crate::health::probe::Probe;
 
@@ -40,6 +40,7 @@ pub enum HttpRoute {
     OrderStatus(u64),
     Renew,
     ForgetOldTrust,
+    LogLevel,
     UpgradeFeatures(FeatureUpgrade),
 }
 
@@ -59,7 +60,7 @@ pub struct HostNames {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RouteRefusal {
     #[error(
-        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum and /v1/orders/<number>"
+        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/log-level and /v1/orders/<number>"
     )]
     NotFound,
     #[error("the method is not allowed for this path; want {0}")]
@@ -134,6 +135,7 @@ pub fn route(
         (AgentPort::Orders, PRESTOP_PATH) => ("POST", HttpRoute::Prestop),
         (AgentPort::Orders, RENEW_PATH) => ("POST", HttpRoute::Renew),
         (AgentPort::Orders, FORGET_OLD_TRUST_PATH) => ("POST", HttpRoute::ForgetOldTrust),
+        (AgentPort::Orders, LOG_LEVEL_PATH) => ("POST", HttpRoute::LogLevel),
         (AgentPort::Orders, CHECK_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Check)),
         (AgentPort::Orders, FINALIZE_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Finalize)),
         (AgentPort::Orders, UNBLOCK_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Unblock)),

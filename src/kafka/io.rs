@@ -305,8 +305,11 @@ impl KafkaConnection {
     ) -> Result<T, ConnectionError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let request = api.encode_request(self.correlation_id, body);
+        let started_at = Instant::now();
         let response = timeout_at(self.deadline, self.exchange(&request)).await;
         let address = self.address.clone();
+        let outcome = if matches!(response, Ok(Ok(_))) { "response" } else { "no response" };
+        tracing::debug!("{} to {address}: {outcome} after {} ms", api.name, started_at.elapsed().as_millis());
         let Ok(response) = response else { return Err(ConnectionError::ResponseTimedOut { address }) };
         let decoded = api.response_body(&response?, self.correlation_id).and_then(decode);
         decoded.map_err(|source| ConnectionError::Response { address, wanted: api.name, source })

@@ -239,8 +239,10 @@ impl ApiClient {
         let mut permit = self.budget.acquire().await?;
         let mut request = request.map(Body::from);
         request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static(JSON));
+        let method = request.method().clone();
         let response = self.client.send(request).await.map_err(ApiError::unreachable)?;
         let status = response.status();
+        tracing::debug!("{method} {:.600}: {status}", path.as_str());
         if status.is_success() {
             return Ok((permit, response.into_body()));
         }

@@ -4,10 +4,26 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::io;
 use std::io::{IsTerminal, Write};
+use std::sync::Mutex;
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
+use tracing::{Level, Metadata};
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::error_chain::error_chain;
+use crate::health::lock;
+use crate::health::log_level::LogLevel;
+
+#[derive(Debug, Args)]
+pub struct LogLevelArgs {
+    /// The least important messages in the log
+    #[arg(long, env = "KRAFTLET_LOG_LEVEL", value_enum, default_value_t = LogLevel::Info)]
+    log_level: LogLevel,
+}
+
+static LEVEL: Mutex<Level> = Mutex::new(Level::INFO);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
@@ -42,18 +58,37 @@ impl LoggedReasons {
     }
 }
 
-/// Writes `tracing` events of level INFO and above to standard error from now on. A second call has no effect.
-pub fn install(format: LogFormat) {
+/// Writes `tracing` events to standard error from now on. A second call has no effect.
+pub fn install(format: LogFormat, level: &LogLevelArgs) {
+    set_level(level.log_level);
     let lines = tracing_subscriber::fmt()
+        .with_max_level(Level::DEBUG)
         .with_writer(|| EventWriter(io::stderr()))
         // A line that cannot be written is lost. The subscriber would report that on standard error too, and panic.
         .log_internal_errors(false)
         .with_target(false)
         .with_ansi(io::stderr().is_terminal());
     let _ = match format {
-        LogFormat::Text => lines.try_init(),
-        LogFormat::Json => lines.json().flatten_event(true).try_init(),
+        LogFormat::Text => lines.finish().with(filter_fn(is_logged)).try_init(),
+        LogFormat::Json => lines.json().flatten_event(true).finish().with(filter_fn(is_logged)).try_init(),
     };
+}
+
+pub fn set_level(level: LogLevel) {
+    *lock(&LEVEL) = match level {
+        LogLevel::Error => Level::ERROR,
+        LogLevel::Warn => Level::WARN,
+        LogLevel::Info => Level::INFO,
+        LogLevel::Debug => Level::DEBUG,
+    };
+    // `tracing` asks the filter only once for each place in the code.
+    tracing::callsite::rebuild_interest_cache();
+}
+
+/// Debug messages of other crates are never logged, because they may contain tokens or the content of Secrets.
+fn is_logged(event: &Metadata<'_>) -> bool {
+    let level = *lock(&LEVEL);
+    *event.level() <= if event.target().starts_with("kraftlet") { level } else { level.min(Level::INFO) }
 }
 
 impl<W: Write> Write for EventWriter<W> {
@@ -91,6 +126,23 @@ mod tests {
         let lines: Vec<&str> =
             log.lines().filter_map(|line| line.split_once("container ")).map(|(_, text)| text).collect();
         assert_eq!(lines, ["a\\n\\nINFO b name=a\\n\\nINFO b", "c name=c"]);
+    }
+
+    #[test]
+    fn level_changes_while_the_program_runs() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let lines = tracing_subscriber::fmt().with_max_level(Level::DEBUG).with_writer(log.reopen().unwrap());
+        tracing::subscriber::with_default(lines.finish().with(filter_fn(is_logged)), || {
+            for level in [LogLevel::Warn, LogLevel::Debug, LogLevel::Info] {
+                set_level(level);
+                tracing::info!("info at {level}");
+                tracing::debug!("debug at {level}");
+                tracing::debug!(target: "kube", "library at {level}");
+            }
+        });
+        let log = fs::read_to_string(log.path()).unwrap();
+        let messages: Vec<&str> = log.lines().filter_map(|line| line.rsplit("m ").next()).collect();
+        assert_eq!(messages, ["info at debug", "debug at debug", "info at info"]);
     }
 
     #[test]

@@ -46,7 +46,7 @@ use crate::health::io as health_io;
 use crate::health::io::AgentServerContext;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
-use crate::program::log::LogFormat;
+use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{https_server, log};
 use crate::sidecar::setup::{AttachArgs, SidecarSetup};
 
@@ -67,6 +67,8 @@ pub struct SidecarArgs {
     /// Format of the log
     #[arg(long, env = "KRAFTLET_LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     log_format: LogFormat,
+    #[command(flatten)]
+    log_level: LogLevelArgs,
 }
 
 /// Length of the order queues. People give one order at a time.
@@ -85,7 +87,7 @@ const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 const ATTACH_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
-    log::install(args.log_format);
+    log::install(args.log_format, &args.log_level);
     let setup = match &args.attach.attach {
         Some(path) => SidecarSetup::attached(path, &args.attach),
         None => Ok(SidecarSetup::managed(&args.inputs)?),

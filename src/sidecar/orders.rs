@@ -12,6 +12,7 @@ use crate::certificates::renewal::RenewalState;
 use crate::certificates::renewal_task::{LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult};
 use crate::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus};
 use crate::health::text::{BoundedText, ReasonText};
+use crate::program::log;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::feature_upgrade;
 use crate::sidecar::publish_renewal;
@@ -54,6 +55,12 @@ pub async fn dispatch(
         if let OrderKind::UpgradeFeatures(upgrade) = order.kind {
             let (state, reason, message) = feature_upgrade::execute(&context, upgrade).await;
             progress.report(state, reason, &message);
+            continue;
+        }
+        if let OrderKind::SetLogLevel(level) = order.kind {
+            log::set_level(level);
+            let message = format!("the log level is {level} until the agent restarts");
+            progress.report(OrderState::Done, "LogLevelChanged", &message);
             continue;
         }
         let wanted = order.kind.certificate().map(BoundedText::as_str);
@@ -131,7 +138,7 @@ impl OpenOrders {
                 order.progress.report(OrderState::Failed, "StoreNotManaged", message);
             }
             // `dispatch` has executed it.
-            OrderKind::UpgradeFeatures(_) => {}
+            OrderKind::UpgradeFeatures(_) | OrderKind::SetLogLevel(_) => {}
         }
         RenewalEvent::Tick
     }

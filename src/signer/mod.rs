@@ -43,7 +43,7 @@ use crate::pki::hostname::Host;
 use crate::pki::validity::RenewPoint;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::https_server::ServingCertificate;
-use crate::program::log::{LogFormat, LoggedReasons};
+use crate::program::log::{LogFormat, LogLevelArgs, LoggedReasons};
 use crate::program::{block_on_server, https_server, log};
 use crate::signer::ca_replacement::CaReplacementSchedule;
 use crate::signer::ca_store::io::CaStore;
@@ -94,6 +94,8 @@ pub struct SignerArgs {
     /// The format of the log
     #[arg(long, env = "KRAFTLET_LOG_FORMAT", value_enum, default_value_t = LogFormat::Json)]
     log_format: LogFormat,
+    #[command(flatten)]
+    log_level: LogLevelArgs,
 }
 
 /// A connection takes about 40 KiB with TLS; a pod closes it after one request.
@@ -116,7 +118,7 @@ const CA_CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(args: &SignerArgs) -> Result<(), CommandError> {
-    log::install(args.log_format);
+    log::install(args.log_format, &args.log_level);
     let renew_point = RenewPoint::from_percent(args.ca_renew_at_percent).map_err(CommandError::invalid_input)?;
     let schedule = CaReplacementSchedule { lifetime: args.ca_lifetime, renew_point, trusted_first: args.trust_first };
     block_on_server(serve(args, schedule))?

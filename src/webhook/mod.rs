@@ -19,7 +19,7 @@ use crate::inject::agent_containers::InjectionConfig;
 use crate::kubernetes::io::ApiClient;
 use crate::pki::hostname::Host;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::log::LogFormat;
+use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{block_on_server, https_server, log};
 use crate::webhook::io::{BOUNDS, Webhook};
 use crate::webhook::serving_certificate::CertificateRollover;
@@ -51,6 +51,8 @@ pub struct WebhookArgs {
     /// The format of the log
     #[arg(long, env = "KRAFTLET_LOG_FORMAT", value_enum, default_value_t = LogFormat::Json)]
     log_format: LogFormat,
+    #[command(flatten)]
+    log_level: LogLevelArgs,
 }
 
 /// How often the certificate, the configurations and the signer's CA are checked. A CA that was dropped from a full
@@ -65,7 +67,7 @@ const MAX_RESPONSE_TIME: Duration = Duration::from_secs(10);
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(args: &WebhookArgs) -> Result<(), CommandError> {
-    log::install(args.log_format);
+    log::install(args.log_format, &args.log_level);
     block_on_server(serve(args))?
 }
 

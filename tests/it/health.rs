@@ -122,6 +122,7 @@ async fn run_orders(
             OrderKind::Renew { certificate: Some(name) } => format!("renew {name}"),
             OrderKind::ForgetOldTrust { certificate } => format!("forget {certificate}"),
             OrderKind::UpgradeFeatures(upgrade) => format!("upgrade {upgrade:?}"),
+            OrderKind::SetLogLevel(level) => format!("log level {level}"),
         };
         taken.lock().unwrap().push(format!("{pod} {wish}"));
         let state = script(&pod);

@@ -13,6 +13,7 @@ pub mod explain;
 pub mod signer;
 pub mod client;
 pub mod renew;
+pub mod log_level;
 pub mod upgrade;
 pub mod restart_order;
 pub mod restart;
@@ -24,6 +25,7 @@ use clap::{Parser, Subcommand};
 
 use crate::cli::kubectl::client::KubectlClientArgs;
 use crate::cli::kubectl::explain::KubectlExplainArgs;
+use crate::cli::kubectl::log_level::KubectlLogLevelArgs;
 use crate::cli::kubectl::renew::KubectlRenewArgs;
 use crate::cli::kubectl::restart::KubectlRestartArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
@@ -105,6 +107,8 @@ Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
     Explain(KubectlExplainArgs),
     /// Issue a certificate to a Kafka client, and print it as the manifest of a Secret
     Client(KubectlClientArgs),
+    /// Change the log level of the agents while they run
+    LogLevel(KubectlLogLevelArgs),
     /// Show what the signer issues to the pods of the cluster
     #[command(subcommand)]
     Signer(KubectlSignerCommand),
@@ -138,6 +142,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Page { port } => page::run(cluster, *port).map(|()| CommandOutput::default()),
         KubectlCommand::Doctor { output } => doctor::run(cluster, *output),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::LogLevel(args) => log_level::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Upgrade(args) => upgrade::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Explain(args) => explain::run(cluster, args).map(CommandOutput::from),
         KubectlCommand::Client(args) => client::run(cluster, args).map(|()| CommandOutput::default()),

@@ -30,6 +30,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.apply(&with_lifetime(&with_anonymous_clients(&example), "4m", 40))?;
     kafka.expect_healthy()?;
     kafka.expect_plugin_succeeds(&["status"])?;
+    log_level(kafka)?;
     kafka.expect_no_permissions()?;
     kafka.start_clients_of_signer()?;
     let before = kafka.presented_leaves()?;
@@ -45,6 +46,16 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.expect_replaced("events-broker-1", &before)?;
     kafka.stop_clients()?;
     token_of_deleted_pod(kafka)
+}
+
+fn log_level(kafka: &KafkaPods<'_>) -> Result<()> {
+    let logs_requests = || -> Result<bool> {
+        Ok(kafka.kubectl(&["logs", BROKER, "-c", "kraftlet"])?.contains("DEBUG DescribeQuorum to "))
+    };
+    kafka.context.verify("an agent does not log its requests by default", !logs_requests()?)?;
+    kafka.expect_plugin_succeeds(&["log-level", "debug", "--pod", BROKER])?;
+    wait::until("the agent logs its requests", || wait::holds(logs_requests()?, || "no such line".to_owned()))?;
+    kafka.expect_plugin_succeeds(&["log-level", "info"]).map(drop)
 }
 
 /// Sends a certificate signing request to the signer from the address of a pod. Returns the body and the status of the

@@ -1,0 +1,37 @@
+//! `kubectl kraftlet log-level`: changes the log level of running agents.
+
+use clap::Args;
+
+use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
+use crate::cli::orders;
+use crate::health::log_level::LogLevel;
+use crate::health::order::OrderKind;
+use crate::program::command_error::CommandError;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet log-level debug --namespace prod --pod events-1
+  kubectl kraftlet log-level info --namespace prod
+
+The level applies until the agent restarts.
+Required permissions: list pods; get and create pods/portforward.
+Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub struct KubectlLogLevelArgs {
+    /// The least important messages in the log
+    #[arg(value_enum)]
+    level: LogLevel,
+    /// The pod; can be repeated; default: all pods of the cluster
+    #[arg(long = "pod", value_name = "POD")]
+    pods: Vec<String>,
+    /// The port on which the agents accept orders (agent.ordersPort in the settings)
+    #[arg(long, value_name = "PORT", default_value_t = 9641)]
+    orders_port: u16,
+}
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlLogLevelArgs) -> Result<(), CommandError> {
+    with_cluster(cluster, CommandAccess::Change, async |session| {
+        let pods = session.pods_named(&args.pods)?;
+        let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders_port)).collect();
+        orders::send_to_each(&agents, &OrderKind::SetLogLevel(args.level), Some(RESPONSE_TIMEOUT), true).await
+    })
+}
