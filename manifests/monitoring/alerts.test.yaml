@@ -563,3 +563,91 @@ tests:
         description: The disk of log directory /var/lib/kafka/data of events-0 in kafka is nearly full. Kafka ends when the disk with its metadata log is full. Enlarge the volume, or shorten the retention of topics.
         runbook: kraftlet status --pod-name events-0
         runbook_url: docs/runbooks.md#kraftletlogdirnearlyfull
+- name: one replica of the webhook is enough, until no pod is left
+  interval: 1m
+  input_series:
+  - {series: 'up{job="kraftlet-system", component="webhook", pod="webhook-a"}', values: "0x20 stale"}
+  - {series: 'up{job="kraftlet-system", component="webhook", pod="webhook-b"}', values: "1x20 stale"}
+  alert_rule_test:
+  - {alertname: KraftletWebhookDown, eval_time: 20m}
+  - alertname: KraftletWebhookDown
+    eval_time: 30m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: No replica of the kraftlet webhook responds
+        description: Prometheus has not been able to scrape any replica of the webhook for 5 minutes. Kafka pods cannot be created or replaced.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletwebhookdown
+- name: a single refused pod is no alert, but repeated refusals are
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_webhook_reviews_total{job="kraftlet-system", component="webhook", pod="webhook-a", resource="pods", reason="SettingsMissing"}', values: "0x5 1x55 1+1x60"}
+  alert_rule_test:
+  - {alertname: KraftletWebhookRefusesPods, eval_time: 40m}
+  - alertname: KraftletWebhookRefusesPods
+    eval_time: 100m
+    exp_alerts:
+    - exp_labels: {reason: SettingsMissing, severity: warning}
+      exp_annotations:
+        summary: The kraftlet webhook refuses pods with SettingsMissing
+        description: The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The log of the webhook has its namespace.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
+- name: reviews become slow
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_webhook_review_duration_seconds_bucket{job="kraftlet-system", component="webhook", pod="webhook-a", le="2.5"}', values: "0+10x30 300x30"}
+  - {series: 'kraftlet_webhook_review_duration_seconds_bucket{job="kraftlet-system", component="webhook", pod="webhook-a", le="10.0"}', values: "0+10x60"}
+  - {series: 'kraftlet_webhook_review_duration_seconds_bucket{job="kraftlet-system", component="webhook", pod="webhook-a", le="+Inf"}', values: "0+10x60"}
+  alert_rule_test:
+  - {alertname: KraftletWebhookSlow, eval_time: 30m}
+  - alertname: KraftletWebhookSlow
+    eval_time: 55m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: The kraftlet webhook responds slowly
+        description: More than one in a hundred reviews takes longer than 2.5 seconds. After 10 seconds, the API server rejects the object.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletwebhookslow
+- name: the certificate of the webhook is not renewed
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_webhook_certificate_not_after_timestamp_seconds{job="kraftlet-system", component="webhook", pod="webhook-a"}', values: "174600x60"}
+  alert_rule_test:
+  - {alertname: KraftletWebhookCertificateExpiresSoon, eval_time: 30m}
+  - alertname: KraftletWebhookCertificateExpiresSoon
+    eval_time: 50m
+    exp_alerts:
+    - exp_labels: {job: kraftlet-system, component: webhook, pod: webhook-a, severity: warning}
+      exp_annotations:
+        summary: The certificate of webhook-a expires soon
+        description: The serving certificate of the webhook has less than two days left and was not renewed. Once it expires, Kafka pods cannot be created.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon
+- name: the signer loses its Lease, and then stops
+  interval: 1m
+  input_series:
+  - {series: 'up{job="kraftlet-system", component="signer", pod="signer-a"}', values: "1x40 stale"}
+  - {series: 'kraftlet_signer_is_leader{job="kraftlet-system", component="signer", pod="signer-a"}', values: "1x20 0x19 stale"}
+  alert_rule_test:
+  - {alertname: KraftletSignerHasNoLeader, eval_time: 20m}
+  - alertname: KraftletSignerHasNoLeader
+    eval_time: 30m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: The kraftlet signer has no leader
+        description: No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no renewal.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletsignerhasnoleader
+  - alertname: KraftletSignerHasNoLeader
+    eval_time: 55m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: The kraftlet signer has no leader
+        description: No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no renewal.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletsignerhasnoleader

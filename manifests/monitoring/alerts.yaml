@@ -344,3 +344,66 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations: *condition-affects-service
+
+# Webhook and signer. Their targets have the labels job="kraftlet-system", component and pod.
+# A component without pods has no targets. It counts as installed for a day after its last one.
+- name: kraftlet-system
+  rules:
+  - alert: KraftletWebhookDown
+    expr: >-
+      max(max_over_time(up{job="kraftlet-system", component="webhook"}[1d]))
+      unless max(up{job="kraftlet-system", component="webhook"}) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: No replica of the kraftlet webhook responds
+      description: >-
+        Prometheus has not been able to scrape any replica of the webhook for 5 minutes. Kafka pods cannot be created or replaced.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookdown
+
+  - alert: KraftletWebhookRefusesPods
+    expr: sum by (reason) (rate(kraftlet_webhook_reviews_total{resource="pods", reason!="Admitted"}[20m])) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The kraftlet webhook refuses pods with {{ $labels.reason }}
+      description: >-
+        The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The log of the webhook has its namespace.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
+
+  - alert: KraftletWebhookSlow
+    expr: histogram_quantile(0.99, sum by (le) (rate(kraftlet_webhook_review_duration_seconds_bucket[10m]))) > 2.5
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The kraftlet webhook responds slowly
+      description: >-
+        More than one in a hundred reviews takes longer than 2.5 seconds. After 10 seconds, the API server rejects the object.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookslow
+
+  - alert: KraftletWebhookCertificateExpiresSoon
+    expr: kraftlet_webhook_certificate_not_after_timestamp_seconds - time() < 2 * 86400
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The certificate of {{ $labels.pod }} expires soon
+      description: >-
+        The serving certificate of the webhook has less than two days left and was not renewed. Once it expires, Kafka pods cannot
+        be created.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon
+
+  - alert: KraftletSignerHasNoLeader
+    expr: max(max_over_time(up{job="kraftlet-system", component="signer"}[1d])) unless max(kraftlet_signer_is_leader) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: The kraftlet signer has no leader
+      description: >-
+        No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no
+        renewal.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletsignerhasnoleader

@@ -18,3 +18,13 @@ scrape_configs:
   - source_labels: [__meta_kubernetes_pod_annotation_kraftlet_dev_cluster]
     regex: "([a-z0-9.-]{1,253})"
     target_label: kafka_cluster
+- job_name: kraftlet-system
+  scheme: https
+  # Each replica of the webhook has a CA of its own. The metrics are not secret, and Prometheus sends no credentials.
+  tls_config: {insecure_skip_verify: true}
+  kubernetes_sd_configs: [{role: pod, namespaces: {names: [kraftlet-system]}}]
+  relabel_configs:
+  - {source_labels: [__meta_kubernetes_pod_label_kraftlet_dev_component], regex: webhook|signer, action: keep}
+  - {source_labels: [__meta_kubernetes_pod_phase], regex: Succeeded|Failed, action: drop}
+  - {source_labels: [__meta_kubernetes_pod_label_kraftlet_dev_component], target_label: component}
+  - {source_labels: [__meta_kubernetes_pod_name], target_label: pod}

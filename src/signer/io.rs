@@ -4,11 +4,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use prometheus_client::encoding::text;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::ConstGauge;
-use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 
 use crate::certificates::signer_api::{NOT_LEADING, SignerApiResponse, TOKEN_AUDIENCE};
@@ -33,6 +28,7 @@ use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_store::io::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
 use crate::signer::election::io::Leadership;
+use crate::signer::metrics::SignerMetrics;
 use crate::signer::objects::{CaOwner, SettingsConfigMap, SignerPod, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::pod_claim::PodClaim;
@@ -48,7 +44,7 @@ pub struct SigningService {
     limits: Mutex<SignerRateLimits>,
     /// Whether a pod's token is accepted from any address, for networks that rewrite source addresses.
     pub accepts_any_address: bool,
-    responses: Family<[(&'static str, &'static str); 1], Counter>,
+    metrics: SignerMetrics,
 }
 
 #[derive(Debug)]
@@ -91,8 +87,8 @@ impl Default for SignerRateLimits {
 
 impl SigningService {
     pub fn new(ca_store: Arc<CaStore>, leadership: Leadership, limits: SignerRateLimits) -> Self {
-        let (limits, settings_cache, responses) = (Mutex::new(limits), Mutex::default(), Family::default());
-        Self { ca_store, leadership, settings_cache, limits, accepts_any_address: false, responses }
+        let (limits, settings_cache, metrics) = (Mutex::new(limits), Mutex::default(), SignerMetrics::default());
+        Self { ca_store, leadership, settings_cache, limits, accepts_any_address: false, metrics }
     }
 
     pub fn is_leader(&self) -> bool {
@@ -100,14 +96,7 @@ impl SigningService {
     }
 
     pub fn metrics(&self) -> String {
-        let mut metrics = Registry::default();
-        metrics.register("kraftlet_signer_responses", "Responses by reason", self.responses.clone());
-        let is_leader = ConstGauge::new(i64::from(self.is_leader()));
-        metrics.register("kraftlet_signer_is_leader", "Whether this replica is the leader: 1 or 0", is_leader);
-        let mut written = String::new();
-        // Writing to a string cannot fail.
-        let _ = text::encode(&mut written, &metrics);
-        written
+        self.metrics.render(self.is_leader())
     }
 
     /// Issues a certificate for the key in `csr` to the pod that the token identifies; without `csr`, only the
@@ -382,7 +371,7 @@ impl SigningService {
     }
 
     fn count(&self, reason: &'static str) {
-        self.responses.get_or_create(&[("reason", reason)]).inc();
+        self.metrics.count_response(reason);
     }
 }
 

@@ -18,6 +18,7 @@ pub mod settings_cache;
 pub mod ca_store;
 pub mod election;
 pub mod pod_certificate_request;
+pub mod metrics;
 pub mod io;
 pub mod server;
 pub mod pod_certificates;

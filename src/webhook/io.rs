@@ -17,6 +17,7 @@ use crate::error_chain::error_chain;
 use crate::health::connections::io::{Caller, HttpResponse, READ_TIMEOUT};
 use crate::health::connections::rate_limiter::{Rate, RateLimiter};
 use crate::health::connections::table::ConnectionLimits;
+use crate::health::metrics;
 use crate::inject::admission::SettingsResult;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
@@ -33,6 +34,7 @@ use crate::pki::chain;
 use crate::program::https_server::{response, text_response};
 use crate::program::lock;
 use crate::webhook::memory_estimate;
+use crate::webhook::metrics::WebhookMetrics;
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
 ///
@@ -86,6 +88,7 @@ pub struct Webhook {
     read_limits: Mutex<[RateLimiter; 2]>,
     /// Per caller. A message has up to 4 KiB, and without `--client-ca` any pod can cause them.
     refusal_logs: Mutex<RateLimiter>,
+    pub metrics: WebhookMetrics,
 }
 
 #[derive(Debug, Clone)]
@@ -108,6 +111,7 @@ impl Webhook {
             requires_certificate: false,
             read_limits: Mutex::new([limiter(512, 20), limiter(64, 250)]),
             refusal_logs: Mutex::new(limiter(256, 100)),
+            metrics: WebhookMetrics::default(),
         }
     }
 
@@ -141,11 +145,13 @@ impl Webhook {
                 self.review(request.into_body(), from).await
             }
             (&Method::GET, "/livez" | "/readyz") => text_response(StatusCode::OK, "ok\n"),
-            _ => text_response(StatusCode::NOT_FOUND, "no such path; want POST /admit, GET /livez or GET /readyz\n"),
+            (&Method::GET, "/metrics") => response(StatusCode::OK, metrics::CONTENT_TYPE, self.metrics.render()),
+            _ => text_response(StatusCode::NOT_FOUND, "no such path; want /admit, /livez, /readyz or /metrics\n"),
         }
     }
 
     async fn review(&self, body: Bytes, from: IpAddr) -> HttpResponse {
+        let started_at = Instant::now();
         let parsed = timeout(READ_TIMEOUT, self.parse_review(body)).await.unwrap_or_else(|_| {
             let seconds = READ_TIMEOUT.as_secs();
             Err(format!("the review was not read within {seconds} s, because there are too many others"))
@@ -153,7 +159,10 @@ impl Webhook {
         // The permit is returned when the response is complete.
         let (question, _permit) = match parsed {
             Ok(parsed) => parsed,
-            Err(message) => return text_response(StatusCode::BAD_REQUEST, message + "\n"),
+            Err(message) => {
+                self.metrics.count_unreadable_review();
+                return text_response(StatusCode::BAD_REQUEST, message + "\n");
+            }
         };
         let outcome = match admission::requested(&question) {
             _ if question.sub_resource == "scale" => self.review_scale(&question, from).await,
@@ -185,6 +194,7 @@ impl Webhook {
             let (resource, reason) = (&resource.resource, refusal.reason());
             tracing::info!(namespace, resource, reason, %from, "refused: {refusal}");
         }
+        self.metrics.count_review(&question, &outcome, started_at.elapsed());
         response(StatusCode::OK, "application/json", admission_review::render(&question.uid, &outcome))
     }
 

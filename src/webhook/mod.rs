@@ -2,6 +2,7 @@
 
 pub mod serving_certificate;
 pub mod memory_estimate;
+pub mod metrics;
 pub mod io;
 
 use std::path::PathBuf;
@@ -132,8 +133,11 @@ struct WebhookMaintenance<'a> {
 }
 
 impl WebhookMaintenance<'_> {
+    /// The configuration to serve from now on.
     fn tls_config(&self) -> Option<Arc<ServerConfig>> {
-        self.certificates.current.as_ref().map(|current| Arc::clone(&current.serving.config))
+        let serving = &self.certificates.current.as_ref()?.serving;
+        self.webhook.metrics.set_certificate(serving.leaf.not_after());
+        Some(Arc::clone(&serving.config))
     }
 
     /// Renews the certificate if it is due, and adds its CA to the webhook configurations. Returns whether there is a

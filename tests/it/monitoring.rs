@@ -10,6 +10,8 @@ use std::process::Command;
 use serde_json::{Value as Json, json};
 
 use kraftlet::health::{metrics, status_document};
+use kraftlet::signer::metrics::SignerMetrics;
+use kraftlet::webhook::metrics::WebhookMetrics;
 
 use crate::program::text;
 
@@ -46,10 +48,14 @@ fn metrics_of(query: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.starts_with("kraftlet_") || word.starts_with("process_"))
 }
 
-/// The metrics of a snapshot that has a value for each.
+/// The metrics of agent, webhook and signer, with a sample for each.
 pub(crate) fn all_metrics() -> String {
     let snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
-    metrics::render(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations())
+    let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
+    webhook.count_unreadable_review();
+    signer.count_response("CertificateIssued");
+    let agent = metrics::render(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations());
+    agent + &webhook.render() + &signer.render(true)
 }
 
 #[test]
@@ -68,9 +74,6 @@ fn alerts_and_dashboard_use_existing_metrics() {
 
 #[test]
 fn each_alert_has_annotations_and_an_existing_command() {
-    let help = Command::new(env!("CARGO_BIN_EXE_kraftlet")).arg("--help").output().unwrap();
-    let help = text(&help.stdout);
-    let commands: BTreeSet<&str> = help.lines().filter_map(|line| line.split_whitespace().next()).collect();
     let alerts = yaml("alerts.yaml");
     for group in alerts["groups"].as_array().unwrap() {
         for rule in group["rules"].as_array().unwrap() {
@@ -81,8 +84,11 @@ fn each_alert_has_annotations_and_an_existing_command() {
                 assert!(rule["annotations"][annotation].is_string(), "{name} has no {annotation}");
             }
             let runbook = rule["annotations"]["runbook"].as_str().unwrap();
-            let command = runbook.strip_prefix("kraftlet ").and_then(|rest| rest.split(' ').next()).unwrap();
-            assert!(commands.contains(command), "{name}: {runbook}");
+            let line = runbook.replace("kubectl kraftlet", "kraftlet --kubernetes");
+            let words = line.strip_prefix("kraftlet ").unwrap().split(' ');
+            let command = words.take_while(|word| *word == "--kubernetes" || !word.starts_with('-'));
+            let help = Command::new(env!("CARGO_BIN_EXE_kraftlet")).args(command).arg("--help").output().unwrap();
+            assert!(help.status.success(), "{name}: {}", text(&help.stderr));
             assert_eq!(rule["annotations"]["runbook_url"], format!("docs/runbooks.md#{}", name.to_lowercase()));
             assert!(include_str!("../../docs/runbooks.md").contains(&format!("\n## {name}\n")), "{name}");
         }

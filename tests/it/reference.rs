@@ -114,7 +114,9 @@ fn metrics_are_in_the_reference() {
     for name in code.split('"').filter(|text| text.starts_with("kraftlet_")) {
         assert!(rows.keys().any(|listed| listed.starts_with(name)), "tests/fixtures/status.json has no {name}");
     }
-    let head = "# Metrics\n\nThe metrics of an agent, at `/metrics` on port 9640. An unknown value has no sample.\n\n\
+    let head = "# Metrics\n\nThe path is `/metrics`. An agent serves it on port 9640. With TLS, the webhook serves \
+                `kraftlet_webhook_*` on port 9443, and the signer `kraftlet_signer_*` on port 9643. An unknown value has \
+                no sample.\n\n\
                 | metric | type | labels | meaning |\n|---|---|---|---|\n";
     check_page("metrics", &(head.to_owned() + &rows.into_values().collect::<String>()));
 }

@@ -68,6 +68,30 @@ async fn start_webhook(api: ApiClient) -> (u16, watch::Sender<()>) {
 }
 
 #[tokio::test]
+async fn metrics_count_reviews_by_known_labels() {
+    let api = ApiClient::new("127.0.0.1", "1", Path::new("/nonexistent"), "kraftlet-system");
+    let webhook = Arc::new(Webhook::new(api, InjectionConfig::default()));
+    let valid = String::from_utf8(review(&Value::Null)).unwrap();
+    let (refused, unknown) = (valid.replace("attach", "detach"), valid.replace("pods", "of-a-stranger"));
+    for body in [valid.clone(), valid, refused, unknown, "{".to_owned()] {
+        Arc::clone(&webhook).handle(Request::post(REVIEW_PATH).body(Bytes::from(body)).unwrap()).await;
+    }
+    let response = webhook.handle(Request::get("/metrics").body(Bytes::new()).unwrap()).await;
+    let text = String::from_utf8(response.into_body().collect().await.unwrap().to_bytes().into()).unwrap();
+    let mut counts: Vec<&str> =
+        text.lines().filter_map(|line| line.strip_prefix("kraftlet_webhook_reviews_total")).collect();
+    counts.sort_unstable();
+    let want = [
+        r#"{resource="other",reason="Admitted"} 1"#,
+        r#"{resource="other",reason="ReviewUnreadable"} 1"#,
+        r#"{resource="pods",reason="Admitted"} 2"#,
+        r#"{resource="pods",reason="AnnotationInvalid"} 1"#,
+    ];
+    assert_eq!(counts, want);
+    assert!(text.contains("kraftlet_webhook_review_duration_seconds_count 4\n"), "{text}");
+}
+
+#[tokio::test]
 async fn settings_reads_are_shared_and_limited_to_four() {
     let counts = Arc::new((AtomicUsize::new(0), AtomicUsize::new(0), AtomicUsize::new(0)));
     let (open, opened) = watch::channel(false);

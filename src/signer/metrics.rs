@@ -1,0 +1,30 @@
+//! The metrics of the signer.
+
+use prometheus_client::encoding::text;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+
+#[derive(Debug, Default)]
+pub struct SignerMetrics {
+    responses: Family<[(&'static str, &'static str); 1], Counter>,
+}
+
+impl SignerMetrics {
+    pub fn count_response(&self, reason: &'static str) {
+        self.responses.get_or_create(&[("reason", reason)]).inc();
+    }
+
+    /// In the text format of OpenMetrics 1.0.
+    pub fn render(&self, is_leader: bool) -> String {
+        let mut metrics = Registry::default();
+        metrics.register("kraftlet_signer_responses", "Responses by reason", self.responses.clone());
+        let is_leader = ConstGauge::new(i64::from(is_leader));
+        metrics.register("kraftlet_signer_is_leader", "Whether this replica is the leader: 1 or 0", is_leader);
+        let mut written = String::new();
+        // Writing to a string cannot fail.
+        let _ = text::encode(&mut written, &metrics);
+        written
+    }
+}
