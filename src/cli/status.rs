@@ -68,19 +68,20 @@ pub async fn fetch_statuses(agents: Vec<SelectedAgent>, timeout: Duration) -> Ve
     program::run_concurrently(MAX_CONCURRENT, queries).await
 }
 
-struct StatusView {
-    responses: Vec<AgentResponse>,
-    missing: Option<MissingPods>,
-    now: SystemTime,
+/// The status of one cluster.
+pub struct StatusView {
+    pub responses: Vec<AgentResponse>,
+    pub missing: Option<MissingPods>,
+    pub now: SystemTime,
 }
 
 impl StatusView {
-    fn snapshots(&self) -> Vec<&Snapshot> {
+    pub fn snapshots(&self) -> Vec<&Snapshot> {
         self.responses.iter().filter_map(|(_, status)| status.as_ref().ok()).collect()
     }
 
     /// If one node is not healthy and another one is unknown, the exit code is that of the first, which is certain.
-    fn failure(&self) -> Option<CommandError> {
+    pub fn failure(&self) -> Option<CommandError> {
         let (mut unhealthy, mut unknown) = (Vec::new(), Vec::new());
         for (agent, status) in &self.responses {
             match status {
@@ -199,19 +200,14 @@ impl StatusView {
         text
     }
 
-    fn json(&self) -> Json {
+    pub fn json(&self) -> Json {
         let nodes = self.responses.iter().map(|(agent, status)| match status {
             Ok(snapshot) => {
-                let verdict = match snapshot.health(self.now) {
-                    NodeHealth::Healthy => "healthy",
-                    NodeHealth::HealthyWithWarnings => "warned",
-                    NodeHealth::Unhealthy => "notHealthy",
-                };
                 let not_ready = quorum_table::reports_quorum(snapshot).then(|| failed_checks(snapshot, self.now));
                 json!({
                     "agent": agent.name,
                     "address": agent.address.to_string(),
-                    "verdict": verdict,
+                    "verdict": verdict(Some(snapshot.health(self.now))),
                     "ready": not_ready.as_ref().map(Vec::is_empty),
                     "notReady": not_ready,
                     "status": snapshot,
@@ -220,7 +216,7 @@ impl StatusView {
             Err(error) => json!({
                 "agent": agent.name,
                 "address": agent.address.to_string(),
-                "verdict": "unknown",
+                "verdict": verdict(None),
                 "error": {"reason": error.reason(), "message": error_chain(error)},
             }),
         });
@@ -232,6 +228,16 @@ impl StatusView {
             "missingError": error.map(|one| json!({"reason": one.reason(), "message": missing_pods_unknown(one)})),
             "disagreements": quorum_table::disagreements(&self.snapshots()),
         })
+    }
+}
+
+/// The word for a health in JSON; `None` is unknown.
+pub fn verdict(health: Option<NodeHealth>) -> &'static str {
+    match health {
+        Some(NodeHealth::Healthy) => "healthy",
+        Some(NodeHealth::HealthyWithWarnings) => "warned",
+        Some(NodeHealth::Unhealthy) => "notHealthy",
+        None => "unknown",
     }
 }
 

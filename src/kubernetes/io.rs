@@ -134,6 +134,10 @@ impl ApiClient {
         Self { budget: Arc::default(), ..self.clone() }
     }
 
+    pub fn with_namespace(&self, namespace: &str) -> Self {
+        Self { namespace: namespace.to_owned(), ..self.clone() }
+    }
+
     /// The namespace of the service account, or the one that the user has selected.
     pub fn namespace(&self) -> &str {
         &self.namespace

@@ -239,6 +239,29 @@ fn status_reports_missing_pods() {
 }
 
 #[test]
+fn status_of_all_namespaces_has_a_row_for_each_cluster() {
+    let proxied = cluster();
+    let mut pending = proxied.objects.get(&format!("{PODS}/events-0")).unwrap();
+    (pending["metadata"]["namespace"], pending["status"]) = (json!("dev"), json!({"phase": "Pending"}));
+    proxied.objects.put("/api/v1/namespaces/dev/pods/events-0", pending);
+    let (code, table, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status -A");
+    let rows: Vec<Vec<&str>> = table.lines().skip(1).map(|line| line.split_whitespace().collect()).collect();
+    assert_eq!(rows[0], ["dev", "events", "unknown", "1", "0", "-", "-", "AgentNotRunning"], "{table}");
+    assert_eq!(rows[1][..6], ["prod", "events", "healthy", "2", "2", "Healthy"], "{table}");
+    let advice = "try: kubectl kraftlet doctor --namespace dev --cluster events";
+    let want = format!("error: 1 of 2 clusters are not known to be healthy [HealthUnknown]\n{advice}\n");
+    assert_eq!((code, failed), (2, want));
+
+    proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 3}}));
+    let (code, json, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status -A -o json");
+    let prod = &serde_json::from_str::<Json>(&json).unwrap()["clusters"][1];
+    assert_eq!((code, &prod["verdict"], &prod["namespace"]), (1, &json!("notHealthy"), &json!("prod")));
+    assert_eq!(prod["status"]["missing"], json!(["StatefulSet events has 2 pods; want 3"]));
+    assert!(failed.ends_with("doctor --namespace prod --cluster events\n"), "{failed}");
+    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "status -A --cluster logs").0, 2);
+}
+
+#[test]
 fn unknown_cluster_is_wrong_usage_only_if_it_was_named() {
     let none = "error: namespace prod has no pod with the label kraftlet.dev/cluster; want the namespace of a Kafka cluster \
                 [ClusterNotFound]\n";

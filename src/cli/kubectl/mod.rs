@@ -7,6 +7,7 @@ pub mod kubectl_process;
 pub mod proxy;
 pub mod pods;
 pub mod session;
+pub mod all_clusters;
 pub mod page;
 pub mod doctor;
 pub mod explain;
@@ -56,6 +57,7 @@ enum KubectlCommand {
     /// Show the certificate in use on every TLS channel, the quorum, the status of each node, and conditions
     #[command(after_help = "Examples:
   kubectl kraftlet status --namespace prod
+  kubectl kraftlet status --all-namespaces
   kubectl kraftlet status --namespace prod --cluster events --output json | jq '.nodes[].verdict'
 
 Required permissions: list pods; get and create pods/portforward; to detect missing pods also get \
@@ -63,6 +65,9 @@ statefulsets.
 Exit codes: 0 healthy, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
 node is unknown; 64 wrong usage.")]
     Status {
+        /// Show one row for each cluster in all namespaces
+        #[arg(short = 'A', long)]
+        all_namespaces: bool,
         /// Output format
         #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
         output: OutputFormat,
@@ -135,7 +140,8 @@ pub fn kubectl_arguments(mut arguments: Vec<OsString>) -> Option<Vec<OsString>> 
 pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
     let KubectlCommandLine { cluster, command } = line;
     match command {
-        KubectlCommand::Status { output } => with_cluster(cluster, CommandAccess::ReadOnly, async |session| {
+        KubectlCommand::Status { all_namespaces: true, output } => all_clusters::run(cluster, *output),
+        KubectlCommand::Status { output, .. } => with_cluster(cluster, CommandAccess::ReadOnly, async |session| {
             let missing = session.missing_pods(&session.pods).await;
             Ok(status::show(session.fetch_statuses(&session.pods).await, Some(missing), *output))
         }),

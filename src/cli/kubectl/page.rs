@@ -59,7 +59,8 @@ enum PageTokenLocation {
 /// Serves the page until a signal ends the command.
 pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
     // A signal is the normal end of this command.
-    until_signal(cluster, CommandAccess::ReadOnly, async |session| {
+    until_signal(cluster, CommandAccess::ReadOnly, async |api| {
+        let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
         let unusable = |error: std::io::Error| {
             CommandError::new(Exit::Undetermined, "PortInUse", format!("cannot listen on port {port}: {error}"))
         };

@@ -95,36 +95,42 @@ struct ContainerStateDetails {
 /// The default port for status requests, if the pod has no named port for them.
 const DEFAULT_READ_PORT: u16 = 9640;
 
-/// Selects the cluster `wanted`, or the only one. Returns its name and its pods, sorted by StatefulSet and ordinal.
-/// Names that Kubernetes does not allow are ignored, because they would become part of suggested commands.
+/// The pods by namespace and cluster, sorted by StatefulSet and ordinal. Names that Kubernetes does not allow are
+/// ignored, because they would become part of suggested commands.
+pub fn by_cluster(mut pods: Vec<ClusterPod>) -> BTreeMap<(String, String), Vec<ClusterPod>> {
+    pods.sort_by_cached_key(|pod| pod.name().parse::<PodName>().ok());
+    let mut clusters: BTreeMap<_, Vec<ClusterPod>> = BTreeMap::new();
+    for pod in pods {
+        let ObjectMeta { namespace, name, labels, .. } = &pod.metadata;
+        let Some(cluster) = labels.get(annotations::CLUSTER) else { continue };
+        if [namespace, cluster, name].into_iter().all(|name| is_plain(name)) {
+            clusters.entry((namespace.clone(), cluster.clone())).or_default().push(pod);
+        }
+    }
+    clusters
+}
+
+/// Selects the cluster `wanted`, or the only one, from the pods of a namespace. Returns its name and its pods.
 pub fn choose_cluster(
     pods: Vec<ClusterPod>,
     wanted: Option<&str>,
     namespace: &str,
 ) -> Result<(String, Vec<ClusterPod>), String> {
-    let mut clusters: BTreeMap<String, Vec<ClusterPod>> = BTreeMap::new();
-    for pod in pods {
-        let cluster = pod.metadata.labels.get(annotations::CLUSTER);
-        if let Some(cluster) = cluster.filter(|cluster| is_plain(cluster) && is_plain(pod.name())) {
-            clusters.entry(cluster.clone()).or_default().push(pod);
-        }
-    }
+    let mut clusters: BTreeMap<_, _> = by_cluster(pods).into_iter().map(|((_, name), pods)| (name, pods)).collect();
     let existing = Vec::from_iter(clusters.keys().cloned()).join(", ");
     let chosen = match wanted {
         Some(wanted) => clusters.remove_entry(wanted),
         None if clusters.len() > 1 => None,
         None => clusters.pop_first(),
     };
-    let (name, mut pods) = chosen.ok_or_else(|| match wanted {
+    chosen.ok_or_else(|| match wanted {
         _ if existing.is_empty() => {
             let label = annotations::CLUSTER;
             format!("namespace {namespace} has no pod with the label {label}; want the namespace of a Kafka cluster")
         }
         Some(wanted) => format!("namespace {namespace} has no pod of cluster {wanted}; it has pods of {existing}"),
         None => format!("namespace {namespace} has the clusters {existing}; want one of them with --cluster"),
-    })?;
-    pods.sort_by_cached_key(|pod| pod.name().parse::<PodName>().ok());
-    Ok((name, pods))
+    })
 }
 
 /// Whether a text has only characters of names and label values.

@@ -34,7 +34,7 @@ pub struct ClusterArgs {
     kubeconfig: KubeconfigArgs,
     /// The Kafka cluster; needed if the namespace has several
     #[arg(long, global = true, value_name = "NAME")]
-    cluster: Option<String>,
+    pub cluster: Option<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -74,24 +74,30 @@ pub fn with_cluster<T>(
     access: CommandAccess,
     work: impl AsyncFnOnce(ClusterSession) -> Result<T, CommandError>,
 ) -> Result<T, CommandError> {
+    with_api(args, access, async |api| work(ClusterSession::open(args, api, access).await?).await)
+}
+
+/// Like [`with_cluster`], for a command that needs only the API server.
+pub fn with_api<T>(
+    args: &ClusterArgs,
+    access: CommandAccess,
+    work: impl AsyncFnOnce(ApiClient) -> Result<T, CommandError>,
+) -> Result<T, CommandError> {
     until_signal(args, access, work)?
         .map_err(|signal| CommandError::new(access.exit_code(true), "CommandInterrupted", format!("ended by {signal}")))
 }
 
-/// Like [`with_cluster`]. The inner error is the name of the signal that ended the work.
+/// Like [`with_api`]. The inner error is the name of the signal that ended the work.
 pub fn until_signal<T>(
     args: &ClusterArgs,
     access: CommandAccess,
-    work: impl AsyncFnOnce(ClusterSession) -> Result<T, CommandError>,
+    work: impl AsyncFnOnce(ApiClient) -> Result<T, CommandError>,
 ) -> Result<Result<T, &'static str>, CommandError> {
     let namespace = args.kubeconfig.chosen_namespace()?;
     let mut proxy = KubectlProxy::start(&args.kubeconfig)?;
     let exit = access.exit_code(true);
     let result = program::block_on(exit, async {
-        let work = async {
-            let api = proxy.api(&namespace).await?;
-            work(ClusterSession::open(args, api, access).await?).await
-        };
+        let work = async { work(proxy.api(&namespace).await?).await };
         tokio::select! {
             // Ctrl-C also ends `kubectl proxy`, which causes further errors. The signal is the reason to report.
             biased;
@@ -109,17 +115,32 @@ pub fn until_signal<T>(
 }
 
 impl ClusterSession {
-    async fn open(args: &ClusterArgs, api: ApiClient, access: CommandAccess) -> Result<Self, CommandError> {
+    /// The selected cluster.
+    pub async fn open(args: &ClusterArgs, api: ApiClient, access: CommandAccess) -> Result<Self, CommandError> {
         let namespace = api.namespace().to_owned();
-        let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
-        let first = if is_person { api.clone().with_response_timeout(LOGIN_TIMEOUT) } else { api.clone() };
-        let pods = list_labelled_pods(&first).await.map_err(|error| access.api_failure("cannot list pods", &error))?;
+        let pods = list_labelled_pods(&for_first_request(&api)).await;
+        let pods = pods.map_err(|error| access.api_failure("cannot list pods", &error))?;
         // All pods may be missing. For a command that only reads, that is not wrong usage.
         let is_unknown = access == CommandAccess::ReadOnly && pods.is_empty();
         let exit = if is_unknown { Exit::Undetermined } else { Exit::Usage };
         let (cluster, pods) = pods::choose_cluster(pods, args.cluster.as_deref(), &namespace)
             .map_err(|message| CommandError::new(exit, "ClusterNotFound", message))?;
         Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace) })
+    }
+
+    /// The clusters of all namespaces, sorted by namespace and name. `--cluster` selects those with one name.
+    pub async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
+        let pods = for_first_request(api).list(&Resource::PODS.all(), annotations::CLUSTER).await;
+        let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
+        let mut clusters = pods::by_cluster(pods);
+        clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
+        let open = |((namespace, cluster), pods): ((String, String), _)| Self {
+            api: api.with_namespace(&namespace),
+            cluster,
+            pods,
+            flags: args.kubeconfig.flags(&namespace),
+        };
+        Ok(clusters.into_iter().map(open).collect())
     }
 
     pub async fn list_pods(&self) -> Result<Vec<ClusterPod>, ApiError> {
@@ -221,6 +242,12 @@ impl CommandAccess {
         let exit = self.exit_code(error.is_retryable() && !error.is_forbidden());
         CommandError::new(exit, error.reason(), format!("{what}: {}", error_chain(error)))
     }
+}
+
+/// A client that leaves a person the time to log in.
+pub fn for_first_request(api: &ApiClient) -> ApiClient {
+    let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+    if is_person { api.clone().with_response_timeout(LOGIN_TIMEOUT) } else { api.clone() }
 }
 
 async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {

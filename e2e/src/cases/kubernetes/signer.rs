@@ -30,6 +30,9 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.apply(&with_lifetime(&with_anonymous_clients(&example), "4m", 40))?;
     kafka.expect_healthy()?;
     kafka.expect_plugin_succeeds(&["status"])?;
+    let all = kafka.expect_plugin_succeeds(&["status", "--all-namespaces"])?.stdout;
+    let has_row = all.replace(' ', "").contains("signereventshealthy66Healthy");
+    kafka.context.verify_observed("status of all namespaces has six healthy nodes", has_row, &all)?;
     log_level(kafka)?;
     kafka.expect_no_permissions()?;
     kafka.start_clients_of_signer()?;

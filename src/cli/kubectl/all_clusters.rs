@@ -1,0 +1,109 @@
+//! `kubectl kraftlet status --all-namespaces`: one row for each cluster.
+
+use std::time::SystemTime;
+
+use serde_json::{Value as Json, json};
+
+use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
+use crate::cli::status::StatusView;
+use crate::cli::table::{Cell, span};
+use crate::cli::{status, table};
+use crate::health::page::health_label;
+use crate::health::probe::NodeHealth;
+use crate::inject::annotations;
+use crate::program;
+use crate::program::command_error::{CommandError, CommandOutput, Exit};
+use crate::program::output_format::{OutputFormat, RED, YELLOW};
+
+struct ClusterSummary {
+    session: ClusterSession,
+    status: StatusView,
+}
+
+/// Each cluster has a connection for each of its pods.
+const MAX_CONCURRENT_CLUSTERS: usize = 8;
+
+pub fn run(args: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, CommandError> {
+    with_api(args, CommandAccess::ReadOnly, async |api| {
+        let sessions = ClusterSession::open_all(args, &api).await?;
+        if sessions.is_empty() {
+            let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
+            let message = format!("no namespace has a pod with the label {}{name}", annotations::CLUSTER);
+            return Err(CommandError::new(Exit::Undetermined, "ClusterNotFound", message));
+        }
+        let queries = sessions.into_iter().map(ClusterSummary::fetch);
+        let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, queries).await;
+        let header = ["NAMESPACE", "CLUSTER", "STATUS", "PODS", "HEALTHY", "QUORUM", "FIRST EXPIRY", "REASON"];
+        let table = || table::render(header, &clusters.iter().map(ClusterSummary::row).collect::<Vec<_>>());
+        let json = || json!({"clusters": clusters.iter().map(ClusterSummary::json).collect::<Json>()});
+        Ok(CommandOutput { text: output.render(table, json), exit_error: exit_error(&clusters) })
+    })
+}
+
+/// As for the nodes of one cluster, one that is not healthy counts before one that is unknown.
+fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {
+    let failed = clusters.iter().filter_map(|one| Some((one.status.failure()?.exit(), &one.session)));
+    let failed: Vec<(Exit, &ClusterSession)> = failed.collect();
+    let (exit, first) = failed.iter().min_by_key(|(exit, _)| exit.code())?;
+    let reason = if *exit == Exit::NotHealthy { "HealthCheckFailed" } else { "HealthUnknown" };
+    let message = format!("{} of {} clusters are not known to be healthy", failed.len(), clusters.len());
+    let command = format!("kubectl kraftlet doctor{} --cluster {}", first.flags, first.cluster);
+    Some(CommandError::new(*exit, reason, message).with_advice(&command))
+}
+
+impl ClusterSummary {
+    async fn fetch(session: ClusterSession) -> Self {
+        let missing = Some(session.missing_pods(&session.pods).await);
+        let responses = session.fetch_statuses(&session.pods).await;
+        Self { session, status: StatusView { responses, missing, now: SystemTime::now() } }
+    }
+
+    /// `None` if it is unknown.
+    fn health(&self) -> Option<NodeHealth> {
+        let mut nodes = self.status.snapshots().into_iter().map(|node| node.health(self.status.now));
+        match self.status.failure() {
+            Some(failure) => (failure.exit() == Exit::NotHealthy).then_some(NodeHealth::Unhealthy),
+            None => nodes.find(|health| *health != NodeHealth::Healthy).or(Some(NodeHealth::Healthy)),
+        }
+    }
+
+    fn row(&self) -> [Cell; 8] {
+        let (nodes, now) = (self.status.snapshots(), self.status.now);
+        let label = self.health().map(health_label);
+        let health = label.map_or_else(|| Cell::styled("unknown", YELLOW), |label| Cell::status(label.1, label));
+        let healthy = nodes.iter().filter(|node| node.health(now) != NodeHealth::Unhealthy).count();
+        let quorums = nodes.iter().filter_map(|node| node.quorum.as_ref());
+        let quorum = quorums.max_by_key(|one| (one.epoch, one.leader_responded_at)).map(|one| one.state);
+        let leaves = nodes.iter().flat_map(|node| &node.channels).filter_map(|channel| channel.leaf?.not_after);
+        let expiry = match leaves.min().map(|at| at.duration_since(now)) {
+            Some(Err(_)) => Cell::styled("expired", RED),
+            left => Cell::optional(left.and_then(Result::ok).map(span)),
+        };
+        let condition = nodes.iter().flat_map(|node| &node.conditions).min_by_key(|one| one.deadline);
+        let reason = match (condition, self.status.failure()) {
+            (Some(condition), failure) if failure.is_none() || condition.affects_service(now) => {
+                Some(condition.reason.as_str())
+            }
+            (_, failure) => failure.map(|failure| failure.reason()),
+        };
+        [
+            Cell::plain(self.session.api.namespace()),
+            Cell::plain(&self.session.cluster),
+            health,
+            Cell::plain(self.session.pods.len()),
+            Cell::plain(healthy),
+            Cell::optional(quorum),
+            expiry,
+            Cell::optional(reason),
+        ]
+    }
+
+    fn json(&self) -> Json {
+        json!({
+            "namespace": self.session.api.namespace(),
+            "name": self.session.cluster,
+            "verdict": status::verdict(self.health()),
+            "status": self.status.json(),
+        })
+    }
+}
