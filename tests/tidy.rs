@@ -50,6 +50,7 @@ const OTHER_NAMES: &[&str] = &[
     "PodCertificateRequest",
     "PodScheduled",
     "RemoveRaftVoter",
+    "ReplicaFailure",
     "RuntimeDefault",
     "SaslAuthenticate",
     "SaslHandshake",

@@ -16,10 +16,13 @@ impl Resource {
     pub const CONFIG_MAPS: Self = Self("/api/v1", "configmaps");
     pub const SECRETS: Self = Self("/api/v1", "secrets");
     pub const STATEFUL_SETS: Self = Self("/apis/apps/v1", "statefulsets");
+    pub const DEPLOYMENTS: Self = Self("/apis/apps/v1", "deployments");
     pub const LEASES: Self = Self("/apis/coordination.k8s.io/v1", "leases");
     /// The newer of the two Event APIs, which has a reason, an action and a note.
     pub const EVENTS: Self = Self("/apis/events.k8s.io/v1", "events");
     pub const TOKEN_REVIEWS: Self = Self("/apis/authentication.k8s.io/v1", "tokenreviews");
+    pub const SELF_REVIEWS: Self = Self("/apis/authentication.k8s.io/v1", "selfsubjectreviews");
+    pub const SELF_ACCESS_REVIEWS: Self = Self("/apis/authorization.k8s.io/v1", "selfsubjectaccessreviews");
     /// KEP-4317; v1 since Kubernetes 1.37.
     pub const POD_CERTIFICATE_REQUESTS: Self = Self("/apis/certificates.k8s.io/v1", "podcertificaterequests");
     /// KEP-3257; v1 since Kubernetes 1.37.
@@ -58,6 +61,16 @@ impl Resource {
 }
 
 impl ResourcePath {
+    /// The version of the API server.
+    pub fn version() -> Self {
+        Self("/version".to_owned())
+    }
+
+    /// A request with this path passes admission, but stores nothing.
+    pub fn dry_run(&self) -> Self {
+        Self(format!("{}?dryRun=All", self.0))
+    }
+
     /// The path of a subresource, such as `status` or `eviction`.
     pub fn subresource(&self, name: &'static str) -> Self {
         Self(format!("{}/{name}", self.0))

@@ -112,6 +112,10 @@ impl FakeApiObjects {
             let status = state.tokens.get(token).cloned().unwrap_or(unknown);
             return (201, json!({"status": status}));
         }
+        // Not stored. It allows nothing.
+        if path.contains("/selfsubject") {
+            return (201, json!({"metadata": {"creationTimestamp": jiff::Timestamp::now().to_string()}}));
+        }
         let object = path.strip_suffix("/status").unwrap_or(path).to_owned();
         match *method {
             Method::GET if query.contains("watch=true") => {

@@ -81,7 +81,7 @@ fn plugin_has_its_own_command_line() {
 }
 
 /// Opens the socket of the test in place of its own, and then does nothing more.
-const PROXY_SCRIPT: &str = "for one; do case $one in --unix-socket=*) ln -s \"$API\" \"${one#--unix-socket=}\"; esac; done; \
+pub(crate) const PROXY_SCRIPT: &str = "for one; do case $one in --unix-socket=*) ln -s \"$API\" \"${one#--unix-socket=}\"; esac; done; \
                        exec tail -f /dev/null";
 
 const PODS: &str = "/api/v1/namespaces/prod/pods";
@@ -153,7 +153,7 @@ fn snapshot_of(proxied: &FakeCluster, pod: &str) -> Snapshot {
 }
 
 /// The exit code, what is said of the work and what of failures.
-fn run_plugin(proxied: &FakeCluster, script: &str, line: &str) -> (i32, String, String) {
+pub(crate) fn run_plugin(proxied: &FakeCluster, script: &str, line: &str) -> (i32, String, String) {
     let (folder, served) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let socket = served.path().join("api");
     let proxied = FakeCluster {

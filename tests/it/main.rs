@@ -7,6 +7,8 @@ mod golden;
 #[cfg(test)]
 mod fake_kafka;
 #[cfg(test)]
+mod check;
+#[cfg(test)]
 mod describe_quorum;
 #[cfg(test)]
 mod reload;

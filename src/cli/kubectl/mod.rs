@@ -10,6 +10,7 @@ pub mod session;
 pub mod all_clusters;
 pub mod page;
 pub mod doctor;
+pub mod check;
 pub mod explain;
 pub mod signer;
 pub mod client;
@@ -24,6 +25,7 @@ use std::path::Path;
 
 use clap::{Parser, Subcommand};
 
+use crate::cli::kubectl::check::KubectlCheckArgs;
 use crate::cli::kubectl::client::KubectlClientArgs;
 use crate::cli::kubectl::explain::KubectlExplainArgs;
 use crate::cli::kubectl::log_level::KubectlLogLevelArgs;
@@ -102,6 +104,8 @@ Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
         #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
         output: OutputFormat,
     },
+    /// Check Kubernetes before the installation of kraftlet, or webhook and signer after it
+    Check(KubectlCheckArgs),
     /// Have the agents fetch, install, reload and verify their certificates now, one after the other
     Renew(KubectlRenewArgs),
     /// Restart the pods one at a time, each when its node can stop safely
@@ -147,6 +151,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         }),
         KubectlCommand::Page { port } => page::run(cluster, *port).map(|()| CommandOutput::default()),
         KubectlCommand::Doctor { output } => doctor::run(cluster, *output),
+        KubectlCommand::Check(args) => check::run(cluster, args),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::LogLevel(args) => log_level::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Upgrade(args) => upgrade::run(cluster, args).map(|()| CommandOutput::default()),

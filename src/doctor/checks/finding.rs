@@ -24,6 +24,8 @@ pub enum DoctorSeverity {
 /// The area of a finding, ordered from causes to consequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DoctorArea {
+    /// Kubernetes, webhook and signer.
+    Installation,
     /// Log directories and their file systems.
     Disk,
     /// Failed renewals of certificates, as the agents report them.
@@ -45,8 +47,9 @@ pub enum DoctorArea {
 
 named_enum!(DoctorSeverity: Outage = "outage", Critical = "critical", Unknown = "unknown", Warning = "warning");
 
-named_enum!(DoctorArea: Disk = "disk", Renewal = "renewal", Certificates = "certificates", Files = "files",
-    Engine = "engine", Clock = "clock", Kafka = "kafka", Quorum = "quorum", Agent = "agent");
+named_enum!(DoctorArea: Installation = "installation", Disk = "disk", Renewal = "renewal",
+    Certificates = "certificates", Files = "files", Engine = "engine", Clock = "clock", Kafka = "kafka",
+    Quorum = "quorum", Agent = "agent");
 
 /// What a person can do about a finding. Each is safe to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,3 +12,4 @@ pub mod listeners;
 pub mod quorum;
 pub mod agents;
 pub mod pods;
+pub mod installation;

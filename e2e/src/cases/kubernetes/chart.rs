@@ -1,4 +1,5 @@
 //! The Helm chart must install the same objects as `kubectl apply -k`, and keep the CAs when it is uninstalled.
+//! `kubectl kraftlet check` must report the state of the installation.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,8 +9,9 @@ use anyhow::Result;
 
 use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::process::output_of;
+use crate::process::{output_of, run_command};
 use crate::testbed::repository;
+use crate::wait;
 
 /// The chart with the image of `e2e/kubernetes/install`.
 const CHART: &str = "manifests/chart --set image=localhost/kraftlet:test";
@@ -30,7 +32,21 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     helm(kafka, "uninstall kraftlet --wait --cascade foreground")?;
     let secret = cluster.kubectl(&["-n", "kraftlet-ca", "get", "secret", "chart"]);
     context.verify_that("the Secrets of the CAs remain after helm uninstall", secret)?;
-    cluster.install(context)
+    expect_check(kafka, &["check", "--pre"], "no findings")?;
+    expect_check(kafka, &["check"], "InstallationIncomplete")?;
+    cluster.install(context)?;
+    expect_check(kafka, &["check"], "no findings")?;
+    cluster.kubectl(&["-n", SYSTEM_NAMESPACE, "delete", "service", "kraftlet-webhook"])?;
+    expect_check(kafka, &["check"], "WebhookUnreachable")?;
+    cluster.install(context)?;
+    expect_check(kafka, &["check"], "no findings")
+}
+
+fn expect_check(kafka: &KafkaPods<'_>, arguments: &[&str], want: &str) -> Result<()> {
+    wait::until(&format!("kubectl kraftlet {} prints {want}", arguments.join(" ")), || {
+        let output = run_command(&mut kafka.plugin(arguments))?.output();
+        wait::holds(output.contains(want), || output.clone())
+    })
 }
 
 /// Runs Helm and returns its standard output. No argument may contain spaces.

@@ -1,0 +1,157 @@
+//! `kubectl kraftlet check`: checks Kubernetes before the installation, and webhook and signer after it.
+
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, for_first_request, with_api};
+use crate::doctor::checks::finding::DoctorFinding;
+use crate::doctor::checks::installation;
+use crate::doctor::checks::installation::object;
+use crate::doctor::checks::next_command::DoctorLocation;
+use crate::doctor::checks::report::DoctorReport;
+use crate::doctor::output::DoctorView;
+use crate::error_chain::error_chain;
+use crate::inject::annotations;
+use crate::kubernetes::error::{ApiError, ApiResult};
+use crate::kubernetes::io::ApiClient;
+use crate::kubernetes::resource::{Resource, ResourcePath};
+use crate::program::command_error::{CommandError, CommandOutput};
+use crate::program::output_format::OutputFormat;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet check --pre              # before the installation
+  kubectl kraftlet check --namespace prod   # after it
+
+The command changes nothing. To test the webhook, it sends a ConfigMap as a dry run to the namespace. \
+docs/reference/messages.md has a remedy for each reason. To check a Kafka cluster, use doctor.
+Required permissions: get deployments, leases and configmaps in kraftlet-system; get both kinds of \
+webhook configurations; create configmaps in the namespace.
+Exit codes: 0 no findings, or only warnings; 1 there is a critical finding; \
+2 something could not be checked; 64 wrong usage.")]
+pub struct KubectlCheckArgs {
+    /// Check whether kraftlet can be installed: the version of Kubernetes, your permissions, and conflicts
+    #[arg(long)]
+    pre: bool,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
+    output: OutputFormat,
+}
+
+/// The names in manifests/chart.
+const NAMESPACE: &str = "kraftlet-system";
+const CONFIGURATION: &str = "kraftlet";
+
+/// The webhook configurations exclude these namespaces.
+const WITHOUT_WEBHOOK: [&str; 3] = ["kube-system", "kube-node-lease", NAMESPACE];
+
+/// If a firewall drops its packets, the API server waits ten seconds for the webhook, and at most 30 for any other.
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// The API groups and resources of the installation that the role `admin` of a namespace cannot create.
+const CREATED_RESOURCES: [(&str, &str); 6] = [
+    ("", "namespaces"),
+    ("rbac.authorization.k8s.io", "clusterroles"),
+    ("rbac.authorization.k8s.io", "clusterrolebindings"),
+    ("admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
+    ("admissionregistration.k8s.io", "validatingwebhookconfigurations"),
+    ("admissionregistration.k8s.io", "validatingadmissionpolicies"),
+];
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<CommandOutput, CommandError> {
+    let begun = Instant::now();
+    with_api(cluster, CommandAccess::ReadOnly, async |api| {
+        let report = check(&api, args.pre).await;
+        let report = report.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot check", &error))?;
+        let nodes = vec![if args.pre { "Kubernetes" } else { NAMESPACE }.to_owned()];
+        // No finding has a next command.
+        let location = &DoctorLocation::Cluster { flags: String::new(), cluster: String::new() };
+        Ok(DoctorView { report: &report, nodes, location, duration: begun.elapsed() }.render(args.output))
+    })
+}
+
+async fn check(api: &ApiClient, is_before_installation: bool) -> ApiResult<DoctorReport> {
+    let mut report = DoctorReport::default();
+    let version = for_first_request(api).get(&ResourcePath::version()).await?;
+    report.add_check(installation::kubernetes_version(&version));
+    let configuration = api.find::<Value>(&Resource::MUTATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await;
+    if is_before_installation {
+        for (group, resource) in CREATED_RESOURCES {
+            report.add_check(may_create(api, group, resource).await?);
+        }
+        let cause = "it is installed; another installation would replace this one";
+        report.add_check(configuration.ok().flatten().map(|_| object("kraftlet").warning("InstallationExists", cause)));
+    } else if let Some(configuration) = configuration? {
+        check_components(api, &configuration, &mut report).await?;
+    } else {
+        let cause = format!("it is not installed: there is no MutatingWebhookConfiguration {CONFIGURATION}");
+        report.add_check([object("kraftlet").critical("InstallationIncomplete", cause)]);
+    }
+    Ok(report)
+}
+
+async fn check_components(api: &ApiClient, mutating: &Value, report: &mut DoctorReport) -> ApiResult<()> {
+    let now = api_server_time(api).await?;
+    let find = async |resource: Resource, name| api.find::<Value>(&resource.named(NAMESPACE, name)?).await;
+    let webhook = find(Resource::DEPLOYMENTS, "kraftlet-webhook").await?;
+    let signer = find(Resource::DEPLOYMENTS, "kraftlet-signer").await?;
+    let has_signer = signer.is_some();
+    let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
+    report.add_checks(deployments.len(), deployments.iter().filter_map(installation::replicas));
+    report.add_check(installation::images(&deployments));
+    let validating = api.find(&Resource::VALIDATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
+    for configuration in [mutating, &validating.unwrap_or_default()] {
+        report.add_check(installation::ca_bundles(configuration, now));
+    }
+    let not_called = |error: ApiError| Some(object("webhook").unknown(error.reason(), error_chain(&error)));
+    report.add_check(call_webhook(api).await.unwrap_or_else(not_called));
+    if !has_signer {
+        report.add_unchecked("the signer, which is not installed");
+        return Ok(());
+    }
+    let lease = find(Resource::LEASES, annotations::SIGNER_LEASE).await?;
+    report.add_check(installation::signer_leader(&lease.unwrap_or_default(), now));
+    let ca = find(Resource::CONFIG_MAPS, annotations::SERVING_CA_CONFIG_MAP).await?;
+    report.add_check(installation::signer_ca(&ca.unwrap_or_default(), now));
+    Ok(())
+}
+
+async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<Option<DoctorFinding>> {
+    let review = json!({"spec": {"resourceAttributes": {"verb": "create", "group": group, "resource": resource}}});
+    let review: Value = api.create(&Resource::SELF_ACCESS_REVIEWS.all(), &review).await?;
+    let finding = object(resource).critical("PermissionMissing", "the installation creates them, but you may not");
+    Ok((review.pointer("/status/allowed") != Some(&Value::Bool(true))).then_some(finding))
+}
+
+/// Every user may create a SelfSubjectReview. It is not stored, but has a time of creation.
+async fn api_server_time(api: &ApiClient) -> ApiResult<SystemTime> {
+    let review: Value = api.create(&Resource::SELF_REVIEWS.all(), &json!({})).await?;
+    let time = review.pointer("/metadata/creationTimestamp").and_then(|time| time.as_str()?.parse::<Timestamp>().ok());
+    Ok(time.map_or_else(SystemTime::now, SystemTime::from))
+}
+
+/// Sends invalid settings, which only the webhook refuses. This tests the whole way from the API server.
+async fn call_webhook(api: &ApiClient) -> ApiResult<Option<DoctorFinding>> {
+    let namespace = Some(api.namespace()).filter(|name| !WITHOUT_WEBHOOK.contains(name)).unwrap_or("default");
+    let data = json!({annotations::SETTINGS_KEY: "apiVersion: kraftlet.dev/v1\n"});
+    let config_map = json!({"metadata": {"generateName": "kraftlet-check-"}, "data": data});
+    let (webhook, api) = (object("webhook"), api.clone().with_response_timeout(ADMISSION_TIMEOUT));
+    // The API server has no codes for these results, only its words (k8s.io/apiserver/pkg/admission/plugin/webhook).
+    match api.create::<Value>(&Resource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await {
+        Ok(_) => {
+            let cause = format!("the API server has not called it for invalid settings in namespace {namespace}");
+            Ok(Some(webhook.critical("InstallationIncomplete", cause)))
+        }
+        Err(ApiError::Rejected { message, .. }) if message.contains("denied the request: kraftlet: ") => Ok(None),
+        Err(ApiError::Rejected { message, .. })
+            if message.contains(r#"failed calling webhook "settings.kraftlet.dev""#) =>
+        {
+            Ok(Some(webhook.critical("WebhookUnreachable", "the API server cannot call it").with_evidence(message)))
+        }
+        Err(error) => Err(error),
+    }
+}

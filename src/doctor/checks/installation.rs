@@ -1,0 +1,108 @@
+//! The checks of `kubectl kraftlet check`: Kubernetes, webhook and signer. Each evaluates objects of the API server.
+//!
+//! `now` is the time of the API server, so that the clock of the person's machine has no influence.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity};
+use crate::inject::kafka_container::{list, object_name, text};
+use crate::pki::chain;
+
+/// The signer's ValidatingAdmissionPolicy needs 1.30.
+const MIN_KUBERNETES_MINOR: u32 = 30;
+
+/// The leader renews its Lease every two seconds, and another replica takes over after fifteen.
+const MAX_LEASE_AGE: Duration = Duration::from_secs(30);
+
+pub fn object(name: impl std::fmt::Display) -> CheckedObject {
+    CheckedObject::new(DoctorArea::Installation, name)
+}
+
+/// `version` is the response to `/version`. Distributions add a suffix to the minor version, such as `30+`.
+pub fn kubernetes_version(version: &Value) -> Option<DoctorFinding> {
+    let minor = text(version, "minor").unwrap_or_default().trim_end_matches(|char: char| !char.is_ascii_digit());
+    let (kubernetes, found) = (object("Kubernetes"), text(version, "gitVersion").unwrap_or("unknown"));
+    let cause = format!("its version is {found}; want 1.{MIN_KUBERNETES_MINOR} or newer");
+    match minor.parse::<u32>() {
+        Ok(minor) => (minor < MIN_KUBERNETES_MINOR).then(|| kubernetes.critical("KubernetesUnsupported", cause)),
+        Err(_) => Some(kubernetes.unknown("KubernetesUnsupported", cause)),
+    }
+}
+
+pub fn replicas(deployment: &Value) -> Option<DoctorFinding> {
+    let count = |pointer| deployment.pointer(pointer).and_then(Value::as_u64).unwrap_or_default();
+    let (available, wanted) = (count("/status/availableReplicas"), count("/spec/replicas").max(1));
+    let severity = if available == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
+    let conditions = list(deployment.get("status"), "conditions").iter();
+    let failed = conditions.filter(|one| text(one, "status") == Some("False") || text(one, "type") == Some(FAILURE));
+    let cause = format!("{available} of {wanted} replicas are available");
+    let finding = object(format_args!("Deployment {}", object_name(deployment)));
+    let finding = finding.finding(severity, "ReplicasUnavailable", cause);
+    (available < wanted).then(|| finding.with_evidence_lines(failed.filter_map(|one| text(one, "message"))))
+}
+
+/// The condition of a Deployment whose pods cannot be created, for example because of a quota.
+const FAILURE: &str = "ReplicaFailure";
+
+/// Webhook, signer and the injected containers should have one image.
+pub fn images(deployments: &[Value]) -> Option<DoctorFinding> {
+    let mut images = Vec::new();
+    for container in deployments.iter().filter_map(|one| one.pointer("/spec/template/spec/containers/0")) {
+        images.extend(text(container, "name").zip(text(container, "image")));
+        let variable = list(Some(container), "env").iter().find(|one| text(one, "name") == Some("KRAFTLET_IMAGE"));
+        images.extend(variable.and_then(|one| text(one, "value")).map(|image| ("injected containers", image)));
+    }
+    let different: BTreeSet<&str> = images.iter().map(|(_, image)| *image).collect();
+    let finding = object("images").warning("ImagesDiffer", "kraftlet's components have different images");
+    let evidence = images.iter().map(|(component, image)| format!("{component}: {image}"));
+    (different.len() > 1).then(|| finding.with_evidence_lines(evidence))
+}
+
+/// A finding for each webhook of a configuration that the API server cannot verify.
+pub fn ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> {
+    let has_no_ca = |webhook: &&Value| {
+        let bundle = webhook.pointer("/clientConfig/caBundle").and_then(Value::as_str).unwrap_or_default();
+        !has_valid_ca(&BASE64_STANDARD.decode(bundle).unwrap_or_default(), now)
+    };
+    let finding = |webhook: &Value| {
+        let webhook = object(format_args!("webhook {}", text(webhook, "name").unwrap_or_default()));
+        webhook.critical("CaBundleInvalid", "the caBundle has no CA that is valid now")
+    };
+    list(Some(configuration), "webhooks").iter().filter(has_no_ca).map(finding).collect()
+}
+
+/// `config_map` has the CA with which pods verify the signer; it is null if it does not exist.
+pub fn signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
+    let pem = config_map.pointer("/data/ca.crt").and_then(Value::as_str).unwrap_or_default();
+    let cause = "it has published no CA that is valid now, so pods cannot verify it";
+    (!has_valid_ca(pem.as_bytes(), now)).then(|| object("signer").critical("SignerCaMissing", cause))
+}
+
+/// `lease` is null if it does not exist. Its time is from the clock of the leader, which also dates the certificates.
+pub fn signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFinding> {
+    let (signer, field) = (object("signer"), |name| lease.get("spec").and_then(|spec| text(spec, name)));
+    let renewed_at = field("renewTime").and_then(|time| time.parse::<Timestamp>().ok());
+    let Some((leader, renewed_at)) = field("holderIdentity").filter(|name| !name.is_empty()).zip(renewed_at) else {
+        return Some(signer.critical("SignerLeaderMissing", "no replica is the leader, so none issues certificates"));
+    };
+    match now.duration_since(renewed_at.into()) {
+        Ok(age) if age > MAX_LEASE_AGE => {
+            let cause = format!("{leader} renewed its Lease {} s ago, or its clock is behind", age.as_secs());
+            Some(signer.critical("SignerLeaderMissing", cause))
+        }
+        Err(ahead) if ahead.duration() > MAX_LEASE_AGE => {
+            let cause = format!("the clock of {leader} is {} s ahead of the API server's", ahead.duration().as_secs());
+            Some(signer.warning("ClockNotSynchronized", cause))
+        }
+        Ok(_) | Err(_) => None,
+    }
+}
+
+fn has_valid_ca(pem: &[u8], now: SystemTime) -> bool {
+    chain::parse_pem(pem).unwrap_or_default().iter().any(|ca| ca.validity().is_valid_at(now))
+}

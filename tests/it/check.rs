@@ -1,0 +1,96 @@
+//! `kubectl kraftlet check` with the faults that a real Kubernetes cannot easily be given.
+
+use std::time::{Duration, SystemTime};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::Timestamp;
+use kraftlet::pki::io::{generate_key, random_serial};
+use kraftlet::pki::key_kind::KeyAlgorithm;
+use kraftlet::pki::sign::CertificateAuthority;
+use kraftlet::pki::stores::certificate_pem;
+use serde_json::{Value, json};
+
+use crate::fake_api_server::FakeApiObjects;
+use crate::fake_kubectl_proxy::FakeCluster;
+use crate::kubectl::{PROXY_SCRIPT, run_plugin};
+
+const MUTATING: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/kraftlet";
+const WEBHOOK: &str = "/apis/apps/v1/namespaces/kraftlet-system/deployments/kraftlet-webhook";
+const SIGNER: &str = "/apis/apps/v1/namespaces/kraftlet-system/deployments/kraftlet-signer";
+const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kraftlet-system/leases/kraftlet-signer";
+const SIGNER_CA: &str = "/api/v1/namespaces/kraftlet-system/configmaps/kraftlet-serving-ca";
+const CONFIG_MAPS: &str = "/api/v1/namespaces/prod/configmaps";
+
+const DAY: Duration = Duration::from_hours(24);
+
+/// A CA that is valid for a day.
+fn ca(created_at: SystemTime) -> String {
+    let (key, serial) = (generate_key(KeyAlgorithm::default()).unwrap(), random_serial().unwrap());
+    certificate_pem(CertificateAuthority::self_signed("ca", key, serial, DAY, created_at).unwrap().certificate())
+}
+
+fn configuration(ca: &str) -> Value {
+    json!({"webhooks": [{"name": "pods.kraftlet.dev", "clientConfig": {"caBundle": BASE64_STANDARD.encode(ca)}}]})
+}
+
+fn lease(renewed_at: SystemTime) -> Value {
+    json!({"spec": {"holderIdentity": "signer-a", "renewTime": Timestamp::try_from(renewed_at).unwrap().to_string()}})
+}
+
+/// Checks an installation that works, after `change`. `want` are the severities and reasons of the findings.
+fn check(line: &str, change: impl FnOnce(&FakeApiObjects), want_code: i32, want: &str) {
+    let (cluster, now) = (FakeCluster::default(), SystemTime::now());
+    let objects = &cluster.objects;
+    objects.put("/version", json!({"minor": "30+", "gitVersion": "v1.30.4-eks"}));
+    objects.put(MUTATING, configuration(&ca(now)));
+    for (path, name) in [(WEBHOOK, "webhook"), (SIGNER, "signer")] {
+        let spec = json!({"replicas": 2, "template": {"spec": {"containers": [{"name": name, "image": "k:1"}]}}});
+        objects.put(path, json!({"metadata": {"name": name}, "spec": spec, "status": {"availableReplicas": 2}}));
+    }
+    objects.put(LEASE, lease(now));
+    objects.put(SIGNER_CA, json!({"data": {"ca.crt": ca(now)}}));
+    objects.set_refusal(CONFIG_MAPS, 422, "admission webhook \"settings\" denied the request: kraftlet: no name");
+    change(objects);
+    let (code, output, errors) = run_plugin(&cluster, PROXY_SCRIPT, &format!("{line} -o json"));
+    let report: Value = serde_json::from_str(&output).unwrap_or_default();
+    let describe = |one: &Value| format!("{} {}", one["severity"], one["reason"]).replace('"', "");
+    let findings: Vec<String> = report["findings"].as_array().into_iter().flatten().map(describe).collect();
+    assert_eq!((code, findings.join(", ").as_str()), (want_code, want), "{output}{errors}");
+}
+
+#[test]
+fn faults_of_the_webhook_are_found() {
+    check("check", |_| {}, 0, "");
+    check("check", |all| all.remove(MUTATING), 1, "critical InstallationIncomplete");
+    let expired = configuration(&ca(SystemTime::now() - 2 * DAY));
+    check("check", |all| all.put(MUTATING, expired), 1, "critical CaBundleInvalid");
+    let timeout =
+        "Internal error occurred: failed calling webhook \"settings.kraftlet.dev\": context deadline exceeded";
+    check("check", |all| all.set_refusal(CONFIG_MAPS, 500, timeout), 1, "critical WebhookUnreachable");
+    let of_another = timeout.replace("kraftlet.dev", "example.com");
+    check("check", |all| all.set_refusal(CONFIG_MAPS, 500, &of_another), 2, "unknown ApiServerRequestRejected");
+    let one_replica = |webhook: &mut Value| webhook["status"]["availableReplicas"] = json!(1);
+    check("check", |all| all.edit(WEBHOOK, one_replica), 0, "warning ReplicasUnavailable");
+    let other_image = |webhook: &mut Value| {
+        webhook["spec"]["template"]["spec"]["containers"][0]["env"] =
+            json!([{"name": "KRAFTLET_IMAGE", "value": "k:2"}]);
+    };
+    check("check", |all| all.edit(WEBHOOK, other_image), 0, "warning ImagesDiffer");
+}
+
+#[test]
+fn faults_of_the_signer_are_found() {
+    let now = SystemTime::now();
+    check("check", |all| all.put(LEASE, lease(now - DAY)), 1, "critical SignerLeaderMissing");
+    check("check", |all| all.remove(LEASE), 1, "critical SignerLeaderMissing");
+    check("check", |all| all.put(LEASE, lease(now + DAY)), 0, "warning ClockNotSynchronized");
+    check("check", |all| all.remove(SIGNER_CA), 1, "critical SignerCaMissing");
+    check("check", |all| [SIGNER, LEASE, SIGNER_CA].into_iter().for_each(|path| all.remove(path)), 0, "");
+}
+
+#[test]
+fn old_kubernetes_and_missing_permissions_are_found() {
+    let old = |all: &FakeApiObjects| all.put("/version", json!({"minor": "29", "gitVersion": "v1.29.1"}));
+    let want = "critical KubernetesUnsupported, critical PermissionMissing, warning InstallationExists";
+    check("check --pre", old, 1, want);
+}
