@@ -10,7 +10,7 @@ use nix::sys::prctl::set_dumpable;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
-use crate::cli::inject::InjectArgs;
+use crate::cli::inject::{InjectArgs, UninjectArgs};
 use crate::cli::kubectl::{KubectlCommandLine, kubectl_process};
 use crate::cli::new_cluster::NewClusterArgs;
 use crate::cli::orders::{ForgetOldTrustArgs, RenewArgs};
@@ -50,6 +50,8 @@ enum CliCommand {
     Webhook(WebhookArgs),
     /// Add kraftlet to the StatefulSets and Pods in manifests
     Inject(InjectArgs),
+    /// Remove from manifests what inject has added
+    Uninject(UninjectArgs),
     /// Serve the signer, which issues certificates to the pods of all clusters
     Signer(SignerArgs),
     /// Print what init would do, and the origin of each property, without writing anything
@@ -140,6 +142,7 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
         CliCommand::Sidecar(args) => sidecar::run(args).map(|()| String::new())?,
         CliCommand::Webhook(args) => webhook::run(args).map(|()| String::new())?,
         CliCommand::Inject(args) => inject::run(args)?,
+        CliCommand::Uninject(args) => inject::uninject(args)?,
         CliCommand::Signer(args) => signer::run(args).map(|()| String::new())?,
         CliCommand::Explain(args) => return explain::run(args),
         CliCommand::Status(args) => return status::run(args),

@@ -1,4 +1,4 @@
-//! `kraftlet inject`: changes manifests as the webhook changes objects.
+//! `kraftlet inject`: changes manifests as the webhook changes objects. `kraftlet uninject` reverts it.
 
 use std::io;
 use std::io::Read;
@@ -51,6 +51,21 @@ pub struct InjectArgs {
     as_policy: bool,
 }
 
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kraftlet uninject -f injected.yaml > events.yaml
+  kraftlet uninject -f injected.yaml | kraftlet inject -f - --image kraftlet:0.2.0 --signer-ca ca.crt
+
+The injected containers, volumes, mounts, probe, hook and command are removed, with your changes to these \
+containers. Your annotations remain, so the webhook injects the pods if you apply the result. The label of \
+the cluster, fsGroup, enableServiceLinks and the grace period remain too. Comments and order are kept.
+Exit codes: 0 done; 64 a manifest is refused, and nothing is printed.")]
+pub struct UninjectArgs {
+    /// A file with manifests; - is standard input
+    #[arg(short = 'f', long = "filename", value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+}
+
 /// The manifests of a whole namespace have a few megabytes at most.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
@@ -74,6 +89,12 @@ pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
         return Err(CommandError::new(Exit::Usage, "InjectionNotRequested", message));
     }
     Ok(write::documents(&admission_policy::policies(&changes)))
+}
+
+pub fn uninject(args: &UninjectArgs) -> Result<String, CommandError> {
+    let texts = args.files.iter().map(|file| read(file)).collect::<Result<Vec<String>, CommandError>>()?;
+    let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
+    Ok(join_manifests(&accepted(&args.files, manifests::uninject_files(&texts))?))
 }
 
 /// The results of all files, or all refusals. Prints the warnings that come with the results.

@@ -24,6 +24,9 @@ pub struct InjectionConfig {
 }
 
 const API_VOLUME: &str = "kraftlet-api";
+const SETTINGS_VOLUME: &str = "kraftlet-settings";
+const SIGNER_VOLUME: &str = "kraftlet-signer";
+const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
 
 /// The same as for the kubelet's own tokens for the API server.
 const API_TOKEN_SECONDS: u32 = 3607;
@@ -44,7 +47,7 @@ pub fn volumes(
         mounts.push(json!({"name": name, "mountPath": path, "readOnly": true}));
     };
     let config_map = annotation(pod, annotations::CLUSTER);
-    add("kraftlet-settings", annotations::SETTINGS_FOLDER, "configMap", json!({"name": config_map}));
+    add(SETTINGS_VOLUME, annotations::SETTINGS_FOLDER, "configMap", json!({"name": config_map}));
     for certificate in cluster.certificates.values() {
         let (kind, source) = match &certificate.source {
             ConfiguredSource::Secret(name) => ("secret", json!({"secretName": name, "defaultMode": 0o440})),
@@ -57,14 +60,14 @@ pub fn volumes(
             | ConfiguredSource::LocalCa(_) => continue,
         };
         let name = &certificate.name;
-        add(&format!("kraftlet-certificate-{name}"), &mounted_folder(name), kind, source);
+        add(&format!("{CERTIFICATE_VOLUME_PREFIX}{name}"), &mounted_folder(name), kind, source);
     }
     if needs_signer(cluster) {
         let source = json!({"defaultMode": 0o440, "sources": [
             {"serviceAccountToken": {"audience": signer_api::TOKEN_AUDIENCE, "path": signer::TOKEN_FILE,
                                      "expirationSeconds": SIGNER_TOKEN_SECONDS}}
         ]});
-        add("kraftlet-signer", signer::TOKEN_FOLDER, "projected", source);
+        add(SIGNER_VOLUME, signer::TOKEN_FOLDER, "projected", source);
     }
     // For CertificateRequests of cert-manager, and for Events of the pod.
     if uses_cert_manager(cluster) || cluster.settings.agent.events {
@@ -76,6 +79,12 @@ pub fn volumes(
         add(API_VOLUME, SERVICE_ACCOUNT_DIR, "projected", source);
     }
     Ok((volumes, mounts))
+}
+
+/// Whether [`volumes`] can add a volume with this name.
+pub fn is_own_volume(name: &str) -> bool {
+    [annotations::RUN_VOLUME, API_VOLUME, SETTINGS_VOLUME, SIGNER_VOLUME].contains(&name)
+        || name.starts_with(CERTIFICATE_VOLUME_PREFIX)
 }
 
 /// The volume of the run folder. It contains keys, so it is in memory. An attached agent keeps its state there.

@@ -14,7 +14,7 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::{agent_containers, annotations, mount};
 
-const CLASS_PATH: &str = "CLASSPATH";
+pub const CLASS_PATH: &str = "CLASSPATH";
 
 /// Makes Kafka start with the files that `init` writes.
 pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
@@ -50,10 +50,7 @@ pub fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSettings,
     }
     let ready = json!({"path": "/readyz", "port": port});
     match container.get("readinessProbe") {
-        None => {
-            let probe = json!({"httpGet": ready, "periodSeconds": 5, "timeoutSeconds": 2, "failureThreshold": 3});
-            patch.set(pointer, "readinessProbe", probe);
-        }
+        None => patch.set(pointer, "readinessProbe", readiness_probe(port)),
         Some(probe) if probe.get("httpGet").is_some_and(|found| contains_injected(found, &ready)) => {}
         Some(_) => patch.warnings.push(format!(
             "container {name} keeps its own readiness probe; /readyz on the agent's port {port} checks more"
@@ -79,6 +76,11 @@ pub fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSettings,
             "container {name} keeps its {probe}; it may restart a Kafka that is only slow (Kafka needs none)"
         ));
     }
+}
+
+pub fn readiness_probe(port: u16) -> Value {
+    let ready = json!({"path": "/readyz", "port": port});
+    json!({"httpGet": ready, "periodSeconds": 5, "timeoutSeconds": 2, "failureThreshold": 3})
 }
 
 /// The hook that calls the agent's orders port before Kafka is stopped, and ends with the first line of the response.

@@ -14,8 +14,8 @@ use crate::inject::injection_request::InjectionRequest;
 use crate::inject::kafka_container::{KafkaContainer, annotation, object_name, text};
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
-use crate::inject::yaml::{edit, tree};
-use crate::inject::{admission, annotations, injection_request, plan};
+use crate::inject::yaml::{edit, remove, tree};
+use crate::inject::{admission, annotations, injection_request, plan, removal};
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -37,6 +37,12 @@ type DocumentPlan<T> =
 /// Adds kraftlet to every StatefulSet and Pod that requests it. The settings of a StatefulSet may be in another file.
 pub fn inject_files(files: &[&str], inputs: &ManifestInputs) -> Vec<ManifestFileResult<String>> {
     let files = plan_files(files, inputs, |document, context, warnings| vec![document.inject(context, warnings)]);
+    files.into_iter().map(|file| file.map(|(documents, warnings)| (documents.concat(), warnings))).collect()
+}
+
+/// Removes kraftlet from every StatefulSet and Pod that was injected.
+pub fn uninject_files(files: &[&str]) -> Vec<ManifestFileResult<String>> {
+    let files = plan_files(files, &ManifestInputs::default(), |document, _, _| vec![document.uninject()]);
     files.into_iter().map(|file| file.map(|(documents, warnings)| (documents.concat(), warnings))).collect()
 }
 
@@ -165,7 +171,22 @@ impl<'a> ManifestDocument<'a> {
             };
             warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
             let edited = edit::apply(&text, &root, &plan.operations);
-            text = edited.map_err(|error| InjectionRefusal::new("ManifestInvalid", object.about(error)))?;
+            text = edited.map_err(|error| object.refusal("ManifestInvalid", error))?;
+        }
+        Ok(text)
+    }
+
+    fn uninject(&self) -> Result<String, InjectionRefusal> {
+        let mut text = self.text.to_owned();
+        for object in self.objects() {
+            let Some((template, pod)) = object.pod() else { continue };
+            let plan = removal::plan(pod).map_err(|refusal| object.refusal(refusal.reason(), refusal))?;
+            let Some(plan) = plan else { continue };
+            let root = format!("{}{template}", object.root);
+            let remove = |text: String, pointer: &String| remove::remove(&text, &format!("{root}{pointer}"));
+            let edited = edit::apply(&text, &root, &plan.operations);
+            let edited = edited.and_then(|text| plan.removed.iter().try_fold(text, remove));
+            text = edited.map_err(|error| object.refusal("ManifestInvalid", error))?;
         }
         Ok(text)
     }
@@ -176,6 +197,20 @@ impl ManifestObject<'_> {
     fn about(&self, message: impl Display) -> String {
         let name = self.value.pointer("/metadata/name").and_then(Value::as_str).unwrap_or("without a name");
         format!("{} {name}: {message}", text(self.value, "kind").unwrap_or("object"))
+    }
+
+    fn refusal(&self, reason: &'static str, message: impl Display) -> InjectionRefusal {
+        InjectionRefusal::new(reason, self.about(message))
+    }
+
+    /// The pod in a StatefulSet or a Pod, after the JSON pointer to it.
+    fn pod(&self) -> Option<(&'static str, &Value)> {
+        let template = match text(self.value, "kind")? {
+            "StatefulSet" => "/spec/template",
+            "Pod" => "",
+            _ => return None,
+        };
+        Some((template, self.value.pointer(template)?))
     }
 
     /// A warning if an object of another kind than StatefulSet or Pod requests kraftlet, such as a Deployment.
@@ -222,12 +257,7 @@ impl ManifestObject<'_> {
 
     /// The plan for the pod in this object, and the JSON pointer to the pod; `None` if no pod requests kraftlet.
     fn plan(&self, context: &ManifestContext<'_>) -> Result<Option<(String, InjectionPlan)>, InjectionRefusal> {
-        let template = match text(self.value, "kind") {
-            Some("StatefulSet") => "/spec/template",
-            Some("Pod") => "",
-            _ => return Ok(None),
-        };
-        let Some(pod) = self.value.pointer(template) else { return Ok(None) };
+        let Some((template, pod)) = self.pod() else { return Ok(None) };
         let config = &context.inputs.config;
         let plan = injection_request::parse(pod).and_then(|requested| match requested {
             InjectionRequest::NotRequested => Ok(None),
@@ -244,7 +274,7 @@ impl ManifestObject<'_> {
                 }
             }
         });
-        let with_name = |refusal: InjectionRefusal| InjectionRefusal::new(refusal.reason(), self.about(refusal));
+        let with_name = |refusal: InjectionRefusal| self.refusal(refusal.reason(), refusal);
         Ok(plan.map_err(with_name)?.map(|plan| (format!("{}{template}", self.root), plan)))
     }
 }

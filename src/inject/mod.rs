@@ -16,6 +16,7 @@ pub mod mount;
 pub mod agent_containers;
 pub mod kafka_changes;
 pub mod plan;
+pub mod removal;
 pub mod admission_review;
 pub mod scale;
 pub mod admission;

@@ -241,7 +241,7 @@ fn record_version(mut patch: PodPatch<'_>) -> InjectionPlan {
     match annotation(patch.pod, annotations::INJECTED) {
         None => patch.set("/metadata/annotations", annotations::INJECTED, json!(VERSION)),
         Some(version) if version != VERSION => patch.warnings.push(format!(
-            "kraftlet {version} was injected before and is kept; to use {VERSION}, inject the original manifest"
+            "kraftlet {version} was injected before and is kept; to use {VERSION}, run kraftlet uninject first"
         )),
         Some(_) => {}
     }

@@ -85,7 +85,7 @@ pub fn apply(value: &mut Value, root: &str, operations: &[PatchOperation]) -> Op
 }
 
 /// A key as a part of a JSON pointer.
-fn escaped(key: &str) -> String {
+pub fn escaped(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }
 

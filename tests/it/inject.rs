@@ -84,6 +84,53 @@ fn injected_manifest_equals_the_fixture() {
     }
 }
 
+fn uninjected(manifest: &str) -> String {
+    manifests::uninject_files(&[manifest]).remove(0).unwrap().0
+}
+
+#[test]
+fn uninject_leaves_only_what_is_correct_without_kraftlet() {
+    let fields = "      terminationGracePeriodSeconds: 300\n      enableServiceLinks: false\n      securityContext:\n        \
+                  fsGroup: 1000\n        fsGroupChangePolicy: OnRootMismatch\n  volumeClaimTemplates:";
+    let label = " labels: {app: events, \"kraftlet.dev/cluster\": \"events\"}";
+    let want = MANIFEST.replace("  volumeClaimTemplates:", fields).replace(" labels: {app: events}", label);
+    assert_eq!(uninjected(INJECTED), want);
+    assert_eq!(uninjected(MANIFEST), MANIFEST);
+}
+
+#[test]
+fn uninject_keeps_similar_parts_of_the_user() {
+    let probe = "        readinessProbe: {httpGet: {path: /readyz, port: 8080}}\n";
+    let mount = "        - {name: kraftlet-run, mountPath: /etc/tls, subPath: tls}\n";
+    let volume = "      volumes:\n      - {name: kraftlet-trust, configMap: {name: kraftlet-trust}}\n";
+    let manifest = MANIFEST
+        .replace("        volumeMounts:\n", &format!("{probe}        volumeMounts:\n{mount}"))
+        .replace("      containers:\n", &format!("{volume}      containers:\n"));
+    let given = ManifestInputs { config: injection_config(), ..ManifestInputs::default() };
+    let removed = uninjected(&manifests::inject_files(&[&manifest], &given).remove(0).unwrap().0);
+    assert!([probe, mount, volume].iter().all(|part| removed.contains(part)), "{removed}");
+    assert!(!removed.contains("/run/kraftlet"), "{removed}");
+}
+
+#[test]
+fn uninjected_manifests_can_be_injected_again() {
+    let given = ManifestInputs { settings: None, namespace: Some("prod".to_owned()), config: injection_config() };
+    let injected = |manifest: &str| manifests::inject_files(&[manifest], &given).remove(0).unwrap().0;
+    let values = |text: &str| -> Vec<Value> {
+        tree::documents(text).into_iter().filter_map(|one| Some(tree::parse(one).unwrap()?.value())).collect()
+    };
+    let example = |file: &str| std::fs::read_to_string(format!("manifests/examples/{file}.yaml")).unwrap();
+    let own_class_path = MANIFEST.replace("KAFKA_HEAP_OPTS", "CLASSPATH");
+    let dedicated = example("dedicated/settings") + "---\n" + &example("dedicated/kafka");
+    for manifest in [own_class_path, dedicated, example("attach/kafka")] {
+        let first = injected(&manifest);
+        let removed = uninjected(&first);
+        assert!(first.contains("kraftlet-run") && !removed.contains("kraftlet-run"), "{removed}");
+        assert!(!removed.contains("ssl-engine.jar") && !removed.contains("9640"), "{removed}");
+        assert_eq!(values(&injected(&removed)), values(&first));
+    }
+}
+
 #[test]
 fn settings_in_other_files_are_found() {
     let folder = tempfile::tempdir().unwrap();
@@ -879,6 +926,9 @@ proptest! {
     fn any_text_is_read_or_refused(text in "[ a-c:{}\\[\\],\\-\\n#&*!|>'\"0-9\\x00-\\x1f]{0,60}") {
         let _ = tree::parse(&text);
         let _ = manifests::inject_files(&[&text], &ManifestInputs::default());
+        for pointer in ["/a", "/0", "/1", "/a/b", "/a/0"] {
+            let _ = kraftlet::inject::yaml::remove::remove(&text, pointer);
+        }
     }
 }
 

@@ -20,7 +20,7 @@ pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<St
     if read(&text)?.value() == wanted { Ok(text) } else { Err(YamlError::NotEditable) }
 }
 
-fn read(text: &str) -> Result<YamlNode, YamlError> {
+pub(super) fn read(text: &str) -> Result<YamlNode, YamlError> {
     tree::parse(text).ok().flatten().ok_or(YamlError::NotEditable)
 }
 
@@ -122,7 +122,7 @@ fn insert_after_line(text: &str, end: usize, added: String) -> (usize, String) {
     }
 }
 
-fn line_start(text: &str, at: usize) -> usize {
+pub(super) fn line_start(text: &str, at: usize) -> usize {
     text.get(..at).and_then(|before| before.rfind('\n')).map_or(0, |end| end + 1)
 }
 
