@@ -34,9 +34,10 @@
 //! |---|---|
 //! | [`error_chain`] | the text of an error with its causes |
 //! | [`named_enum`](mod@named_enum) | enums that are printed and parsed by name |
-//! | [`http_body`] | HTTP bodies of limited size |
+//! | [`lock`](mod@lock) | locks of mutexes |
 //! | [`disk`] | changes to files, which are planned first and survive a crash |
 //! | [`pki`] | keys, certificates, chains, keystores and truststores |
+//! | [`network`] | TCP connections, the HTTP client and the HTTP server |
 //! | [`kafka`] | Kafka's file formats, versions and protocol |
 //! | [`pod`] | the name, the ordinal and the metadata of a pod |
 //! | [`kubernetes`] | the client for the API server |
@@ -116,7 +117,7 @@
 //! Two loops write what readiness depends on to the snapshot, independently of probes: [`sidecar::quorum_loop`]
 //! observes controllers and brokers, and [`sidecar::channel_loop`] makes handshakes with the listeners.
 //!
-//! 1. [`health::connections::io::serve`] accepts the kubelet's connection and reads the request
+//! 1. [`network::http_server::io::serve`] accepts the kubelet's connection and reads the request
 //!    for `/readyz`.
 //! 2. [`health::io`]: `respond` calls [`health::routes::route`], which returns `HttpRoute::Probe`.
 //! 3. [`health::io`]: `probe_response` passes the latest snapshot to [`health::probe::readyz`], which returns
@@ -129,9 +130,10 @@
 
 pub mod error_chain;
 pub mod named_enum;
-pub mod http_body;
+pub mod lock;
 pub mod disk;
 pub mod pki;
+pub mod network;
 pub mod kafka;
 pub mod pod;
 pub mod kubernetes;

@@ -19,9 +19,6 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::health::address::AgentListenAddresses;
-use crate::health::connections::io as connections;
-use crate::health::connections::io::{Encryption, HttpPort, HttpResponse, READ_TIMEOUT, RefusalBody, response};
-use crate::health::connections::rate_limiter::{AGENT_RATES, HandshakeLimiter};
 use crate::health::metrics::ProbeDurations;
 use crate::health::order::{AcceptedOrder, OrderAcceptedBody, OrderKind, OrderState, OrderStatus};
 use crate::health::prestop::PrestopWait;
@@ -31,6 +28,9 @@ use crate::health::snapshot::Snapshot;
 use crate::health::text::{BoundedText, ReasonText, rfc3339};
 use crate::health::watchdog::Watchdog;
 use crate::health::{metrics, page, prestop, probe, routes, status_document};
+use crate::network::http_server::io as http_server;
+use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response};
+use crate::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
 
 #[derive(Debug)]
 pub struct AgentSockets {
@@ -62,10 +62,10 @@ struct AgentServerState {
 
 pub fn listen(addresses: &AgentListenAddresses) -> io::Result<AgentSockets> {
     let read = match addresses.read_ip {
-        Some(ip) => connections::bind((ip, addresses.read_port).into())?,
-        None => connections::bind_all(addresses.read_port)?,
+        Some(ip) => http_server::bind((ip, addresses.read_port).into())?,
+        None => http_server::bind_all(addresses.read_port)?,
     };
-    Ok(AgentSockets { read, orders: connections::bind(addresses.orders)? })
+    Ok(AgentSockets { read, orders: http_server::bind(addresses.orders)? })
 }
 
 /// Serves both ports until `shutdown` completes. Responses in progress then have one second to finish.
@@ -74,7 +74,7 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
     let since_epoch = started_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let first_order = u64::try_from(since_epoch.as_millis()).unwrap_or_default();
     let response_timeout = context.max_prestop_wait.max(READ_TIMEOUT);
-    let encryption = Encryption::Optional(context.peer_tls.clone(), HandshakeLimiter::new(AGENT_RATES));
+    let encryption = PortTls::Optional(context.peer_tls.clone(), HandshakeLimiter::new(AGENT_RATES));
     let read = HttpPort { encryption, ..HttpPort::plain(listeners.read, response_timeout) };
     let orders = HttpPort::plain(listeners.orders, response_timeout);
     let next_order = AtomicU64::new(first_order);
@@ -90,8 +90,8 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
         drop(stop);
     };
     tokio::join!(
-        connections::serve(read, respond_at(AgentPort::Read), stopped.clone()),
-        connections::serve(orders, respond_at(AgentPort::Orders), stopped),
+        http_server::serve(read, respond_at(AgentPort::Read), stopped.clone()),
+        http_server::serve(orders, respond_at(AgentPort::Orders), stopped),
         end,
     );
 }

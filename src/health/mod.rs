@@ -14,17 +14,9 @@ pub mod metrics;
 pub mod routes;
 pub mod address;
 pub mod page;
-pub mod connections;
 pub mod client;
 pub mod prestop;
 pub mod io;
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// No caller can panic halfway through a change, so a poisoned lock is still consistent.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 #[cfg(test)]
 pub(crate) mod testing {

@@ -37,6 +37,7 @@ use std::time::SystemTime;
 
 use crate::health::snapshot::{ChannelSnapshot, Snapshot};
 use crate::health::text::rfc3339;
+use crate::network::http_server::io::PROBE_PATHS;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, StopFinding};
 use crate::quorum::stop::MAX_OBSERVATION_AGE;
 use crate::reload::channel_status::LeafStatus;
@@ -78,11 +79,12 @@ impl Probe {
     pub const ALL: [Self; 4] = [Self::Startupz, Self::Livez, Self::Readyz, Self::SafeToStop];
 
     pub fn path(self) -> &'static str {
+        let [startupz, livez, readyz, safe_to_stop] = PROBE_PATHS;
         match self {
-            Self::Startupz => "/startupz",
-            Self::Livez => "/livez",
-            Self::Readyz => "/readyz",
-            Self::SafeToStop => "/v1/safe-to-stop",
+            Self::Startupz => startupz,
+            Self::Livez => livez,
+            Self::Readyz => readyz,
+            Self::SafeToStop => safe_to_stop,
         }
     }
 }

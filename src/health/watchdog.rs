@@ -6,8 +6,8 @@
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
-use crate::health::lock;
 use crate::health::probe::{ProbeCheck, ProbeResult};
+use crate::lock::lock;
 
 /// Watches all loops of the agent. Clones share their state.
 #[derive(Debug, Clone, Default)]

@@ -12,11 +12,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::health::connections::io as connections;
-pub use crate::health::connections::io::response;
-use crate::health::connections::io::{Encryption, HttpPort, HttpResponse};
-use crate::health::connections::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
-use crate::health::connections::table::ConnectionLimits;
+use crate::network::http_server::io as http_server;
+pub use crate::network::http_server::io::response;
+use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls};
+use crate::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
+use crate::network::http_server::table::ConnectionLimits;
 use crate::pki::certificate::Certificate;
 use crate::pki::hostname::Host;
 use crate::pki::io::{PkiError, generate_key, random_serial, tls_server};
@@ -90,7 +90,7 @@ pub fn termination_signal() -> Result<impl Future<Output = ()> + Unpin, CommandE
 }
 
 pub async fn listen(port: u16) -> Result<TcpListener, CommandError> {
-    connections::bind_all(port).map_err(|error| {
+    http_server::bind_all(port).map_err(|error| {
         CommandError::new(Exit::Retryable, "PortInUse", format!("cannot listen on port {port}: {error}"))
     })
 }
@@ -108,10 +108,10 @@ where
     A: Fn(Request<Bytes>) -> F + Send + Sync + 'static,
     F: Future<Output = HttpResponse> + Send + 'static,
 {
-    let encryption = Encryption::Required(certificate, HandshakeLimiter::new(SERVICE_RATES));
+    let encryption = PortTls::Required(certificate, HandshakeLimiter::new(SERVICE_RATES));
     let port = HttpPort { listener, response_timeout, limits, encryption };
     let (running, stopped) = watch::channel(());
-    let mut server = tokio::spawn(connections::serve(port, answer, stopped));
+    let mut server = tokio::spawn(http_server::serve(port, answer, stopped));
     tokio::select! {
         () = end => {}
         _ = &mut server => return Err(CommandError::new(Exit::Retryable, "LoopEnded", "the HTTP server has ended")),

@@ -13,8 +13,8 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::error_chain::error_chain;
-use crate::health::lock;
 use crate::health::log_level::LogLevel;
+use crate::lock::lock;
 
 #[derive(Debug, Args)]
 pub struct LogLevelArgs {

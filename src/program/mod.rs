@@ -12,7 +12,6 @@ use tokio::runtime::Builder;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-pub use crate::health::lock;
 use crate::program::command_error::{CommandError, Exit};
 
 /// Runs the async part of a command on one thread. `exit` is the exit code if that is impossible.

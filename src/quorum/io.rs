@@ -17,6 +17,7 @@ use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::ApiVersions;
+use crate::network::dial_error::DialError;
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
@@ -264,15 +265,10 @@ fn classify_controller(result: Result<QuorumInfo, ConnectionError>, is_own: bool
     let message = error_chain(&error);
     match error {
         error if error.is_not_leader() => ControllerResponse::NotLeader,
-        ConnectionError::ConnectionRefused { .. } => ControllerResponse::ConnectionRefused(message),
-        ConnectionError::ConnectTimedOut { .. } if is_own => ControllerResponse::TimedOut(message),
-        ConnectionError::UnknownHost { .. } if !is_own => ControllerResponse::NoDnsName(message),
-        ConnectionError::InvalidAddress { .. }
-        | ConnectionError::UnknownHost { .. }
-        | ConnectionError::LookupFailed { .. }
-        | ConnectionError::LookupTimedOut { .. }
-        | ConnectionError::ConnectFailed { .. }
-        | ConnectionError::ConnectTimedOut { .. } => ControllerResponse::Unreachable(message),
+        ConnectionError::Dial(DialError::ConnectionRefused { .. }) => ControllerResponse::ConnectionRefused(message),
+        ConnectionError::Dial(DialError::ConnectTimedOut { .. }) if is_own => ControllerResponse::TimedOut(message),
+        ConnectionError::Dial(DialError::UnknownHost { .. }) if !is_own => ControllerResponse::NoDnsName(message),
+        ConnectionError::Dial(_) => ControllerResponse::Unreachable(message),
         ConnectionError::ResponseTimedOut { .. } => ControllerResponse::TimedOut(message),
         ConnectionError::Tls { .. }
         | ConnectionError::ConnectionClosed { .. }
@@ -284,9 +280,9 @@ fn classify_controller(result: Result<QuorumInfo, ConnectionError>, is_own: bool
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::connection_error::classify_lookup_error;
     use crate::kafka::requests::{check_error_code, decode_api_versions};
     use crate::kafka::wire::WireReader;
+    use crate::network::dial_error::classify_lookup_error;
 
     #[test]
     fn controllers_that_rejected_the_agent_are_queried_again() {
@@ -308,20 +304,23 @@ mod tests {
             ("Temporary failure in name resolution", false, ListenerState::Unknown),
         ] {
             let error = classify_lookup_error("kafka-1.kafka:9093", std::io::Error::other(text));
-            assert_eq!(classify_controller(Err(error), is_own).listener_state(), want, "{text} {is_own}");
+            assert_eq!(classify_controller(Err(error.into()), is_own).listener_state(), want, "{text} {is_own}");
         }
     }
 
     #[test]
-    fn own_listener_is_judged_by_the_error() {
+    fn own_listener_state_follows_the_error() {
         let address = || "kafka-0:9092".to_owned();
         let source = || std::io::Error::other("");
         let not_leader = check_error_code(6, None).unwrap_err();
         for (error, want) in [
-            (ConnectionError::LookupTimedOut { address: address() }, ListenerState::Unknown),
-            (ConnectionError::ConnectTimedOut { address: address() }, ListenerState::Unresponsive),
+            (ConnectionError::Dial(DialError::LookupTimedOut { address: address() }), ListenerState::Unknown),
+            (ConnectionError::Dial(DialError::ConnectTimedOut { address: address() }), ListenerState::Unresponsive),
             (ConnectionError::ResponseTimedOut { address: address() }, ListenerState::Unresponsive),
-            (ConnectionError::ConnectionRefused { address: address(), source: source() }, ListenerState::Closed),
+            (
+                ConnectionError::Dial(DialError::ConnectionRefused { address: address(), source: source() }),
+                ListenerState::Closed,
+            ),
             (ConnectionError::ConnectionClosed { address: address(), source: source() }, ListenerState::Open),
             (
                 ConnectionError::Response { address: address(), wanted: "ApiVersions", source: not_leader },

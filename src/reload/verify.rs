@@ -11,6 +11,7 @@ use rustls::Error as TlsError;
 
 use crate::error_chain::error_chain;
 use crate::kafka::connection_error::ConnectionError;
+use crate::network::dial_error::DialError;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::handshake::PresentedCertificates;
 
@@ -96,10 +97,9 @@ fn failure(error: &ConnectionError, has_leaf: bool) -> HandshakeOutcome {
         (_, Some(TlsError::AlertReceived(_))) if has_leaf => HandshakeOutcome::ClientLeafRejected(message),
         (_, Some(TlsError::AlertReceived(_))) => HandshakeOutcome::NoCertificate(message),
         (_, Some(_)) if has_leaf => HandshakeOutcome::InvalidCertificate(message),
-        (ConnectionError::ConnectionRefused { .. }, _) => HandshakeOutcome::ConnectionRefused(message),
+        (ConnectionError::Dial(DialError::ConnectionRefused { .. }), _) => HandshakeOutcome::ConnectionRefused(message),
         (
-            ConnectionError::LookupTimedOut { .. }
-            | ConnectionError::ConnectTimedOut { .. }
+            ConnectionError::Dial(DialError::LookupTimedOut { .. } | DialError::ConnectTimedOut { .. })
             | ConnectionError::ResponseTimedOut { .. },
             _,
         ) => HandshakeOutcome::TimedOut(message),

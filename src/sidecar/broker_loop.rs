@@ -231,6 +231,7 @@ fn deadline() -> tokio::time::Instant {
 mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
+    use crate::network::dial_error::DialError;
     use crate::quorum::testing::node;
 
     #[test]
@@ -263,7 +264,7 @@ mod tests {
     fn failure_before_the_first_plan_is_reported() {
         let (publisher, _snapshots) = SnapshotPublisher::new(full_snapshot());
         let mut drain = BrokerDrain { failures: MAX_FAILURES - 1, ..BrokerDrain::default() };
-        let error = ConnectionError::ConnectTimedOut { address: "kafka-4:9091".to_owned() };
+        let error = ConnectionError::Dial(DialError::ConnectTimedOut { address: "kafka-4:9091".to_owned() });
         let found = drain.record(&publisher, node(4), Err(error)).unwrap();
         let message = "broker 4 is not in the settings; its replicas are left to move: ";
         assert_eq!(found.reason.as_str(), "BrokerDrainBlocked");

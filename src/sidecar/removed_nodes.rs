@@ -13,10 +13,11 @@ use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_cluster::EndpointType;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::features::default_levels;
-use crate::kafka::io::{KafkaConnection, connect_tcp, host_and_port};
+use crate::kafka::io::KafkaConnection;
 use crate::kafka::registrations::UnlimitedRegistration;
 use crate::kafka::version::MetadataVersion;
 use crate::membership::removed_controllers;
+use crate::network::io::{connect_tcp, host_and_port};
 use crate::sidecar::context::SidecarContext;
 
 /// What [`release_controllers`] has found and done, in one sentence for each controller.

@@ -10,8 +10,8 @@ use serde::Serialize;
 
 use crate::certificates::signer_api::{SIGN_PATH, SignerApiRefusal, TRUST_PATH};
 use crate::error_chain::error_chain;
-use crate::health::connections::io::{Caller, HttpResponse};
 use crate::health::metrics;
+use crate::network::http_server::io::{HttpCaller, HttpResponse};
 use crate::program::https_server::{response, text_response};
 use crate::signer::io::SigningService;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
@@ -19,7 +19,7 @@ use crate::signer::refusal::{RefusalKind, SignerRefusal};
 pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes>) -> HttpResponse {
     let (head, body) = request.into_parts();
     // Every connection has the address of its caller; without one, no token is accepted.
-    let from = head.extensions.get::<Caller>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |caller| caller.address);
+    let from = head.extensions.get::<HttpCaller>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |caller| caller.address);
     let token = head.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let token = token.and_then(|value| value.strip_prefix("Bearer ")).filter(|token| !token.is_empty());
     let certificate = certificate_name(head.uri.query().unwrap_or_default());

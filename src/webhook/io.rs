@@ -14,9 +14,6 @@ use tokio::time::{Instant, timeout};
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
 use crate::error_chain::error_chain;
-use crate::health::connections::io::{Caller, HttpResponse, READ_TIMEOUT};
-use crate::health::connections::rate_limiter::{Rate, RateLimiter};
-use crate::health::connections::table::ConnectionLimits;
 use crate::health::metrics;
 use crate::inject::admission::SettingsResult;
 use crate::inject::admission_review::AdmissionRequest;
@@ -30,9 +27,12 @@ use crate::inject::{admission, admission_review, agent_containers, annotations, 
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::Resource;
+use crate::lock::lock;
+use crate::network::http_server::io::{HttpCaller, HttpResponse, READ_TIMEOUT};
+use crate::network::http_server::rate_limiter::{Rate, RateLimiter};
+use crate::network::http_server::table::ConnectionLimits;
 use crate::pki::chain;
 use crate::program::https_server::{response, text_response};
-use crate::program::lock;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 
@@ -134,7 +134,7 @@ impl Webhook {
     }
 
     pub async fn handle(self: Arc<Self>, request: Request<Bytes>) -> HttpResponse {
-        let caller = request.extensions().get::<Caller>().copied();
+        let caller = request.extensions().get::<HttpCaller>().copied();
         let is_verified = caller.is_some_and(|caller| caller.has_certificate);
         match (request.method(), request.uri().path()) {
             (&Method::POST, REVIEW_PATH) if self.requires_certificate && !is_verified => {
@@ -435,7 +435,7 @@ mod tests {
             (Request::post(REVIEW_PATH), true, StatusCode::BAD_REQUEST),
             (Request::get("/livez"), false, StatusCode::OK),
         ] {
-            let caller = Caller { address: IpAddr::V4(Ipv4Addr::LOCALHOST), has_certificate };
+            let caller = HttpCaller { address: IpAddr::V4(Ipv4Addr::LOCALHOST), has_certificate };
             let request = request.extension(caller).body(Bytes::new()).unwrap();
             assert_eq!(Arc::clone(&webhook).handle(request).await.status(), want);
         }

@@ -15,6 +15,7 @@ use kraftlet::kafka::endpoint::{Endpoint, EndpointTls};
 use kraftlet::kafka::io::{describe_quorum, random_cluster_id, random_directory_id};
 use kraftlet::kafka::sasl::{LoginMechanism, SaslLogin};
 use kraftlet::kafka::scram::ScramMechanism;
+use kraftlet::network::dial_error::DialError;
 
 use crate::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, run, serve};
 
@@ -109,7 +110,7 @@ fn dropped_packets_do_not_mean_that_the_peer_is_absent() {
         }
         query_address(&address.to_string(), SHORT_TIMEOUT).await
     });
-    assert!(matches!(error, ConnectionError::ConnectTimedOut { .. }), "{error:?}");
+    assert!(matches!(error, ConnectionError::Dial(DialError::ConnectTimedOut { .. })), "{error:?}");
     assert!(!error.is_peer_absent(), "{error}");
 }
 

@@ -11,10 +11,10 @@ use std::time::Duration;
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::{Method, Request, Response, StatusCode};
-use kraftlet::health::connections::io as connections;
-use kraftlet::health::connections::io::{Encryption, HttpPort, HttpResponse};
-use kraftlet::health::connections::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
-use kraftlet::health::connections::table::ConnectionLimits;
+use kraftlet::network::http_server::io as http_server;
+use kraftlet::network::http_server::io::{HttpPort, HttpResponse, PortTls};
+use kraftlet::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
+use kraftlet::network::http_server::table::ConnectionLimits;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::ServerConfig;
 use rustls_pki_types::PrivateKeyDer;
@@ -274,9 +274,9 @@ pub(crate) fn serve(objects: &FakeApiObjects, folder: &Path, namespace: &str) ->
                 listener,
                 response_timeout: Duration::from_secs(10),
                 limits: ConnectionLimits { connections: 64, body_bytes: 1 << 20, all_body_bytes: 64 << 20 },
-                encryption: Encryption::Required(tls, HandshakeLimiter::new(SERVICE_RATES)),
+                encryption: PortTls::Required(tls, HandshakeLimiter::new(SERVICE_RATES)),
             };
-            connections::serve(port, move |request| respond(objects.clone(), request), ended).await;
+            http_server::serve(port, move |request| respond(objects.clone(), request), ended).await;
         });
     });
     FakeApiServer { port, _end: end }

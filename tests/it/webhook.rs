@@ -10,11 +10,11 @@ use std::time::Duration;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
-use kraftlet::health::connections::io as connections;
-use kraftlet::health::connections::io::{Encryption, HttpPort};
-use kraftlet::health::connections::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
 use kraftlet::inject::agent_containers::InjectionConfig;
 use kraftlet::kubernetes::io::ApiClient;
+use kraftlet::network::http_server::io as http_server;
+use kraftlet::network::http_server::io::{HttpPort, PortTls};
+use kraftlet::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
 use kraftlet::webhook::io::{BOUNDS, REVIEW_PATH, Webhook};
 use kraftlet::webhook::serving_certificate::io::client_verifier;
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ async fn start_webhook(api: ApiClient) -> (u16, watch::Sender<()>) {
     let answer = move |request| Arc::clone(&webhook).handle(request);
     let (end, ended) = watch::channel(());
     let port = HttpPort { limits: BOUNDS, ..HttpPort::plain(listener, Duration::from_secs(10)) };
-    tokio::spawn(connections::serve(port, answer, ended));
+    tokio::spawn(http_server::serve(port, answer, ended));
     (at, end)
 }
 
@@ -172,10 +172,10 @@ async fn only_clients_of_the_client_ca_get_a_review() {
     let webhook = Arc::new(webhook);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let encryption = Encryption::Required(tls, HandshakeLimiter::new(SERVICE_RATES));
+    let encryption = PortTls::Required(tls, HandshakeLimiter::new(SERVICE_RATES));
     let port = HttpPort { encryption, ..HttpPort::plain(listener, Duration::from_secs(10)) };
     let (_end, ended) = watch::channel(());
-    tokio::spawn(connections::serve(port, move |request| Arc::clone(&webhook).handle(request), ended));
+    tokio::spawn(http_server::serve(port, move |request| Arc::clone(&webhook).handle(request), ended));
     let body = String::from_utf8(review(&Value::Null)).unwrap();
     let request = format!("POST /admit HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     // With a certificate of another CA, the server ends the connection without a response.

@@ -73,8 +73,11 @@ fn runtime_error(error: io::Error) -> SourceError {
     SourceError::retryable("RuntimeFailed", "cannot start the async runtime").with_source(&error)
 }
 
-/// Runs `future` to completion on its own runtime: `init` has none, and the one of the sidecar must not be blocked.
-/// Does not wait for unfinished DNS lookups.
+/// Runs `future` to completion on a runtime that ends with this call, without waiting for unfinished DNS lookups.
+///
+/// Sources are synchronous, because they read files and generate keys, and `init` has no runtime. The sidecar's runtime
+/// is not used either: a hanging data disk can occupy its blocking threads, and a renewal must still resolve names
+/// then. With a runtime that stays, idle connections would stay open for the weeks between two renewals.
 fn block_on<T>(future: impl Future<Output = T>) -> io::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build()?;
     let output = runtime.block_on(future);

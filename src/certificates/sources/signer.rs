@@ -11,15 +11,13 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::client::conn::http1;
 use hyper::header::HeaderValue;
 use hyper::{Method, Request, header};
-use hyper_util::rt::TokioIo;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::ServerName;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -34,8 +32,9 @@ use crate::certificates::sources::{
     BundleSource, SourceError, block_on, cache_anchors, cached_anchors, csr_error, key_error, runtime_error, small_file,
 };
 use crate::error_chain::error_chain;
-use crate::http_body;
-use crate::kafka::io::connect_tcp;
+use crate::lock::lock;
+use crate::network::http_client::io as http_client;
+use crate::network::io::{connect_tcp, host_and_port};
 use crate::pki;
 use crate::pki::certificate::Certificate;
 use crate::pki::{chain, csr};
@@ -127,21 +126,14 @@ impl SignerClient {
     /// The HTTP status and the body of the response.
     async fn send_once(&self, request: Request<Full<Bytes>>, deadline: Instant) -> Result<(u16, Bytes), SourceError> {
         let config = self.tls_config()?;
-        let host = self.address.rsplit_once(':').map_or(self.address.as_str(), |(host, _)| host);
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
-            .map_err(|error| self.invalid_response(&error))?;
-        let stream = connect_tcp(&self.address, deadline).await.map_err(|error| {
-            SourceError::retryable("SignerUnreachable", "the signer is unreachable").with_source(&error)
-        })?;
+        let unreachable =
+            |error| SourceError::retryable("SignerUnreachable", "the signer is unreachable").with_source(&error);
+        let (host, _) = host_and_port(&self.address).map_err(unreachable)?;
+        let name = ServerName::try_from(host.to_owned()).map_err(|error| self.invalid_response(&error))?;
+        let stream = connect_tcp(&self.address, deadline).await.map_err(unreachable)?;
         let stream = TlsConnector::from(config).connect(name, stream).await.map_err(|error| self.no_tls(&error))?;
-        let connected = http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = connected.map_err(|error| self.invalid_response(&error))?;
-        // This task ends with the connection, at the latest with the runtime of this request.
-        tokio::spawn(connection);
-        let response = sender.send_request(request).await.map_err(|error| self.invalid_response(&error))?;
-        let status = response.status().as_u16();
-        let body = http_body::read(response.into_body(), signer_api::MAX_RESPONSE_BYTES).await;
-        Ok((status, body.map_err(|error| self.invalid_response(&error))?))
+        let response = http_client::exchange(Box::new(stream), request, signer_api::MAX_RESPONSE_BYTES).await;
+        response.map(|(status, body)| (status.as_u16(), body)).map_err(|error| self.invalid_response(&error))
     }
 
     fn build_request(&self, method: Method, path: &str, body: Bytes) -> Result<Request<Full<Bytes>>, SourceError> {
@@ -237,11 +229,11 @@ impl BundleSource for SignerClient {
         let (cached, age) = cached_anchors(&self.folder, CACHE_FILE);
         if let Some(cached) = cached.as_ref().filter(|_| age.is_some_and(|age| age < MAX_ANCHORS_AGE)) {
             // The signer has signed a leaf since.
-            OUTAGES.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.folder);
+            lock(&OUTAGES).remove(&self.folder);
             return Ok(Some(spec.all_anchors(trust_anchors(cached)?)));
         }
         let response = block_on(self.send(Method::GET, signer_api::TRUST_PATH, Bytes::new()));
-        let mut outages = OUTAGES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outages = lock(&OUTAGES);
         let anchors = match (response.map_err(runtime_error).flatten(), cached) {
             (Ok(response), _) => {
                 outages.remove(&self.folder);

@@ -21,11 +21,11 @@ use tokio::time::Instant;
 
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
 use crate::error_chain::error_chain;
-use crate::health::connections::io as connections;
-use crate::health::connections::io::{HttpPort, HttpResponse};
 use crate::health::page;
 use crate::health::page::cluster_page;
 use crate::health::text::BoundedText;
+use crate::network::http_server::io as http_server;
+use crate::network::http_server::io::{HttpPort, HttpResponse};
 use crate::pki;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::https_server;
@@ -77,7 +77,7 @@ pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
             let server = Arc::clone(&server);
             async move { server.answer(request).await }
         };
-        connections::serve(HttpPort::plain(listener, 2 * RESPONSE_TIMEOUT), handler, stopped).await;
+        http_server::serve(HttpPort::plain(listener, 2 * RESPONSE_TIMEOUT), handler, stopped).await;
         Ok(())
     })
     .map(drop)

@@ -1,29 +1,25 @@
 //! Requests to agents, each on its own connection. Agents are not trusted: size and time of a response are limited.
 
-use std::pin::pin;
 use std::{fmt, io};
 
 use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::client::conn::http1;
 use hyper::{Method, Request, StatusCode, header};
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::health::client::agent_target::AgentTarget;
-use crate::health::connections::io::{MAX_HEADER_BYTES, MAX_HEADERS, RefusalBody};
 use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus};
 use crate::health::probe::Probe;
 use crate::health::snapshot::Snapshot;
 use crate::health::status_document::{DocumentError, PeerStatus};
 use crate::health::text::BoundedText;
 use crate::health::{routes, status_document};
-use crate::http_body;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::io::connect_tcp;
 use crate::kubernetes::error::ApiError;
+use crate::network::dial_error::DialError;
+use crate::network::http_client::io as http_client;
+use crate::network::http_server::io::RefusalBody;
+use crate::network::io::{ByteStream, connect_tcp};
 use crate::quorum::conditions::REMEDIES;
 
 /// A request to an agent that did not succeed.
@@ -31,7 +27,7 @@ use crate::quorum::conditions::REMEDIES;
 pub enum AgentError {
     /// There is no address, its name does not resolve, or the connection failed.
     #[error("the agent is unreachable")]
-    Unreachable(#[source] ConnectionError),
+    Unreachable(#[source] DialError),
     /// According to the API server, the agent's container is not running. No request was sent.
     #[error("the agent is not running: {0}")]
     NotRunning(BoundedText),
@@ -187,23 +183,11 @@ async fn send_request(
 
 async fn exchange(
     target: &AgentTarget,
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    stream: impl ByteStream + 'static,
     request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Bytes), AgentError> {
-    let mut builder = http1::Builder::new();
-    let handshake = builder.max_buf_size(MAX_HEADER_BYTES).max_headers(MAX_HEADERS).handshake(TokioIo::new(stream));
-    let (mut sender, connection) = handshake.await.map_err(|error| not_an_agent(target, error))?;
-    let mut exchange = pin!(async {
-        let response = sender.send_request(request).await.map_err(|error| not_an_agent(target, error))?;
-        let status = response.status();
-        let body = http_body::read(response.into_body(), status_document::MAX_BYTES).await;
-        Ok((status, body.map_err(|error| not_an_agent(target, error))?))
-    });
-    tokio::select! {
-        answer = exchange.as_mut() => answer,
-        // The data received before the connection ended may still be a complete response.
-        _ = connection => exchange.await,
-    }
+    let response = http_client::exchange(Box::new(stream), request, status_document::MAX_BYTES).await;
+    response.map_err(|error| not_an_agent(target, error))
 }
 
 fn refused(target: &AgentTarget, status: StatusCode, body: &[u8]) -> AgentError {

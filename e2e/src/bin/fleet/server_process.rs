@@ -15,11 +15,11 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
-use kraftlet::health::connections::io as connections;
-use kraftlet::health::connections::io::{Encryption, HttpPort, HttpResponse};
-use kraftlet::health::connections::rate_limiter::{HandshakeLimiter, Rate};
-use kraftlet::health::connections::table::ConnectionLimits;
 use kraftlet::kubernetes::io::ApiClient;
+use kraftlet::network::http_server::io as http_server;
+use kraftlet::network::http_server::io::{HttpPort, HttpResponse, PortTls};
+use kraftlet::network::http_server::rate_limiter::{HandshakeLimiter, Rate};
+use kraftlet::network::http_server::table::ConnectionLimits;
 use kraftlet::pki::io::crypto_provider;
 use kraftlet::pki::stores::certificate_pem;
 use kraftlet::pki::validity::RenewPoint;
@@ -105,14 +105,14 @@ where
     prctl::set_pdeathsig(Signal::SIGKILL)?;
     let issuer = store.issuing_ca(&CaOwner::Signer, DAY).await?;
     let leaf = store.issue_serving_certificate(&["localhost".parse()?]).await?;
-    let listener = connections::bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    let listener = http_server::bind((Ipv4Addr::LOCALHOST, 0).into())?;
     println!("{}", listener.local_addr()?.port());
     println!("{}", certificate_pem(issuer.ca.certificate()));
     let (_stop, stopped) = watch::channel(());
     let (_tls_config, current_tls_config) = watch::channel(leaf.config);
-    let encryption = Encryption::Required(current_tls_config, HandshakeLimiter::new([UNLIMITED; 2]));
+    let encryption = PortTls::Required(current_tls_config, HandshakeLimiter::new([UNLIMITED; 2]));
     let port = HttpPort { listener, response_timeout: DAY, limits, encryption };
-    connections::serve(port, respond, stopped).await;
+    http_server::serve(port, respond, stopped).await;
     Ok(())
 }
 

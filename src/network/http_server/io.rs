@@ -1,7 +1,7 @@
 //! The HTTP/1.1 server used by all ports, with optional TLS.
 //!
 //! Clients are not trusted. The size of headers and bodies, the number of connections and their duration are limited,
-//! and a request is processed only after it has arrived completely: see [`crate::health::connections::table`].
+//! and a request is processed only after it has arrived completely: see [`crate::network::http_server::table`].
 
 use std::convert::Infallible;
 use std::io;
@@ -25,11 +25,10 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::health::connections::rate_limiter::HandshakeLimiter;
-use crate::health::connections::table::{ConnectionLimits, ConnectionTable};
-use crate::health::lock;
-use crate::health::probe::Probe;
-use crate::kafka::io::ByteStream;
+use crate::lock::lock;
+use crate::network::http_server::rate_limiter::HandshakeLimiter;
+use crate::network::http_server::table::{ConnectionLimits, ConnectionTable};
+use crate::network::io::ByteStream;
 
 pub type HttpResponse = Response<Full<Bytes>>;
 
@@ -42,7 +41,7 @@ pub struct RefusalBody {
 
 /// The source of a request, according to its connection. It is in the extensions of each request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Caller {
+pub struct HttpCaller {
     pub address: IpAddr,
     /// Whether the client has presented a certificate that the port's TLS configuration accepts.
     pub has_certificate: bool,
@@ -53,6 +52,9 @@ pub struct Caller {
 /// bytes, the page of a large cluster some megabytes.
 const AGENT_LIMITS: ConnectionLimits =
     ConnectionLimits { connections: 64, body_bytes: 4 * 1024, all_body_bytes: 8 * 1024 * 1024 };
+
+/// Requests for these paths are answered even if the port is busy.
+pub const PROBE_PATHS: [&str; 4] = ["/startupz", "/livez", "/readyz", "/v1/safe-to-stop"];
 
 /// A request has a few hundred bytes. The smallest buffer that hyper accepts is 8 KiB.
 pub(crate) const MAX_HEADER_BYTES: usize = 8 * 1024;
@@ -85,12 +87,12 @@ pub struct HttpPort {
     pub listener: TcpListener,
     pub response_timeout: Duration,
     pub limits: ConnectionLimits,
-    pub encryption: Encryption,
+    pub encryption: PortTls,
 }
 
 /// The use of TLS on a port. Each new connection gets the current TLS configuration.
 #[derive(Debug)]
-pub enum Encryption {
+pub enum PortTls {
     None,
     /// TLS and plain HTTP on the same port. TLS needs a configuration.
     Optional(watch::Receiver<Option<Arc<ServerConfig>>>, HandshakeLimiter),
@@ -102,7 +104,7 @@ type RequestHandler = Box<dyn Fn(Request<Bytes>) -> Pin<Box<dyn Future<Output = 
 struct HttpServer {
     answer: RequestHandler,
     response_timeout: Duration,
-    encryption: Encryption,
+    encryption: PortTls,
     /// Dropping its sender closes a connection.
     table: Mutex<ConnectionTable<oneshot::Sender<()>>>,
 }
@@ -200,7 +202,7 @@ where
 impl HttpPort {
     /// A port without TLS, with the limits for an agent.
     pub fn plain(listener: TcpListener, response_timeout: Duration) -> Self {
-        Self { listener, response_timeout, limits: AGENT_LIMITS, encryption: Encryption::None }
+        Self { listener, response_timeout, limits: AGENT_LIMITS, encryption: PortTls::None }
     }
 }
 
@@ -242,12 +244,12 @@ async fn serve_connection(stream: TcpStream, entry: ConnectionEntry, mut stopped
 async fn accept_stream(
     stream: TcpStream,
     address: IpAddr,
-    encryption: &Encryption,
-) -> Option<(Caller, Box<dyn ByteStream>)> {
+    encryption: &PortTls,
+) -> Option<(HttpCaller, Box<dyn ByteStream>)> {
     let tls_and_limiter = match encryption {
-        Encryption::None => None,
-        Encryption::Required(tls, handshakes) => Some((Arc::clone(&tls.borrow()), handshakes)),
-        Encryption::Optional(tls, handshakes) => {
+        PortTls::None => None,
+        PortTls::Required(tls, handshakes) => Some((Arc::clone(&tls.borrow()), handshakes)),
+        PortTls::Optional(tls, handshakes) => {
             let tls = tls.borrow().clone();
             let mut first = [0];
             if tls.is_some() {
@@ -257,7 +259,7 @@ async fn accept_stream(
         }
     };
     let Some((tls, handshakes)) = tls_and_limiter else {
-        return Some((Caller { address, has_certificate: false }, Box::new(stream)));
+        return Some((HttpCaller { address, has_certificate: false }, Box::new(stream)));
     };
     if !handshakes.permit(address, SystemTime::now()) {
         return None;
@@ -266,11 +268,11 @@ async fn accept_stream(
     let _ = stream.set_nodelay(true);
     let stream = timeout(READ_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await.ok()?.ok()?;
     let has_certificate = stream.get_ref().1.peer_certificates().is_some();
-    Some((Caller { address, has_certificate }, Box::new(stream)))
+    Some((HttpCaller { address, has_certificate }, Box::new(stream)))
 }
 
 impl ConnectionEntry {
-    async fn respond(&self, request: Request<Incoming>, caller: Caller) -> Result<HttpResponse, HttpRefusal> {
+    async fn respond(&self, request: Request<Incoming>, caller: HttpCaller) -> Result<HttpResponse, HttpRefusal> {
         // hyper processes up to 16 requests of one connection in a row. Without a pause between them, clients with
         // many requests would delay health probes by seconds.
         if lock(&self.server.table).has_responded(self.number) {
@@ -278,7 +280,7 @@ impl ConnectionEntry {
         }
         let (mut head, body) = request.into_parts();
         let body = timeout(READ_TIMEOUT, self.read_body(body)).await.map_err(|_| HttpRefusal::BodyTimedOut)??;
-        let is_probe = Probe::ALL.iter().any(|probe| probe.path() == head.uri.path());
+        let is_probe = PROBE_PATHS.contains(&head.uri.path());
         if !lock(&self.server.table).begin_request(self.number, is_probe) {
             return Err(HttpRefusal::Busy);
         }
@@ -366,7 +368,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::health::connections::rate_limiter::Rate;
+    use crate::network::http_server::rate_limiter::Rate;
     use crate::pki::io::crypto_provider;
 
     #[tokio::test]
@@ -375,7 +377,7 @@ mod tests {
         let tls = ServerConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions().unwrap();
         let tls = Arc::new(tls.with_no_client_auth().with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new())));
         let handshakes = HandshakeLimiter::new([Rate { burst: 1, every: MAX_AGE }; 2]);
-        let encryption = Encryption::Required(watch::channel(tls).1, handshakes);
+        let encryption = PortTls::Required(watch::channel(tls).1, handshakes);
         for is_refused in [false, true] {
             let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             let (stream, from) = listener.accept().await.unwrap();
@@ -487,7 +489,7 @@ mod tests {
             let server = Arc::new(HttpServer {
                 answer: Box::new(|_| Box::pin(std::future::pending())),
                 response_timeout: READ_TIMEOUT,
-                encryption: Encryption::Optional(watch::channel(Some(Arc::clone(&tls))).1, handshakes),
+                encryption: PortTls::Optional(watch::channel(Some(Arc::clone(&tls))).1, handshakes),
                 table: Mutex::new(ConnectionTable::new(AGENT_LIMITS)),
             });
             let number = lock(&server.table).open(from.ip(), oneshot::channel().0);

@@ -1,12 +1,41 @@
-//! Reads HTTP bodies of limited size.
+//! Sends one request on a connection, and reads a response of limited size. The caller sets the deadline.
 
-use http_body_util::{BodyExt, Limited};
+use std::pin::pin;
+
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Body, Bytes};
+use hyper::client::conn::http1;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
 use tower::BoxError;
+
+use crate::network::http_server::io::{MAX_HEADER_BYTES, MAX_HEADERS};
+use crate::network::io::ByteStream;
+
+/// Returns the status and the body. It is an error if the response is not HTTP, is incomplete, or has a body of more
+/// than `max_bytes`.
+pub async fn exchange(
+    stream: Box<dyn ByteStream>,
+    request: Request<Full<Bytes>>,
+    max_bytes: usize,
+) -> Result<(StatusCode, Bytes), BoxError> {
+    let mut builder = http1::Builder::new();
+    builder.max_buf_size(MAX_HEADER_BYTES).max_headers(MAX_HEADERS);
+    let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
+    let mut exchange = pin!(async {
+        let response = sender.send_request(request).await?;
+        Ok((response.status(), read_body(response.into_body(), max_bytes).await?))
+    });
+    tokio::select! {
+        response = exchange.as_mut() => response,
+        // The data received before the connection ended may still be a complete response.
+        _ = connection => exchange.await,
+    }
+}
 
 /// Reads a body of at most `max_bytes`. Each chunk is copied and released at once: if they were kept until the end, a
 /// body in chunks of one byte would take 40 times its size.
-pub async fn read(
+async fn read_body(
     body: impl Body<Data = Bytes, Error: Into<BoxError>> + Unpin,
     max_bytes: usize,
 ) -> Result<Bytes, BoxError> {
@@ -53,6 +82,6 @@ mod tests {
     fn only_one_chunk_of_a_body_is_in_memory() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let body = ChunkedBody { chunk: Arc::from(*b"x"), remaining: 3 };
-        assert_eq!(runtime.block_on(read(body, 3)).unwrap(), "xxx");
+        assert_eq!(runtime.block_on(read_body(body, 3)).unwrap(), "xxx");
     }
 }
