@@ -335,7 +335,7 @@ groups:
       count by (namespace, kafka_cluster, reason) (
         kraftlet_condition_deadline_timestamp_seconds{
           reason!~"MetadataLost|LeaderDuplicate|PartitionsUnderMinIsr",
-          reason!~"Quorum(Unknown|Degraded|MajorityLost|Leaderless|Unstable|Wedged)|ControllerSilent|ControllerNotVoter|ControllerDirectoryIdMismatch",
+          reason!~"Quorum(Unknown|Degraded|MajorityLost|Leaderless|Unstable|Wedged)|ControllerNotFetching|ControllerNotVoter|ControllerDirectoryIdMismatch",
           reason!~"BrokerFenced|BrokerFrozen|BrokerMetadataStale|LogDirNearlyFull",
           reason!~"NewCaNotTrusted|RestartNeededForTrust|OldCaInUse|RestartNeededForLeaf|TrustAnchorLimitExceeded"
         } <= time()

@@ -105,7 +105,7 @@ fn controller_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> 
         | ControllerStatus::CaughtUp
         | ControllerStatus::Observer => return None,
         ControllerStatus::Behind => ("ControllerBehind", repair_time(evaluator)),
-        ControllerStatus::Silent => ("ControllerSilent", repair_time(evaluator)),
+        ControllerStatus::Silent => ("ControllerNotFetching", repair_time(evaluator)),
         ControllerStatus::Unseen => ("ControllerNotListed", repair_time(evaluator)),
         ControllerStatus::NotAVoter => ("ControllerNotVoter", MAX_RESTART_TIME),
         ControllerStatus::Wedged => ("ControllerWedged", Duration::ZERO),
@@ -168,7 +168,7 @@ fn nodes_disagree(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let timeline = &evaluator.history.timeline;
     let (since, message) =
         evaluator.disagreement.as_ref().filter(|(since, _)| timeline.age(*since) >= MAX_REPORT_DIFFERENCE_TIME)?;
-    Some(condition("NodeReportsMismatch", message, timeline.timestamp(*since), Duration::ZERO, STATUS))
+    Some(condition("QuorumReportsMismatch", message, timeline.timestamp(*since), Duration::ZERO, STATUS))
 }
 
 fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = QuorumCondition> {
@@ -246,7 +246,7 @@ mod tests {
         );
         assert_eq!(
             reported(own_of(5, &five), 30, |high| leads(info(1, 7, high, &of_5(9_000)))),
-            [("QuorumDegraded", day), ("ControllerSilent", day)]
+            [("QuorumDegraded", day), ("ControllerNotFetching", day)]
         );
         assert_eq!(
             reported(own_of(1, &three), 30, |high| leads(info(1, 7, high, &[(1, 0), (2, 9_000), (3, 200)]))),
@@ -318,7 +318,7 @@ mod tests {
             assert_eq!(conditions(&here).len(), usize::from(second == 30), "{second}");
         }
         let reported = conditions(&here);
-        assert_eq!((reported[0].reason, reported[0].since), ("NodeReportsMismatch", at(0)));
+        assert_eq!((reported[0].reason, reported[0].since), ("QuorumReportsMismatch", at(0)));
         here.record_peers(&[]);
         assert_eq!(conditions(&here), []);
     }

@@ -75,7 +75,7 @@ fn faults_of_the_webhook_are_found() {
         webhook["spec"]["template"]["spec"]["containers"][0]["env"] =
             json!([{"name": "KRAFTLET_IMAGE", "value": "k:2"}]);
     };
-    check("check", |all| all.edit(WEBHOOK, other_image), 0, "warning ImagesDiffer");
+    check("check", |all| all.edit(WEBHOOK, other_image), 0, "warning ImagesMismatch");
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn evaluate_free_space(log_dir: &CheckedObject, access: &DirectoryAccess, is_rea
         findings.push(log_dir.critical("DiskFull", cause));
     } else if access.free_bytes < LOW_FREE_BYTES {
         let cause = format!("the disk is nearly full: {free} free; want {}", mebibytes(LOW_FREE_BYTES));
-        findings.push(log_dir.warning("DiskNearlyFull", cause));
+        findings.push(log_dir.warning("LogDirNearlyFull", cause));
     }
     if let Some(files) = access.free_files.filter(|files| *files < LOW_FREE_FILES) {
         let severity = if files == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
@@ -152,7 +152,7 @@ mod tests {
         check(
             formatted_dir(Some(&own), 511 << 20, Some(999)),
             false,
-            &[(DoctorSeverity::Warning, "DiskNearlyFull"), (DoctorSeverity::Warning, "DiskInodesLow")],
+            &[(DoctorSeverity::Warning, "LogDirNearlyFull"), (DoctorSeverity::Warning, "DiskInodesLow")],
         );
         check(
             formatted_dir(Some(&own), 31 << 20, Some(0)),

@@ -58,7 +58,7 @@ pub fn images(deployments: &[Value]) -> Option<DoctorFinding> {
         images.extend(variable.and_then(|one| text(one, "value")).map(|image| ("injected containers", image)));
     }
     let different: BTreeSet<&str> = images.iter().map(|(_, image)| *image).collect();
-    let finding = object("images").warning("ImagesDiffer", "kraftlet's components have different images");
+    let finding = object("images").warning("ImagesMismatch", "kraftlet's components have different images");
     let evidence = images.iter().map(|(component, image)| format!("{component}: {image}"));
     (different.len() > 1).then(|| finding.with_evidence_lines(evidence))
 }

@@ -93,7 +93,7 @@ pub fn evaluate_controller(pod: &str, member: &ControllerEvaluation) -> Option<D
         | ControllerStatus::Observer
         | ControllerStatus::Unknown => return None,
         ControllerStatus::Behind => (DoctorSeverity::Warning, "ControllerBehind"),
-        ControllerStatus::Silent => (DoctorSeverity::Critical, "ControllerSilent"),
+        ControllerStatus::Silent => (DoctorSeverity::Critical, "ControllerNotFetching"),
         ControllerStatus::Wedged => (DoctorSeverity::Critical, "ControllerWedged"),
         ControllerStatus::NotAVoter => (DoctorSeverity::Critical, "ControllerNotVoter"),
         ControllerStatus::LostIdentity => (DoctorSeverity::Critical, "ControllerDirectoryIdMismatch"),
@@ -252,7 +252,7 @@ mod tests {
             .collect();
         let want = [
             "ControllerBehind",
-            "ControllerSilent",
+            "ControllerNotFetching",
             "ControllerWedged",
             "ControllerNotVoter",
             "ControllerDirectoryIdMismatch",

@@ -332,7 +332,7 @@ mod tests {
             "critical kafka KafkaNotRunning demo-1: Kafka",
             "critical agent AgentNotRunning demo-2: agent",
             "unknown disk LogDirUnreadable demo-1: disk",
-            "warning disk DiskNearlyFull demo-1: disk",
+            "warning disk LogDirNearlyFull demo-1: disk",
             "warning files RestartPending demo-1: server.properties",
         ];
         let mut reversed = sorted;
