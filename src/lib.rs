@@ -34,6 +34,7 @@
 //! |---|---|
 //! | [`error_chain`] | the text of an error with its causes |
 //! | [`named_enum`](mod@named_enum) | enums that are printed and parsed by name |
+//! | [`reason`] | the reasons of errors, refusals, conditions and findings |
 //! | [`lock`](mod@lock) | locks of mutexes |
 //! | [`disk`] | changes to files, which are planned first and survive a crash |
 //! | [`pki`] | keys, certificates, chains, keystores and truststores |
@@ -130,6 +131,7 @@
 
 pub mod error_chain;
 pub mod named_enum;
+pub mod reason;
 pub mod lock;
 pub mod disk;
 pub mod pki;

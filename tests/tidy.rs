@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use syn::buffer::{Cursor, TokenBuffer};
+use kraftlet::named_enum::NamedEnum;
+use kraftlet::reason::Reason;
 use syn::visit::{self, Visit};
-use syn::{Attribute, ItemMod, ItemUse, LitStr, Macro, UseTree};
+use syn::{ItemMod, ItemUse, UseTree};
 
 /// The programs, which may read the clock, start tasks and print. Their decisions are made in other, pure modules.
 const PROGRAMS: [&str; 9] = [
@@ -21,46 +22,6 @@ const PROGRAMS: [&str; 9] = [
     "src/signer/pod_certificates.rs",
     "src/cli/",
     "src/main.rs",
-];
-
-/// Names of Kubernetes and Kafka, and of types, that have the form of a reason.
-const OTHER_NAMES: &[&str] = &[
-    "AddRaftVoter",
-    "AdmissionReview",
-    "AlterPartitionReassignments",
-    "ApiClient",
-    "ApiVersions",
-    "CertificateRequest",
-    "ClusterTrustBundle",
-    "ConfigMap",
-    "ControllerRegistration",
-    "DescribeCluster",
-    "DescribeConfigs",
-    "DescribeQuorum",
-    "DescribeTopicPartitions",
-    "DirectoryConfigProvider",
-    "FileConfigProvider",
-    "IfNeeded",
-    "IncrementalAlterConfigs",
-    "InvalidRequest",
-    "ListPartitionReassignments",
-    "MutatingAdmissionPolicy",
-    "MutatingAdmissionPolicyBinding",
-    "OnRootMismatch",
-    "PodCertificateRequest",
-    "PodScheduled",
-    "RemoveRaftVoter",
-    "ReplicaFailure",
-    "RuntimeDefault",
-    "SaslAuthenticate",
-    "SaslHandshake",
-    "StatefulSet",
-    "TokenReview",
-    "UnregisterBroker",
-    "UnregisterController",
-    "UpdateFeatures",
-    "ValidatingAdmissionPolicy",
-    "ValidatingAdmissionPolicyBinding",
 ];
 
 /// A source file below src/ and its text.
@@ -87,7 +48,7 @@ impl Source {
     fn code(&self) -> impl Iterator<Item = (usize, &str)> {
         let lines = self.text.lines().enumerate().map(|(index, line)| (index + 1, line));
         lines
-            .take_while(|(_, line)| !line.starts_with("#[cfg(test)]"))
+            .take_while(|(_, line)| !line.ends_with("mod tests {") && !line.ends_with("mod testing {"))
             .filter(|(_, line)| !line.trim().starts_with("//"))
     }
 
@@ -193,59 +154,6 @@ impl<'ast> Visit<'ast> for CratePaths {
     fn visit_path(&mut self, path: &'ast syn::Path) {
         self.add(path.segments.iter().map(|segment| segment.ident.to_string()).collect());
         visit::visit_path(self, path);
-    }
-}
-
-/// The reasons in a file, without those of its tests.
-///
-/// A reason is a string literal of two or more words in UpperCamelCase, alone or before a colon. Other names of this
-/// form are in [`OTHER_NAMES`].
-#[derive(Default)]
-struct Reasons(BTreeSet<String>);
-
-impl Reasons {
-    fn add(&mut self, literal: &str) {
-        let word = literal.split_once(": ").map_or(literal, |(word, _)| word);
-        let has_two_words =
-            word.chars().zip(word.chars().skip(1)).any(|(a, b)| a.is_ascii_lowercase() && b.is_ascii_uppercase());
-        let is_name = word.starts_with(|first: char| first.is_ascii_uppercase())
-            && word.bytes().all(|byte| byte.is_ascii_alphabetic());
-        if is_name && has_two_words && !OTHER_NAMES.contains(&word) {
-            self.0.insert(word.to_owned());
-        }
-    }
-
-    /// The arguments of macros such as `format!` and `tracing::info!` are tokens only.
-    fn add_tokens(&mut self, mut rest: Cursor<'_>) {
-        while let Some((_, next)) = rest.token_tree() {
-            if let Some((inside, ..)) = rest.any_group() {
-                self.add_tokens(inside);
-            } else if let Some((literal, _)) = rest.literal()
-                && let Ok(text) = syn::parse_str::<LitStr>(&literal.to_string())
-            {
-                self.add(&text.value());
-            }
-            rest = next;
-        }
-    }
-}
-
-impl<'ast> Visit<'ast> for Reasons {
-    fn visit_item_mod(&mut self, module: &'ast ItemMod) {
-        if !module.attrs.iter().any(|attribute| attribute.path().is_ident("cfg")) {
-            visit::visit_item_mod(self, module);
-        }
-    }
-
-    /// Comments are attributes too.
-    fn visit_attribute(&mut self, _: &'ast Attribute) {}
-
-    fn visit_lit_str(&mut self, literal: &'ast LitStr) {
-        self.add(&literal.value());
-    }
-
-    fn visit_macro(&mut self, call: &'ast Macro) {
-        self.add_tokens(TokenBuffer::new2(call.tokens.clone()).begin());
     }
 }
 
@@ -372,25 +280,13 @@ fn no_open_tasks_ignored_tests_or_sleeps() {
 }
 
 #[test]
-fn reasons_are_listed_in_the_reference() {
-    let mut reasons = Reasons::default();
+fn every_reason_is_used() {
     // These files are modules of tests.
     let is_code = |source: &&Source| !["testing.rs", "scenarios.rs"].iter().any(|name| source.path.ends_with(name));
-    for source in sources().iter().filter(is_code) {
-        reasons.visit_file(&syn::parse_file(&source.text).unwrap());
-    }
-    let reference = fs::read_to_string(root().join("docs/reference/messages.md")).unwrap();
-    let rows = reference.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned()));
-    let mut violations = Vec::new();
-    let mut listed = BTreeSet::new();
-    for row in rows {
-        if !reasons.0.contains(&row) {
-            violations.push(format!("{row}: not in src"));
-        }
-        if !listed.insert(row.clone()) {
-            violations.push(format!("{row}: listed twice"));
-        }
-    }
-    violations.extend(reasons.0.difference(&listed).map(|reason| format!("{reason}: not listed")));
-    assert_none(&violations, "docs/reference/messages.md lists each reason once");
+    let sources = sources();
+    let lines = sources.iter().filter(is_code).flat_map(Source::code);
+    let paths = lines.flat_map(|(_, line)| line.split("Reason::").skip(1));
+    let used: BTreeSet<&str> = paths.filter_map(|rest| rest.split(|char: char| !char.is_alphabetic()).next()).collect();
+    let unused = Reason::ALL.iter().filter(|reason| !used.contains(reason.name()));
+    assert_none(&unused.map(Reason::to_string).collect::<Vec<_>>(), "no code has this reason");
 }

@@ -72,7 +72,7 @@ impl KraftletClient {
     pub fn quorum(&self, address: &str) -> Result<Result<()>> {
         let endpoint = self.endpoint(address)?;
         let response = self.runtime.block_on(describe_quorum(&endpoint, deadline()));
-        Ok(response.map(drop).map_err(|error| request_error(error.reason(), &error)))
+        Ok(response.map(drop).map_err(|error| request_error(error.reason().name(), &error)))
     }
 
     /// One line for each partition of every topic, as in `demo-0: has leader, 3 replicas, 3 in sync,
@@ -107,7 +107,7 @@ impl KraftletClient {
             connection.close().await;
             response
         });
-        response.map_err(|error| request_error(error.reason(), &error))
+        response.map_err(|error| request_error(error.reason().name(), &error))
     }
 
     /// Makes several handshakes with each address, and verifies that all present the leaf of the client's keystore.
@@ -142,7 +142,7 @@ impl KraftletClient {
         let (endpoint, node_id): (_, NodeId) = (self.endpoint(address)?, node_id.try_into()?);
         let listener = ListenerName::new("INTERNAL");
         let result = self.runtime.block_on(reload::reload_broker(&endpoint, node_id, &listener, deadline()));
-        Ok(result.map_err(|error| request_error(error.reason(), &error)))
+        Ok(result.map_err(|error| request_error(error.reason().name(), &error)))
     }
 
     /// Makes a dedicated controller reload its stores. The request goes to the active controller, which must be among
@@ -153,7 +153,7 @@ impl KraftletClient {
         let (listener, release) = (ListenerName::new("CONTROLLER"), Some(release.parse()?));
         let result = reload::reload_controller(&controllers, node_id, &listener, release, deadline());
         let result = self.runtime.block_on(result);
-        Ok(result.map_err(|error| request_error(error.reason(), &error)))
+        Ok(result.map_err(|error| request_error(error.reason().name(), &error)))
     }
 
     fn endpoint(&self, address: &str) -> Result<Endpoint> {

@@ -28,10 +28,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use crate::certificates::renewal_task::{RenewalReason, TaskResult};
+use crate::certificates::renewal_task::{RenewalError, TaskResult};
 use crate::cluster::settings::ReloadSetting;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::chain;
+use crate::reason::Reason;
 
 pub type AnchorFingerprints = BTreeSet<Fingerprint>;
 
@@ -87,11 +88,11 @@ pub enum CaRotationStep {
     FetchLeaf,
     InstallLeaf,
     RemoveAnchors(AnchorFingerprints),
-    Wait(CaRotationWait),
+    Wait(CaRotationCondition),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CaRotationWait {
+pub struct CaRotationCondition {
     pub stage: CaRotationStage,
     /// In the order of the settings. Empty if the stage does not depend on peers.
     pub not_ready_peers: Vec<String>,
@@ -218,7 +219,7 @@ fn wait_for_peers(
 }
 
 fn wait(stage: CaRotationStage, not_ready_peers: Vec<String>) -> CaRotationStep {
-    CaRotationStep::Wait(CaRotationWait { stage, not_ready_peers })
+    CaRotationStep::Wait(CaRotationCondition { stage, not_ready_peers })
 }
 
 fn intersects(a: &AnchorFingerprints, b: &AnchorFingerprints) -> bool {
@@ -251,42 +252,44 @@ impl CaRotationStep {
     pub fn task_result(&self) -> TaskResult {
         match self {
             Self::InstallTrust(_) => TaskResult::TruststoreFirst,
-            Self::Wait(wait) => TaskResult::PeersNotReady(wait.reason()),
+            Self::Wait(wait) => TaskResult::PeersNotReady(wait.error()),
             Self::FetchLeaf => {
                 let message = "the source has changed its CA since it issued the fetched leaf";
-                TaskResult::LeafOutdated(RenewalReason::new("SourceCaChanged", message))
+                TaskResult::LeafOutdated(RenewalError::new(Reason::SourceCaChanged, message))
             }
             Self::Settled | Self::InstallLeaf | Self::RemoveAnchors(_) => TaskResult::PeersReady,
         }
     }
 }
 
-impl CaRotationWait {
-    pub fn reason(&self) -> RenewalReason {
+impl CaRotationCondition {
+    pub fn error(&self) -> RenewalError {
         let names = self.not_ready_peers.join(", ");
         let (reason, message) = match self.stage {
             CaRotationStage::PeersDoNotTrustNewCa => {
-                ("NewCaNotTrusted", format!("the new CA is not known to be trusted by {names}"))
+                (Reason::NewCaNotTrusted, format!("the new CA is not known to be trusted by {names}"))
             }
             CaRotationStage::RestartNeededForTrust => (
-                "RestartNeededForTrust",
+                Reason::RestartNeededForTrust,
                 format!("Kafka has to be restarted before its raft client trusts the new CA: {names}"),
             ),
-            CaRotationStage::PeersUseOldCa => ("OldCaInUse", format!("the old CA may still be needed by {names}")),
+            CaRotationStage::PeersUseOldCa => {
+                (Reason::OldCaInUse, format!("the old CA may still be needed by {names}"))
+            }
             CaRotationStage::RestartNeededForLeaf => (
-                "RestartNeededForLeaf",
+                Reason::RestartNeededForLeaf,
                 format!("Kafka has to be restarted before its raft client uses a leaf of the new CA: {names}"),
             ),
             CaRotationStage::OldCaKeptForClients => (
-                "OldCaRetained",
+                Reason::OldCaRetained,
                 "clients may use the old CA until it expires or `kraftlet forget-old-trust` removes it".to_owned(),
             ),
             CaRotationStage::TooManyTrustAnchors => (
-                "TrustAnchorLimitExceeded",
+                Reason::TrustAnchorLimitExceeded,
                 format!("the old and new trust anchors together are more than {MAX_ANCHORS}"),
             ),
         };
-        RenewalReason::new(reason, message)
+        RenewalError::new(reason, message)
     }
 
     /// Whether the wait has lasted so long that it needs the attention of a person. The node continues to wait.
@@ -472,13 +475,13 @@ mod tests {
 
     #[test]
     fn long_wait_names_its_peers_and_is_stalled() {
-        let wait = CaRotationWait {
+        let wait = CaRotationCondition {
             stage: CaRotationStage::PeersDoNotTrustNewCa,
             not_ready_peers: vec!["kafka-1".to_owned(), "kafka-2".to_owned()],
         };
-        let reason = wait.reason();
-        assert_eq!(reason.name, "NewCaNotTrusted");
-        assert_eq!(reason.message, "the new CA is not known to be trusted by kafka-1, kafka-2");
+        let error = wait.error();
+        assert_eq!(error.reason, Reason::NewCaNotTrusted);
+        assert_eq!(error.message, "the new CA is not known to be trusted by kafka-1, kafka-2");
         assert!(!wait.is_stalled(Duration::from_secs(299)) && wait.is_stalled(Duration::from_secs(300)));
     }
 

@@ -11,6 +11,7 @@ use crate::pki::hostname::Host;
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::{chain, sign};
+use crate::reason::Reason;
 
 /// The certificate to fetch. A source that cannot issue (`mounted`) uses only the additional trust anchors.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,20 +47,20 @@ impl LeafSpec {
         if !(1..=sign::MAX_COMMON_NAME).contains(&length) {
             let (start, most) = (common_name.chars().take(80).collect::<String>(), sign::MAX_COMMON_NAME);
             let message = format!("common name {start:?} has {length} characters; want 1 to {most}");
-            return Err(ReportedError::new("CommonNameLengthOutOfRange", message));
+            return Err(ReportedError::new(Reason::CommonNameLengthOutOfRange, message));
         }
         if !(sign::MIN_LIFETIME..=sign::MAX_LIFETIME).contains(&lifetime) {
             // Too short to be renewed in time, or longer than the lifetime of a CA of kraftlet.
             let [found, least, most] = [lifetime, sign::MIN_LIFETIME, sign::MAX_LIFETIME].map(|time| time.as_secs());
             let message = format!("certificate lifetime of {found} s; want {least} s to {most} s");
-            return Err(ReportedError::new("CertificateLifetimeOutOfRange", message));
+            return Err(ReportedError::new(Reason::CertificateLifetimeOutOfRange, message));
         }
         let mut known = BTreeSet::new();
         let hosts: Vec<Host> = hosts.into_iter().filter(|host| known.insert(host.clone())).collect();
         if hosts.is_empty() {
             // Peers reject a leaf without host names.
             let message = "no host names for the certificate; want at least one advertised name";
-            return Err(ReportedError::new("CertificateHostsMissing", message));
+            return Err(ReportedError::new(Reason::CertificateHostsMissing, message));
         }
         Ok(Self { common_name: common_name.to_owned(), hosts, key_algorithm, lifetime, further_anchors: Vec::new() })
     }
@@ -123,7 +124,7 @@ mod tests {
     fn impossible_specification_is_refused() {
         let check = |common_name: &str, names: &[&str], lifetime, reason, message: &str| {
             let error = LeafSpec::new(common_name, hosts(names), KeyAlgorithm::default(), lifetime).unwrap_err();
-            assert_eq!((error.reason(), error.to_string().as_str()), (reason, message));
+            assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
         check("", &["a"], DAY, "CommonNameLengthOutOfRange", "common name \"\" has 0 characters; want 1 to 64");
         check(

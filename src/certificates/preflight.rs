@@ -15,6 +15,7 @@ use crate::certificates::truststore_check::{
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::key_kind::KeyKind;
 use crate::pki::validity::timestamp;
+use crate::reason::Reason;
 
 /// All findings at `now`, in the order key, leaf, chain, trust anchors. If the first certificate is not the leaf of
 /// this node, that is the only finding about it.
@@ -39,12 +40,12 @@ fn key_finding(kind: &KeyKind) -> Option<PreflightFinding> {
         // TLS libraries reject such a key, including kraftlet's own probes.
         let wanted = format!("RSA of at least {} bits or ECDSA on P-256, P-384 or P-521", KeyKind::MIN_RSA_BITS);
         let message = format!("the key is {kind}, which is too weak; want {wanted}");
-        return Some(PreflightFinding::refusal("KeyTooWeak", message));
+        return Some(PreflightFinding::refusal(Reason::KeyTooWeak, message));
     }
     (!kind.is_supported_by_kafka()).then(|| {
         // Kafka exits with a misleading `Invalid RSA private key`.
         let wanted = "ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits, which Kafka can serve";
-        PreflightFinding::refusal("KeyAlgorithmUnsupported", format!("the key is {kind}; want {wanted}"))
+        PreflightFinding::refusal(Reason::KeyAlgorithmUnsupported, format!("the key is {kind}; want {wanted}"))
     })
 }
 
@@ -64,19 +65,20 @@ fn wrong_leaf_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
     let name = fingerprint_and_subject(leaf);
     if leaf.is_ca() {
         // With it a pod could issue certificates for any node of the cluster. Verifiers also reject it as a leaf.
-        return Some(PreflightFinding::refusal("LeafIsCa", format!("leaf {name} is a CA certificate")));
+        return Some(PreflightFinding::refusal(Reason::LeafIsCa, format!("leaf {name} is a CA certificate")));
     }
     // Kafka loads such a pair without an error. Brokers then exit with `Invalid CertificateVerify signature`;
     // controllers start and fail in every handshake.
-    (!has_key).then(|| PreflightFinding::refusal("KeyMismatch", format!("the key does not belong to leaf {name}")))
+    (!has_key)
+        .then(|| PreflightFinding::refusal(Reason::KeyMismatch, format!("the key does not belong to leaf {name}")))
 }
 
 fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findings: &mut Vec<PreflightFinding>) {
     let name = leaf.fingerprint().short();
     for &usage in requirements.audience.usages().iter().filter(|usage| !leaf.allows(**usage)) {
         let reason = match usage {
-            ExtendedKeyUsage::ServerAuth => "ServerAuthMissing",
-            ExtendedKeyUsage::ClientAuth => "ClientAuthMissing",
+            ExtendedKeyUsage::ServerAuth => Reason::ServerAuthMissing,
+            ExtendedKeyUsage::ClientAuth => Reason::ClientAuthMissing,
         };
         let message = format!("the extended key usage of leaf {name} does not name {usage}");
         findings.push(PreflightFinding::refusal(reason, message));
@@ -84,14 +86,14 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
     if !leaf.allows_digital_signature() {
         // Java rejects handshakes with such a leaf.
         let message = format!("the key usage of leaf {name} does not allow digitalSignature");
-        findings.push(PreflightFinding::refusal("DigitalSignatureNotAllowed", message));
+        findings.push(PreflightFinding::refusal(Reason::DigitalSignatureNotAllowed, message));
     }
     for host in requirements.hosts.iter().filter(|host| !host.is_covered_by(leaf)) {
         // Peers and clients reject the leaf under this host name, and the node does not become ready.
         let names = host_names(leaf);
         let names = if names.is_empty() { "no names".to_owned() } else { names.join(", ") };
         let message = format!("leaf {name} does not cover host {host}; it has {names}");
-        findings.push(PreflightFinding::refusal("HostNotCovered", message));
+        findings.push(PreflightFinding::refusal(Reason::HostNotCovered, message));
     }
     let principal = format!("User:{}", leaf.subject());
     match &requirements.authorization {
@@ -100,13 +102,13 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
             let principal = principal.replace(char::is_control, " ");
             let super_users = super_users.iter().map(String::as_str).collect::<Vec<_>>().join(";");
             let message = format!("principal {principal} is not a super user; super.users has {super_users}");
-            findings.push(PreflightFinding::refusal("PrincipalNotSuperUser", message));
+            findings.push(PreflightFinding::refusal(Reason::PrincipalNotSuperUser, message));
         }
         PrincipalAuthorization::MappedBy(key) => {
             let name = fingerprint_and_subject(leaf);
             let message =
                 format!("{key} maps leaf {name} to another principal; kraftlet does not check that it is a super user");
-            findings.push(PreflightFinding::warning("PrincipalNotChecked", message));
+            findings.push(PreflightFinding::warning(Reason::PrincipalNotChecked, message));
         }
         PrincipalAuthorization::SuperUsers(_) | PrincipalAuthorization::NotChecked => {}
     }
@@ -120,18 +122,18 @@ fn check_certificates(bundle: &CertificateBundle, warn_within: Duration, now: Sy
         if let Some(hash) = weak_signature(certificate) {
             // Current TLS libraries reject such a signature, and Java rejects MD5 in all cases.
             let message = format!("certificate {subject} is signed with {hash}; want SHA-256 or better");
-            findings.push(PreflightFinding::refusal("SignatureWeak", message));
+            findings.push(PreflightFinding::refusal(Reason::SignatureWeak, message));
         }
         if now < certificate.not_before() {
             // A broker exits with `CertificateNotYetValidException`. Often the clock of the machine is wrong.
             let (not_before, now) = (timestamp(certificate.not_before()), timestamp(now));
             let message = format!("certificate {subject} is not valid before {not_before}; it is {now} now");
-            findings.push(PreflightFinding::refusal("CertificateNotYetValid", message));
+            findings.push(PreflightFinding::refusal(Reason::CertificateNotYetValid, message));
         } else if certificate.not_after() < now {
             // A broker exits with `CertificateExpiredException`. A controller starts, but no peer can connect to it.
             let (not_after, now) = (timestamp(certificate.not_after()), timestamp(now));
             let message = format!("certificate {subject} expired at {not_after}; it is {now} now");
-            findings.push(PreflightFinding::refusal("CertificateExpired", message));
+            findings.push(PreflightFinding::refusal(Reason::CertificateExpired, message));
         } else {
             findings.extend(expiry_finding(certificate, warn_within, now));
         }
@@ -145,7 +147,7 @@ fn check_certificates(bundle: &CertificateBundle, warn_within: Duration, now: Sy
 fn expiry_finding(certificate: &Certificate, within: Duration, now: SystemTime) -> Option<PreflightFinding> {
     let (subject, not_after) = (subject_or_fingerprint(certificate), certificate.not_after());
     let message = format!("certificate {subject} expires at {}", timestamp(not_after));
-    let mut finding = PreflightFinding::warning("CertificateExpiresSoon", message);
+    let mut finding = PreflightFinding::warning(Reason::CertificateExpiresSoon, message);
     finding.expiring = Some(certificate.fingerprint());
     now.checked_add(within).is_none_or(|limit| not_after <= limit).then_some(finding)
 }
@@ -211,7 +213,8 @@ mod tests {
     fn finding_lines(bundle: &CertificateBundle, requirements: &CertificateRequirements) -> Vec<String> {
         let message = |finding: &PreflightFinding| {
             let cause = finding.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-            format!("{}: {finding}{cause}", finding.reason()).replace(&bundle.leaf().fingerprint().short(), "<leaf>")
+            format!("{}: {finding}{cause}", finding.reason().name())
+                .replace(&bundle.leaf().fingerprint().short(), "<leaf>")
         };
         preflight(bundle, requirements, testing::now()).iter().map(message).collect()
     }
@@ -494,7 +497,7 @@ mod tests {
             [testing::root("root").certificate],
         );
         let reasons: Vec<&str> =
-            preflight(&bundle, &requirements(), testing::now()).iter().map(PreflightFinding::reason).collect();
+            preflight(&bundle, &requirements(), testing::now()).iter().map(|one| one.reason().name()).collect();
         let want = [
             "ClientAuthMissing",
             "HostNotCovered",

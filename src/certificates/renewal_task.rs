@@ -8,6 +8,7 @@ use crate::error_chain::error_chain;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::validity::{Validity, timestamp};
+use crate::reason::Reason;
 
 /// The parameters of one [`RenewalState`](crate::certificates::renewal::RenewalState). They never change.
 #[derive(Debug, Clone, Copy)]
@@ -101,9 +102,9 @@ pub enum TaskResult {
     /// The truststore of this node has to include the new CA first.
     TruststoreFirst,
     /// The source has changed the CA since it issued the fetched leaf. Another one has to be fetched.
-    LeafOutdated(RenewalReason),
-    /// The reason names the peers that are not ready.
-    PeersNotReady(RenewalReason),
+    LeafOutdated(RenewalError),
+    /// The error names the peers that are not ready.
+    PeersNotReady(RenewalError),
     Installed,
     /// The CA rotation no longer requires another truststore.
     NothingToInstall,
@@ -111,9 +112,9 @@ pub enum TaskResult {
     Reloaded,
     Verified,
     /// At least one channel uses the new store, and handshakes fail there.
-    Broken(RenewalReason),
+    Broken(RenewalError),
     RolledBack,
-    Failed(RenewalReason),
+    Failed(RenewalError),
 }
 
 /// The fetched key and chain compared with the installed ones.
@@ -124,12 +125,9 @@ pub enum FetchedContent {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RenewalReason {
-    /// UpperCamelCase, for logs, Events, metrics and alerts. Never renamed.
-    pub name: &'static str,
+pub struct RenewalError {
+    pub reason: Reason,
     pub message: String,
-    /// Whether the cause is that the source has no newer leaf. That is reported only once.
-    pub is_source_not_renewed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,9 +144,9 @@ pub enum UnverifiedStore<Installed> {
     Nothing,
     Installed(Installed),
     /// Handshakes fail with it. It has to be rolled back.
-    Broken(RenewalReason),
-    /// The last verified store was restored for this reason, and is not verified again yet.
-    RolledBack(RenewalReason),
+    Broken(RenewalError),
+    /// The last verified store was restored because of this error, and is not verified again yet.
+    RolledBack(RenewalError),
 }
 
 pub type UnverifiedLeaf = UnverifiedStore<FetchedContent>;
@@ -186,18 +184,18 @@ pub enum RenewalResult {
     Renewed,
     /// Every channel presents the leaf that was installed before.
     Verified,
-    Failed(RenewalReason),
+    Failed(RenewalError),
     /// The renewal waits for a change elsewhere, for example of its source or of a peer.
-    Waiting(RenewalReason),
+    Waiting(RenewalError),
 }
 
-impl RenewalReason {
-    pub fn new(name: &'static str, message: impl Into<String>) -> Self {
-        Self { name, message: message.into(), is_source_not_renewed: false }
+impl RenewalError {
+    pub fn new(reason: Reason, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into() }
     }
 
     pub fn source_not_renewed(message: String) -> Self {
-        Self { is_source_not_renewed: true, ..Self::new("SourceNotRenewed", message) }
+        Self::new(Reason::SourceNotRenewed, message)
     }
 
     /// The leaf is due for renewal, and the source still has the same one.
@@ -209,18 +207,18 @@ impl RenewalReason {
     }
 }
 
-impl From<ReportedError> for RenewalReason {
+impl From<ReportedError> for RenewalError {
     fn from(error: ReportedError) -> Self {
         Self::new(error.reason(), error_chain(&error))
     }
 }
 
 impl RenewalResult {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::Renewed => "LeafRenewed",
-            Self::Verified => "LeafVerified",
-            Self::Failed(reason) | Self::Waiting(reason) => reason.name,
+            Self::Renewed => Reason::LeafRenewed,
+            Self::Verified => Reason::LeafVerified,
+            Self::Failed(error) | Self::Waiting(error) => error.reason,
         }
     }
 }
@@ -231,15 +229,15 @@ impl RenewalTask {
     /// A CA may be far away. A reload with the Admin API takes 2 seconds on a busy node and may wait for a
     /// controller election. Verifying takes some tens of handshakes, and Kafka's network threads load the new leaf
     /// one after the other.
-    pub fn timeout(self) -> (Duration, &'static str) {
+    pub fn timeout(self) -> (Duration, Reason) {
         let (limit_s, reason) = match self {
-            Self::Fetch => (30, "FetchTimedOut"),
-            Self::Preflight => (10, "PreflightTimedOut"),
-            Self::CheckPeers => (30, "PeerCheckTimedOut"),
-            Self::Install(_) => (30, "InstallTimedOut"),
-            Self::Reload(_) => (30, "ReloadTimedOut"),
-            Self::Verify(_) => (60, "VerificationTimedOut"),
-            Self::RollBack(_) => (30, "RollbackTimedOut"),
+            Self::Fetch => (30, Reason::FetchTimedOut),
+            Self::Preflight => (10, Reason::PreflightTimedOut),
+            Self::CheckPeers => (30, Reason::PeerCheckTimedOut),
+            Self::Install(_) => (30, Reason::InstallTimedOut),
+            Self::Reload(_) => (30, Reason::ReloadTimedOut),
+            Self::Verify(_) => (60, Reason::VerificationTimedOut),
+            Self::RollBack(_) => (30, Reason::RollbackTimedOut),
         };
         (Duration::from_secs(limit_s), reason)
     }

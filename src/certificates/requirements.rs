@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::pki::certificate::{ExtendedKeyUsage, Fingerprint};
 use crate::pki::hostname::Host;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateRequirements {
@@ -56,22 +57,22 @@ pub enum PrincipalAuthorization {
 pub struct PreflightFinding {
     /// With a warning, the certificate works, but should be corrected.
     pub is_refusal: bool,
-    reason: &'static str,
+    reason: Reason,
     message: String,
     /// The certificate that expires soon, if that is the finding.
     pub expiring: Option<Fingerprint>,
 }
 
 impl PreflightFinding {
-    pub(crate) fn refusal(reason: &'static str, message: impl Into<String>) -> Self {
+    pub(crate) fn refusal(reason: Reason, message: impl Into<String>) -> Self {
         Self { is_refusal: true, reason, message: message.into(), expiring: None }
     }
 
-    pub(crate) fn warning(reason: &'static str, message: impl Into<String>) -> Self {
+    pub(crate) fn warning(reason: Reason, message: impl Into<String>) -> Self {
         Self { is_refusal: false, ..Self::refusal(reason, message) }
     }
 
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         self.reason
     }
 }

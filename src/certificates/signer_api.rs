@@ -32,6 +32,3 @@ pub struct SignerApiRefusal {
     pub reason: String,
     pub message: String,
 }
-
-/// The reason when the replica is not the leader. Another replica is.
-pub const NOT_LEADING: &str = "SignerNotLeader";

@@ -7,6 +7,7 @@ use crate::certificates::requirements::{LeafAudience, PreflightFinding};
 use crate::pki::certificate::Certificate;
 use crate::pki::chain;
 use crate::pki::chain::ChainVerifyError;
+use crate::reason::Reason;
 
 pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: SystemTime) -> Vec<PreflightFinding> {
     let mut findings = Vec::from_iter(order_finding(bundle));
@@ -22,7 +23,7 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
         // The file should still be corrected, because other programs use its first certificate as the leaf.
         let message =
             format!("the certificate file is not in order; it is installed with leaf {name} first, then the issuers");
-        findings.push(PreflightFinding::warning("ChainReordered", message));
+        findings.push(PreflightFinding::warning(Reason::ChainReordered, message));
     }
     // Validity is already reported, so trust is verified for a time at which the whole chain is valid.
     let at = bundle.valid_time(now);
@@ -37,7 +38,7 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
             // Kafka does not start (`No matching CERTIFICATE entries in PEM file`).
             let message = "no trust anchors; want a CA certificate in ca.crt, or in a file that the setting \
                            certificates.<name>.trust lists";
-            findings.push(PreflightFinding::refusal("TrustAnchorsMissing", message));
+            findings.push(PreflightFinding::refusal(Reason::TrustAnchorsMissing, message));
         }
         Err(ChainVerifyError::UnknownIssuer { .. }) if audience == LeafAudience::Peers && is_in_order => {
             findings.push(untrusted_leaf_finding(bundle));
@@ -76,13 +77,13 @@ fn untrusted_leaf_finding(bundle: &CertificateBundle) -> PreflightFinding {
         // Kafka's check of its own stores at start fails (`PKIX path building failed`).
         let leaf = fingerprint_and_subject(bundle.leaf());
         let message = format!("the truststore does not trust leaf {leaf}: its chain ends at root {end}");
-        return PreflightFinding::refusal("IssuerNotTrusted", message);
+        return PreflightFinding::refusal(Reason::IssuerNotTrusted, message);
     }
     // Peers that do not have the missing CA certificate cannot build a path.
     let wanted = last.issuer();
     let message =
         format!("the chain ends at {end}, whose issuer {wanted} is neither in the chain nor in the truststore");
-    PreflightFinding::refusal("ChainIncomplete", message)
+    PreflightFinding::refusal(Reason::ChainIncomplete, message)
 }
 
 /// The hash of the certificate's signature, if it is weak. The self-signature of a root is never verified.

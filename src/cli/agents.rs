@@ -12,6 +12,7 @@ use crate::pod::io as pod_io;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::InputArgs;
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 pub struct AgentArgs {
@@ -51,7 +52,7 @@ pub fn select_orders_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, Comma
                 "the agents of {other} and {name} both accept orders at {address}, which is reachable only from their \
                  own pod or machine; run the command there"
             );
-            return Err(CommandError::new(Exit::Usage, "AgentAddressDuplicate", message));
+            return Err(CommandError::new(Exit::Usage, Reason::AgentAddressDuplicate, message));
         }
     }
     Ok(agents)
@@ -80,6 +81,6 @@ fn select_agents(
 fn namespace(args: &AgentArgs) -> Result<Option<String>, CommandError> {
     let (mut environment, _) = pod_io::environment();
     let mut files = pod_io::downward_api(&args.inputs.pod_info)
-        .map_err(|error| CommandError::from_error(Exit::Usage, "PodMetadataInvalid", &error))?;
+        .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PodMetadataInvalid, &error))?;
     Ok(environment.remove("POD_NAMESPACE").or_else(|| Some(files.remove("namespace")?.trim().to_owned())))
 }

@@ -22,6 +22,7 @@ use crate::init::explain::ExplainArgs;
 use crate::init::{InitArgs, explain};
 use crate::kafka::io as kafka_io;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
+use crate::reason::Reason;
 use crate::sidecar::SidecarArgs;
 use crate::signer::SignerArgs;
 use crate::webhook::WebhookArgs;
@@ -122,7 +123,7 @@ fn print(text: &str) -> Result<(), CommandError> {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             let message = format!("cannot write to standard output: {error}");
             // Not 1, which would mean for `status` and `doctor` that a node is not healthy.
-            Err(CommandError::new(Exit::ActionRequired, "OutputFailed", message))
+            Err(CommandError::new(Exit::ActionRequired, Reason::OutputFailed, message))
         }
         _ => Ok(()),
     }

@@ -16,6 +16,7 @@ use crate::inject::{admission_policy, manifests};
 use crate::pki::{chain, stores};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -86,7 +87,7 @@ pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
     if changes.is_empty() {
         let message = "the manifests have no StatefulSet to add kraftlet to; want one whose pods have the annotation \
                        kraftlet.dev/inject: \"true\"";
-        return Err(CommandError::new(Exit::Usage, "InjectionNotRequested", message));
+        return Err(CommandError::new(Exit::Usage, Reason::InjectionNotRequested, message));
     }
     Ok(write::documents(&admission_policy::policies(&changes)))
 }
@@ -145,7 +146,7 @@ fn read(file: &Path) -> Result<String, CommandError> {
     };
     text.map_err(|error| {
         let exit = if error.kind() == io::ErrorKind::NotFound { Exit::Usage } else { Exit::ActionRequired };
-        CommandError::new(exit, "FileUnreadable", format!("cannot read {}: {error}", file.display()))
+        CommandError::new(exit, Reason::FileUnreadable, format!("cannot read {}: {error}", file.display()))
     })
 }
 

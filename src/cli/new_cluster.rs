@@ -11,6 +11,7 @@ use crate::kafka::io as kafka_io;
 use crate::kafka::uuid::ClusterId;
 use crate::pki::reported_error::ReportedError;
 use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -122,7 +123,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
     }
     if let Some(folder) = &args.local {
         let folder = std::path::absolute(folder)
-            .map_err(|error| CommandError::from_error(Exit::Usage, "FolderInvalid", &error))?;
+            .map_err(|error| CommandError::from_error(Exit::Usage, Reason::FolderInvalid, &error))?;
         // Removes a trailing slash: Kafka would treat the path with it as another directory.
         let folder: PathBuf = folder.components().collect();
         text.push_str(&args.on_this_machine(&folder.display().to_string(), &loopback_range(&cluster_id)));

@@ -20,6 +20,7 @@ use crate::health::order::{OrderKind, OrderState, OrderStatus};
 use crate::health::text::BoundedText;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -135,7 +136,8 @@ async fn send_to_one(
         let is_last = Instant::now() + POLL_INTERVAL >= deadline;
         match status {
             Ok(OrderStatus { state, reason, message, .. }) => {
-                let failure = |exit| CommandError::new(exit, "OrderFailed", format!("{name}: {message} ({reason})"));
+                let failure =
+                    |exit| CommandError::new(exit, Reason::OrderFailed, format!("{name}: {message} ({reason})"));
                 match state {
                     OrderState::Done => {
                         print_line(bar, &format!("{name}: {reason}: {message}"));
@@ -145,7 +147,7 @@ async fn send_to_one(
                     OrderState::Refused => return Err(failure(Exit::ActionRequired)),
                     OrderState::Running if is_last => {
                         let message = format!("{name}: not done after {} s: {message} ({reason})", timeout.as_secs());
-                        return Err(CommandError::new(Exit::Retryable, "OrderTimedOut", message));
+                        return Err(CommandError::new(Exit::Retryable, Reason::OrderTimedOut, message));
                     }
                     OrderState::Running => bar.set_message(format!("{name}: {reason}")),
                 }

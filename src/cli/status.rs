@@ -21,6 +21,7 @@ use crate::kubernetes::error::ApiError;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit, error_chain};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
+use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
 
 #[derive(Debug, Args)]
@@ -89,7 +90,7 @@ impl StatusView {
                 Ok(snapshot) if snapshot.health(self.now) == NodeHealth::Unhealthy => {
                     let reasons = unhealthy_reasons(snapshot, self.now).join(", ");
                     let message = BoundedText::new(format_args!("{} is not healthy: {reasons}", snapshot.node.pod));
-                    unhealthy.push((message.to_string(), "HealthCheckFailed"));
+                    unhealthy.push((message.to_string(), Reason::HealthCheckFailed));
                 }
                 Ok(_) => {}
             }
@@ -98,7 +99,7 @@ impl StatusView {
             // Without permission to read StatefulSets, the table has a note. That does not affect the exit code.
             Some(Err(error)) if error.is_forbidden() => {}
             Some(Err(error)) => unknown.push((missing_pods_unknown(error), error.reason())),
-            Some(Ok(missing)) => unhealthy.extend(missing.iter().map(|one| (one.clone(), "PodsMissing"))),
+            Some(Ok(missing)) => unhealthy.extend(missing.iter().map(|one| (one.clone(), Reason::PodsMissing))),
             None => {}
         }
         let exit = if unhealthy.is_empty() { Exit::Undetermined } else { Exit::NotHealthy };

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::reason::Reason;
+
 /// A position in a text. Line and column begin at 1; the column counts characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SettingsPosition {
@@ -69,8 +71,8 @@ impl EntryFindings {
 }
 
 impl SettingsError {
-    pub fn reason(&self) -> &'static str {
-        "SettingsInvalid"
+    pub fn reason(&self) -> Reason {
+        Reason::SettingsInvalid
     }
 
     /// Sorts the findings by position and removes duplicates.

@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 use crate::disk;
 use crate::disk::io::SymlinkHandling;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// A ConfigMap or a Secret holds at most 1 MiB, and the engine's jar is smaller.
 const MAX_BYTES: u64 = 1024 * 1024;
@@ -48,7 +49,7 @@ fn read_limited(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> ReportedError {
-    ReportedError::new("FileUnreadable", format!("cannot read {}", path.display())).with_source(error)
+    ReportedError::new(Reason::FileUnreadable, format!("cannot read {}", path.display())).with_source(error)
 }
 
 /// The files of a folder, sorted by name, without hidden ones (a ConfigMap mount keeps `..data` there). Empty if the

@@ -18,6 +18,7 @@ use crate::pki::hostname::Host;
 use crate::pki::reported_error::ReportedError;
 use crate::pod::metadata::PodMetadata;
 use crate::pod::name::PodName;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone)]
 pub struct Cluster {
@@ -77,19 +78,19 @@ impl Cluster {
         let error = |reason, message: String| ReportedError::new(reason, format!("POD_NAME: {message}"));
         let pool = self.pools.iter().find(|pool| pool.stateful_set == set).ok_or_else(|| {
             let known = format!("the settings have pools for {}", self.pool_names());
-            error("StatefulSetUnknown", format!("pod {pod} is of StatefulSet {set:?}; {known}"))
+            error(Reason::StatefulSetUnknown, format!("pod {pod} is of StatefulSet {set:?}; {known}"))
         })?;
         let node_id = pool.node_id(pod.ordinal()).ok_or_else(|| {
             let range = pool.node_id_range();
             let message = format!("pod {pod} has no node id; pool {set} has {range}, one for each ordinal");
-            error("OrdinalOutOfRange", message)
+            error(Reason::OrdinalOutOfRange, message)
         })?;
         if self.quorum == QuorumVoters::Static && pool.roles.is_controller() && pool.pods().all(|one| one != *pod) {
             let message = format!(
                 "controller {pod} (node {node_id}) is not among the voters; a static quorum has one voter for each of \
                  the pool's `replicas`, and all other nodes need the new number before this one starts"
             );
-            return Err(error("ControllerNotVoter", message));
+            return Err(error(Reason::ControllerNotVoter, message));
         }
         let node = self.build_node(pool, pod.clone(), node_id, facts.namespace.as_deref());
         Ok(ClusterNode { zone: facts.zone.clone(), ip: facts.ip, kubernetes_node: facts.node_name.clone(), ..node })

@@ -55,7 +55,7 @@ impl ProcessRoles {
     }
 
     /// The name of these roles in file names and messages.
-    pub fn name(self) -> &'static str {
+    pub fn short_name(self) -> &'static str {
         match self {
             Self::Broker => "broker",
             Self::Controller => "controller",

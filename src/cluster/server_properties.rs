@@ -25,7 +25,7 @@ const PROVIDER: &str = "kraftlet";
 
 /// The properties in the settings for a node with these roles: first `all`, then those of the role.
 pub fn from_settings(properties: &PropertiesByRole, roles: ProcessRoles) -> Vec<PropertyLine> {
-    let applied = properties.by_name().into_iter().filter(|(name, _)| ["all", roles.name()].contains(name));
+    let applied = properties.by_name().into_iter().filter(|(name, _)| ["all", roles.short_name()].contains(name));
     let lines = applied.flat_map(|(name, properties)| {
         properties.iter().map(move |(key, value)| PropertyLine::new(key, value, PropertyOrigin::Settings(name)))
     });
@@ -56,7 +56,7 @@ pub fn from_files<'a>(
         });
         for (key, value) in pairs {
             findings.extend(property_keys::rejection(&key).map(|message| format!("{file}: {message}")));
-            if ["all", roles.name()].contains(&role) {
+            if ["all", roles.short_name()].contains(&role) {
                 lines.push(PropertyLine::new(key, value, PropertyOrigin::File(file.clone())));
             }
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::named_enum::{NamedEnum, named_enum};
 use crate::pki::reported_error::{ReportedError, check_size};
+use crate::reason::Reason;
 
 /// A text with expressions in braces. It is parsed once; [`Template::render`] then fails only if a value is missing.
 /// Each listener has a copy of the cluster's host template, so the text is shared.
@@ -66,12 +67,12 @@ const MAX_TERMS: usize = 12;
 
 impl TemplateError {
     fn new(message: String) -> Self {
-        Self::Invalid(ReportedError::new("TemplateInvalid", message))
+        Self::Invalid(ReportedError::new(Reason::TemplateInvalid, message))
     }
 
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::MissingValue(..) => "TemplateInvalid",
+            Self::MissingValue(..) => Reason::TemplateInvalid,
             Self::Invalid(error) => error.reason(),
         }
     }
@@ -150,7 +151,7 @@ impl FromStr for Template {
     type Err = TemplateError;
 
     fn from_str(source: &str) -> Result<Self, TemplateError> {
-        check_size("template", source.as_bytes(), MAX_BYTES, "TemplateInvalid")?;
+        check_size("template", source.as_bytes(), MAX_BYTES, Reason::TemplateInvalid)?;
         let malformed = |why: String| TemplateError::new(format!("template {source:?}: {why}"));
         let mut parts = Vec::new();
         let mut rest = source;

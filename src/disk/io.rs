@@ -14,6 +14,7 @@ use nix::fcntl::{Flock, FlockArg, OFlag};
 use zeroize::Zeroizing;
 
 use crate::disk::step::{DiskStep, parent_dir};
+use crate::reason::Reason;
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {}", path.display())]
@@ -32,12 +33,12 @@ pub enum SymlinkHandling {
 }
 
 impl DiskError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self.source.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "DiskFull",
-            io::ErrorKind::ReadOnlyFilesystem => "DiskReadOnly",
-            io::ErrorKind::PermissionDenied => "DiskPermissionDenied",
-            _ => "DiskFailed",
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Reason::DiskFull,
+            io::ErrorKind::ReadOnlyFilesystem => Reason::DiskReadOnly,
+            io::ErrorKind::PermissionDenied => Reason::DiskPermissionDenied,
+            _ => Reason::DiskFailed,
         }
     }
 
@@ -338,6 +339,6 @@ mod tests {
     fn error_names_the_file() {
         let error = apply([&DiskStep::replace("/nowhere/at/all", "", 0o644)]).unwrap_err();
         assert_eq!(error.to_string(), "cannot create /nowhere/at/all.tmp");
-        assert_eq!(error.reason(), "DiskFailed");
+        assert_eq!(error.reason().name(), "DiskFailed");
     }
 }

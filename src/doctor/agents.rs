@@ -91,6 +91,6 @@ mod tests {
         let channel = snapshot.channels.first().unwrap().clone();
         snapshot.channels.resize(MAX_ENTRIES + 1, channel);
         let error = check_status(snapshot, "demo-0", &AgentTarget::Direct("a:1".to_owned())).unwrap_err();
-        assert_eq!(error.reason(), "AgentResponseInvalid");
+        assert_eq!(error.reason().name(), "AgentResponseInvalid");
     }
 }

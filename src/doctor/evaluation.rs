@@ -10,6 +10,7 @@ use crate::doctor::checks::{agents, clock, disk, engine, listeners, properties, 
 use crate::doctor::node_files::NodeFiles;
 use crate::doctor::observation::ClusterObservation;
 use crate::doctor::quorum::ObservedQuorum;
+use crate::reason::Reason;
 
 impl ClusterObservation<'_> {
     /// Runs every check of every node. `all` has the nodes of the cluster.
@@ -71,7 +72,7 @@ impl ClusterObservation<'_> {
         let Some(ObservedQuorum { observer_pod, observer, nodes, clock_sample }) = &self.quorum else {
             let cause = "not checked: no node here has a certificate that is usable for the controllers";
             let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
-            report.add_check([quorum.unknown("QuorumNotQueried", cause)]);
+            report.add_check([quorum.unknown(Reason::QuorumNotQueried, cause)]);
             return;
         };
         report.add_check(quorum::evaluate(observer));

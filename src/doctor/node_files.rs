@@ -25,6 +25,7 @@ use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::node_config::NodeConfig;
+use crate::reason::Reason;
 use crate::reload::channel::{NodeChannels, ReloadMethod};
 use crate::sidecar::controllers::Controllers;
 use crate::sidecar::reload::tls_client;
@@ -73,7 +74,7 @@ impl DoctorNodes {
                         "the files of {pod} are not on this machine, because it has no loopback address of its own; \
                          run kraftlet doctor in the pod"
                     );
-                    return Err(CommandError::new(Exit::Usage, "PodFilesNotLocal", message));
+                    return Err(CommandError::new(Exit::Usage, Reason::PodFilesNotLocal, message));
                 }
                 let (pod, namespace) = (inputs.node.pod.to_string(), inputs.facts.namespace.clone());
                 location = DoctorLocation::Pod { pod, namespace };

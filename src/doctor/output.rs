@@ -12,6 +12,7 @@ use crate::doctor::checks::report::DoctorReport;
 use crate::health::text::BoundedText;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
+use crate::reason::Reason;
 
 pub struct DoctorView<'a> {
     pub report: &'a DoctorReport,
@@ -32,8 +33,8 @@ impl DoctorView<'_> {
     fn exit_error(&self) -> Option<CommandError> {
         let first = self.report.findings().into_iter().next()?;
         let (exit, reason) = match first.severity {
-            DoctorSeverity::Outage | DoctorSeverity::Critical => (Exit::NotHealthy, "HealthCheckFailed"),
-            DoctorSeverity::Unknown => (Exit::Undetermined, "HealthUnknown"),
+            DoctorSeverity::Outage | DoctorSeverity::Critical => (Exit::NotHealthy, Reason::HealthCheckFailed),
+            DoctorSeverity::Unknown => (Exit::Undetermined, Reason::HealthUnknown),
             DoctorSeverity::Warning => return None,
         };
         Some(CommandError::new(exit, reason, format!("{}: {}", first.subject, first.cause)))
@@ -134,7 +135,7 @@ mod tests {
     fn finding_has_cause_evidence_and_next_command() {
         let mut results = DoctorReport::default();
         let down = CheckedObject::new(DoctorArea::Kafka, "demo-1: Kafka")
-            .critical("KafkaNotRunning", "Kafka is not running")
+            .critical(Reason::KafkaNotRunning, "Kafka is not running")
             .with_evidence("listener A: refused");
         results.add_check([down.with_next(NextCommand::Describe)]);
         results.add_unchecked("the jar");

@@ -9,6 +9,7 @@ use crate::health::pod_events::EventType;
 use crate::health::text;
 use crate::inject::annotations;
 use crate::kubernetes::fair_share;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewEvent {
@@ -55,9 +56,9 @@ const MAX_ENTRIES: usize = 1024;
 const MAX_NOTE_BYTES: usize = 1000;
 
 impl NewEvent {
-    pub fn new(namespace: &str, regarding: InvolvedObject, kind: EventType, reason: &'static str, note: &str) -> Self {
+    pub fn new(namespace: &str, regarding: InvolvedObject, kind: EventType, reason: Reason, note: &str) -> Self {
         let (namespace, note) = (namespace.to_owned(), note.to_owned());
-        Self { namespace, regarding, kind, reason: text::ReasonText::of(reason), note }
+        Self { namespace, regarding, kind, reason: reason.into(), note }
     }
 }
 
@@ -155,7 +156,7 @@ mod tests {
     use super::*;
     use crate::pki::testing;
 
-    fn warning(uid: &str, reason: &'static str) -> NewEvent {
+    fn warning(uid: &str, reason: Reason) -> NewEvent {
         let about = InvolvedObject::Pod { name: "kafka-0".to_owned(), uid: uid.to_owned() };
         NewEvent::new("prod", about, EventType::Warning, reason, &"é".repeat(800))
     }
@@ -165,17 +166,17 @@ mod tests {
         let mut throttle = EventThrottle::default();
         let now = testing::now();
         let at = |seconds| now + Duration::from_secs(seconds);
-        assert_eq!(throttle.admit(&warning("a", "X"), now), Some(0));
+        assert_eq!(throttle.admit(&warning("a", Reason::LeafExpired), now), Some(0));
         for second in 1..600 {
-            assert_eq!(throttle.admit(&warning("a", "X"), at(second)), None);
+            assert_eq!(throttle.admit(&warning("a", Reason::LeafExpired), at(second)), None);
         }
-        assert_eq!(throttle.admit(&warning("a", "Y"), at(1)), Some(0));
-        assert_eq!(throttle.admit(&warning("a", "X"), at(600)), Some(599));
+        assert_eq!(throttle.admit(&warning("a", Reason::LeafRejected), at(1)), Some(0));
+        assert_eq!(throttle.admit(&warning("a", Reason::LeafExpired), at(600)), Some(599));
         for pod in 0..5000 {
-            throttle.admit(&warning(&pod.to_string(), "X"), at(601));
+            throttle.admit(&warning(&pod.to_string(), Reason::LeafExpired), at(601));
         }
         assert_eq!(throttle.0.len(), MAX_ENTRIES);
-        let other = NewEvent { namespace: "test".to_owned(), ..warning("a", "X") };
+        let other = NewEvent { namespace: "test".to_owned(), ..warning("a", Reason::LeafExpired) };
         assert_eq!(throttle.admit(&other, at(601)), Some(0));
         assert_eq!(throttle.0.len(), MAX_ENTRIES);
     }
@@ -185,19 +186,25 @@ mod tests {
         let mut throttle = EventThrottle::default();
         let of = |certificate: &str| {
             let (pod, uid, certificate) = ("kafka-0".to_owned(), "a".to_owned(), certificate.to_owned());
-            NewEvent { regarding: InvolvedObject::Certificate { pod, uid, certificate }, ..warning("a", "LeafRenewed") }
+            NewEvent {
+                regarding: InvolvedObject::Certificate { pod, uid, certificate },
+                ..warning("a", Reason::LeafRenewed)
+            }
         };
         for (certificate, want) in [("node", Some(0)), ("client", Some(0)), ("node", None)] {
             assert_eq!(throttle.admit(&of(certificate), testing::now()), want, "{certificate}");
         }
-        assert_eq!(of("node").regarding.reference("prod"), warning("a", "LeafRenewed").regarding.reference("prod"));
+        assert_eq!(
+            of("node").regarding.reference("prod"),
+            warning("a", Reason::LeafRenewed).regarding.reference("prod")
+        );
     }
 
     #[test]
     fn event_has_the_format_of_the_api() {
         let reporter =
             EventReporter { controller: "kraftlet.dev/signer", action: "Sign", instance: "signer-0".to_owned() };
-        let object = to_json(&warning("a", "X"), 3, "kafka-0.1", &reporter, testing::now());
+        let object = to_json(&warning("a", Reason::LeafExpired), 3, "kafka-0.1", &reporter, testing::now());
         assert_eq!(object["eventTime"], "2026-11-23T12:00:00.000000Z");
         assert!(object["note"].as_str().unwrap().len() <= MAX_NOTE_BYTES);
         assert_eq!(whole_time(testing::now()), "2026-11-23T12:00:00Z");

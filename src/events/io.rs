@@ -34,7 +34,7 @@ pub async fn write_events(api: ApiClient, reporter: EventReporter, mut events: m
         };
         if !std::mem::replace(&mut is_logged, true) {
             let (namespace, name, causes) = (&event.namespace, event.regarding.name(), error_chain(&error));
-            tracing::info!(reason = error.reason(), "cannot write an Event for {namespace}/{name}: {causes}");
+            tracing::info!(reason = error.reason().name(), "cannot write an Event for {namespace}/{name}: {causes}");
         }
     }
 }

@@ -25,12 +25,13 @@ use crate::health::prestop::PrestopWait;
 use crate::health::probe::Probe;
 use crate::health::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::health::snapshot::Snapshot;
-use crate::health::text::{BoundedText, ReasonText, rfc3339};
+use crate::health::text::{BoundedText, rfc3339};
 use crate::health::watchdog::Watchdog;
 use crate::health::{metrics, page, prestop, probe, routes, status_document};
 use crate::network::http_server::io as http_server;
 use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response};
 use crate::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
+use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct AgentSockets {
@@ -176,20 +177,22 @@ fn page_response(snapshot: &Snapshot) -> HttpResponse {
 fn accept_order(server: &AgentServerState, order: Result<OrderKind, String>) -> HttpResponse {
     let kind = match order {
         Ok(kind) => kind,
-        Err(message) => return refusal_response(StatusCode::BAD_REQUEST, "OrderInvalid", message),
+        Err(message) => return refusal_response(StatusCode::BAD_REQUEST, Reason::OrderInvalid, message),
     };
     if let Some(name) = kind.certificate() {
         let snapshot = server.context.snapshots.borrow();
         if snapshot.certificates.iter().all(|one| one.name != *name) {
             let message = format!("node {} has no certificate {name}", snapshot.node.pod);
-            return refusal_response(StatusCode::NOT_FOUND, "CertificateUnknown", message);
+            return refusal_response(StatusCode::NOT_FOUND, Reason::CertificateUnknown, message);
         }
     }
     let number = server.next_order.fetch_add(1, Ordering::Relaxed);
     let (reason, message) = match server.context.orders.try_send(AcceptedOrder { number, kind }) {
         Ok(()) => return json_response(StatusCode::ACCEPTED, &OrderAcceptedBody { order: number }),
-        Err(TrySendError::Full(_)) => ("OrderLimitExceeded", "the order queue of the agent is full; try again later"),
-        Err(TrySendError::Closed(_)) => ("AgentStopping", "the agent is shutting down"),
+        Err(TrySendError::Full(_)) => {
+            (Reason::OrderLimitExceeded, "the order queue of the agent is full; try again later")
+        }
+        Err(TrySendError::Closed(_)) => (Reason::AgentStopping, "the agent is shutting down"),
     };
     refusal_response(StatusCode::SERVICE_UNAVAILABLE, reason, message)
 }
@@ -204,13 +207,13 @@ fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse
     let is_dropped = snapshot.orders.iter().any(|order| order.number > number);
     if !is_issued || is_dropped {
         let message = format!("order {number} is unknown; the agent started at {}", rfc3339(snapshot.agent.started_at));
-        return refusal_response(StatusCode::GONE, "OrderUnknown", message);
+        return refusal_response(StatusCode::GONE, Reason::OrderUnknown, message);
     }
     let order = OrderStatus {
         number,
         accepted_at: snapshot.taken_at,
         state: OrderState::Running,
-        reason: ReasonText::of("OrderAccepted"),
+        reason: Reason::OrderAccepted.into(),
         message: BoundedText::new("the order is queued and has not started yet"),
     };
     json_response(StatusCode::OK, &order)
@@ -223,8 +226,8 @@ fn resident_bytes() -> Option<u64> {
     line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
-fn refusal_response(status: StatusCode, reason: &str, message: impl fmt::Display) -> HttpResponse {
-    json_response(status, &RefusalBody { reason: reason.to_owned(), message: message.to_string() })
+fn refusal_response(status: StatusCode, reason: Reason, message: impl fmt::Display) -> HttpResponse {
+    json_response(status, &RefusalBody { reason: reason.to_string(), message: message.to_string() })
 }
 
 fn json_response(status: StatusCode, value: &impl Serialize) -> HttpResponse {

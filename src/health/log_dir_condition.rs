@@ -6,10 +6,11 @@ use std::time::{Duration, SystemTime};
 
 use crate::health::snapshot::LogDirSnapshot;
 use crate::health::text::rfc3339;
+use crate::reason::Reason;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct LogDirCondition {
-    pub reason: &'static str,
+    pub reason: Reason,
     pub message: String,
     /// When Kafka can no longer write there. A controller ends within seconds then.
     pub deadline: SystemTime,
@@ -49,10 +50,10 @@ impl FreeSpaceHistory {
     pub fn add(&mut self, path: &Path, found: &io::Result<LogDirSnapshot>, now: SystemTime) -> Option<LogDirCondition> {
         let path = path.display();
         let (reason, message, deadline) = match found {
-            Err(error) => ("LogDirUnreadable", format!("log directory {path} cannot be read: {error}"), now),
+            Err(error) => (Reason::LogDirUnreadable, format!("log directory {path} cannot be read: {error}"), now),
             Ok(found) if found.read_only => {
                 let message = format!("log directory {path} has a read-only file system, maybe after an error");
-                ("LogDirReadOnly", message, now)
+                (Reason::LogDirReadOnly, message, now)
             }
             Ok(LogDirSnapshot { free_bytes, size_bytes, .. }) => {
                 let full_at = self.full_at(*free_bytes, now);
@@ -65,7 +66,7 @@ impl FreeSpaceHistory {
                 let (free, forecast) = (free_bytes >> 20, full_at.map(forecast).unwrap_or_default());
                 let message = format!("log directory {path} has {free} MiB free, {percent} %{forecast}");
                 // A disk that does not fill up does no harm within the forecast.
-                ("LogDirNearlyFull", message, full_at.unwrap_or(now + FORECAST))
+                (Reason::LogDirNearlyFull, message, full_at.unwrap_or(now + FORECAST))
             }
         };
         Some(LogDirCondition { reason, message, deadline })
@@ -140,7 +141,7 @@ mod tests {
         let condition = record(&mut history, 14_032, HOUR).unwrap();
         let want = "log directory /data has 14032 MiB free, 14 %; at the rate of the last hours it is full at \
                     2027-01-15T23:00:00Z";
-        assert_eq!((condition.reason, condition.message.as_str()), ("LogDirNearlyFull", want));
+        assert_eq!((condition.reason.name(), condition.message.as_str()), ("LogDirNearlyFull", want));
     }
 
     #[test]
@@ -149,7 +150,7 @@ mod tests {
             [(log_dir(50_000, true), "LogDirReadOnly"), (Err(io::Error::from_raw_os_error(5)), "LogDirUnreadable")]
         {
             let condition = FreeSpaceHistory::default().add(Path::new("/data"), &found, at(0)).unwrap();
-            assert_eq!((condition.reason, condition.deadline), (want, at(0)));
+            assert_eq!((condition.reason.name(), condition.deadline), (want, at(0)));
         }
     }
 

@@ -9,8 +9,9 @@ use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
-use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, HealthCondition, RenewalSuccess, Snapshot};
+use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, HealthCondition, Snapshot};
 use crate::health::text::{BoundedText, ReasonText, rfc3339};
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodEvent {
@@ -30,11 +31,7 @@ pub enum EventType {
 /// More than a node's certificates and conditions normally cause at once.
 pub const MAX_EVENTS: usize = 16;
 
-/// Reasons that also occur while Kafka starts or stops.
-const KAFKA_RESTART_REASONS: [&str; 4] =
-    ["ListenerUnreachable", "ListenerNotResponding", "EngineReportMissing", "PeerUnreachable"];
-
-/// These reasons cause no warning for this long.
+/// Reasons that also occur while Kafka starts or stops cause no warning for this long.
 const KAFKA_RESTART_GRACE: Duration = Duration::from_secs(45);
 
 /// The Events for the difference between two snapshots, the most severe first. If there is no previous snapshot,
@@ -53,8 +50,10 @@ pub fn new_events(before: Option<&Snapshot>, now: &Snapshot) -> Vec<PodEvent> {
 }
 
 /// Whether a failure with this reason and duration may only mean that Kafka is starting or stopping.
-pub fn may_be_kafka_restart(reason: &str, lasted: Duration) -> bool {
-    lasted < KAFKA_RESTART_GRACE && KAFKA_RESTART_REASONS.contains(&reason)
+pub fn may_be_kafka_restart(reason: Reason, lasted: Duration) -> bool {
+    use Reason::{EngineReportMissing, ListenerNotResponding, ListenerUnreachable, PeerUnreachable};
+    lasted < KAFKA_RESTART_GRACE
+        && matches!(reason, ListenerUnreachable | ListenerNotResponding | EngineReportMissing | PeerUnreachable)
 }
 
 /// The Event for a renewal that has ended since `before`, if it failed or installed a new leaf.
@@ -64,18 +63,15 @@ fn renewal_event(before: Option<&Snapshot>, now: &Snapshot, certificate: &Certif
     if previous.and_then(|previous| previous.last_renewal.as_ref()) == Some(outcome) {
         return None;
     }
-    let event_type = match outcome.success() {
-        Some(RenewalSuccess::Renewed | RenewalSuccess::ListenersRenewed) if before.is_some() => EventType::Normal,
-        Some(RenewalSuccess::Renewed | RenewalSuccess::ListenersRenewed | RenewalSuccess::Verified) => return None,
-        None => {
-            let same_reason = now.conditions.iter().filter(|one| one.reason == outcome.reason);
-            let since = same_reason.map(|one| one.since).min().unwrap_or(outcome.ended_at);
-            let lasted = outcome.ended_at.duration_since(since).unwrap_or_default();
-            if may_be_kafka_restart(outcome.reason.as_str(), lasted) {
-                return None;
-            }
-            EventType::Warning
-        }
+    let same_reason = now.conditions.iter().filter(|one| one.reason == outcome.reason);
+    let since = same_reason.map(|one| one.since).min().unwrap_or(outcome.ended_at);
+    let lasted = outcome.ended_at.duration_since(since).unwrap_or_default();
+    let event_type = if outcome.has_new_leaf() && before.is_some() {
+        EventType::Normal
+    } else if outcome.is_success() || outcome.reason.known().is_some_and(|one| may_be_kafka_restart(one, lasted)) {
+        return None;
+    } else {
+        EventType::Warning
     };
     // The expiry date comes first, because a long message is truncated at its end.
     let leaf = match &certificate.installed {
@@ -101,7 +97,7 @@ fn restart_event(before: Option<&Snapshot>, now: &Snapshot) -> Option<PodEvent> 
     let (deadlines, names): (Vec<SystemTime>, Vec<&str>) = new.unzip();
     let (by, names) = (rfc3339(deadlines.into_iter().min()?), names.join(", "));
     let message = format!("Kafka must be restarted before {by}; only a restart renews the leaf of: {names}");
-    Some(warning(ReasonText::of("RestartNeeded"), message))
+    Some(warning(Reason::RestartNeeded.into(), message))
 }
 
 /// One Event for each reason of which more conditions affect the service than before.
@@ -155,14 +151,14 @@ mod tests {
 
     fn end_renewal(snapshot: &mut Snapshot, reason: &'static str, message: &str, seconds: u64) {
         let outcome = snapshot.certificates[0].last_renewal.as_mut().unwrap();
-        outcome.reason = ReasonText::of(reason);
+        outcome.reason = reason.parse::<ReasonText>().unwrap();
         outcome.message = BoundedText::new(message);
         outcome.ended_at = at(seconds);
     }
 
     fn condition(reason: &'static str, since: u64, deadline: u64) -> HealthCondition {
         HealthCondition {
-            reason: ReasonText::of(reason),
+            reason: reason.parse::<ReasonText>().unwrap(),
             message: BoundedText::new(format_args!("{reason} since {since}")),
             since: at(since),
             deadline: at(deadline),
@@ -188,12 +184,12 @@ mod tests {
             |now| {
                 now.channels.clear();
                 now.certificates[0].installed = None;
-                end_renewal(now, "SourceAway", "connection refused", 58);
-                now.conditions = vec![condition("SourceAway", 58, 58), condition("QuorumWedged", 9, 9)];
+                end_renewal(now, "SignerUnreachable", "connection refused", 58);
+                now.conditions = vec![condition("SignerUnreachable", 58, 58), condition("QuorumWedged", 9, 9)];
             },
             &[
                 (EventType::Warning, "QuorumWedged", "QuorumWedged since 9"),
-                (EventType::Warning, "SourceAway", unreachable),
+                (EventType::Warning, "SignerUnreachable", unreachable),
             ],
         );
     }

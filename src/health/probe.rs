@@ -40,6 +40,7 @@ use crate::health::text::rfc3339;
 use crate::network::http_server::io::PROBE_PATHS;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, StopFinding};
 use crate::quorum::stop::MAX_OBSERVATION_AGE;
+use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -154,20 +155,20 @@ pub fn readyz(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
 
 pub fn startupz(snapshot: &Snapshot) -> ProbeResult {
     let Some(startup) = &snapshot.startup else {
-        let message = "StorageNotObserved: the log directories have not been checked yet";
+        let message = Reason::StorageNotObserved.with_message("the log directories have not been checked yet");
         return ProbeResult { probe: "startupz", checks: vec![ProbeCheck::failed("storage", message)] };
     };
-    let not_formatted = "LogDirNotFormatted: a log directory has no meta.properties yet";
+    let not_formatted = Reason::LogDirNotFormatted.with_message("a log directory has no meta.properties yet");
     let mut all = vec![ProbeCheck::new("storage", startup.formatted, not_formatted)];
     if let Some(recovery) = startup.recovery {
         let progress = format!("{} of {} logs recovered", recovery.recovered_partitions, recovery.all_partitions);
         all.push(if recovery.recovered_partitions < recovery.all_partitions {
-            ProbeCheck::failed("recovery", format!("LogRecoveryRunning: {progress}"))
+            ProbeCheck::failed("recovery", Reason::LogRecoveryRunning.with_message(format_args!("{progress}")))
         } else {
             ProbeCheck::ok("recovery", progress)
         });
     }
-    let not_applied = "MetadataNotApplied: Kafka has not reported applied metadata yet";
+    let not_applied = Reason::MetadataNotApplied.with_message("Kafka has not reported applied metadata yet");
     all.push(ProbeCheck::new("metadata", startup.metadata_applied, not_applied));
     ProbeResult { probe: "startupz", checks: all }
 }
@@ -177,10 +178,11 @@ pub fn safe_to_stop(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     // If the clock was set back, the last check seems to be in the future. Then it counts as recent.
     let age = stop.and_then(|stop| stop.observed_at).map(|at| now.duration_since(at).unwrap_or_default());
     let mut all = vec![match age {
-        None => ProbeCheck::failed("observation", "StopCheckMissing: no stop check has run yet"),
+        None => ProbeCheck::failed("observation", Reason::StopCheckMissing.with_message("no stop check has run yet")),
         Some(age) => {
             let (seconds, most) = (age.as_secs(), MAX_OBSERVATION_AGE.as_secs());
-            let outdated = format!("StopCheckOutdated: the last stop check was {seconds} s ago; want at most {most} s");
+            let outdated = Reason::StopCheckOutdated
+                .with_message(format_args!("the last stop check was {seconds} s ago; want at most {most} s"));
             ProbeCheck::new("observation", age <= MAX_OBSERVATION_AGE, outdated)
         }
     }];
@@ -215,7 +217,10 @@ fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> Probe
         return ProbeCheck::ok("listeners", "no listener uses a certificate of this agent");
     }
     if snapshot.channels.is_empty() {
-        return ProbeCheck::failed("listeners", "ListenersNotObserved: no listener has been checked yet");
+        return ProbeCheck::failed(
+            "listeners",
+            Reason::ListenersNotObserved.with_message("no listener has been checked yet"),
+        );
     }
     let checked = snapshot.channels.iter().filter(|one| one.is_listener() && !one.certificate.as_str().is_empty());
     let results: Vec<Option<String>> = checked.map(|one| listener_failure(one, now)).collect();
@@ -228,18 +233,22 @@ fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> Probe
 fn listener_failure(channel: &ChannelSnapshot, now: SystemTime) -> Option<String> {
     let name = &channel.name;
     let Some(leaf) = channel.leaf.filter(|_| channel.status == LeafStatus::Served) else {
-        return Some(format!("ListenerNotVerified: {name} has presented no leaf since Kafka started"));
+        return Some(
+            Reason::ListenerNotVerified.with_message(format_args!("{name} has presented no leaf since Kafka started")),
+        );
     };
     let presents = format!("{name} presents leaf {}", leaf.fingerprint.short());
     match leaf.not_after {
-        None => Some(format!("LeafExpiryUnknown: {presents}, whose expiry date is unknown")),
-        Some(end) => (end <= now).then(|| format!("LeafExpired: {presents}, which expired at {:.0}", rfc3339(end))),
+        None => Some(Reason::LeafExpiryUnknown.with_message(format_args!("{presents}, whose expiry date is unknown"))),
+        Some(end) => (end <= now).then(|| {
+            Reason::LeafExpired.with_message(format_args!("{presents}, which expired at {:.0}", rfc3339(end)))
+        }),
     }
 }
 
 fn quorum(snapshot: &Snapshot, ok: bool) -> ProbeCheck {
     let message = match &snapshot.quorum {
-        None => "QuorumNotObserved: the quorum has not been observed yet".to_owned(),
+        None => Reason::QuorumNotObserved.with_message("the quorum has not been observed yet"),
         Some(quorum) if quorum.state == QuorumState::Healthy => String::new(),
         Some(quorum) => format!("{}: {}", quorum.state, quorum.message),
     };
@@ -248,7 +257,7 @@ fn quorum(snapshot: &Snapshot, ok: bool) -> ProbeCheck {
 
 fn controller(snapshot: &Snapshot) -> ProbeCheck {
     let Some(member) = &snapshot.controller else {
-        let message = "ControllerNotObserved: no leader has reported the status of this node yet";
+        let message = Reason::ControllerNotObserved.with_message("no leader has reported the status of this node yet");
         return ProbeCheck::failed("controller", message);
     };
     let ok = match member.status {
@@ -267,7 +276,10 @@ fn controller(snapshot: &Snapshot) -> ProbeCheck {
 /// A broker with outdated metadata passes with a remark, because it can still serve its clients.
 fn broker(snapshot: &Snapshot) -> ProbeCheck {
     let Some(broker) = &snapshot.broker else {
-        return ProbeCheck::failed("broker", "BrokerNotObserved: this broker has not been observed yet");
+        return ProbeCheck::failed(
+            "broker",
+            Reason::BrokerNotObserved.with_message("this broker has not been observed yet"),
+        );
     };
     let message = || format!("{}: {}", broker.status, broker.message);
     match broker.status {

@@ -20,6 +20,7 @@ use crate::health::order::{
     LOG_LEVEL_PATH, RENEW_PATH, UNBLOCK_FEATURES_PATH,
 };
 use crate::health::probe::Probe;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgentPort {
@@ -109,12 +110,12 @@ impl HostNames {
 }
 
 impl RouteRefusal {
-    pub fn status_and_reason(self) -> (StatusCode, &'static str) {
+    pub fn status_and_reason(self) -> (StatusCode, Reason) {
         match self {
-            Self::NotFound => (StatusCode::NOT_FOUND, "PathNotFound"),
-            Self::MethodNotAllowed(_) => (StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed"),
-            Self::UnknownHost => (StatusCode::MISDIRECTED_REQUEST, "HostHeaderNotAllowed"),
-            Self::FromBrowser => (StatusCode::FORBIDDEN, "BrowserRequestRejected"),
+            Self::NotFound => (StatusCode::NOT_FOUND, Reason::PathNotFound),
+            Self::MethodNotAllowed(_) => (StatusCode::METHOD_NOT_ALLOWED, Reason::MethodNotAllowed),
+            Self::UnknownHost => (StatusCode::MISDIRECTED_REQUEST, Reason::HostHeaderNotAllowed),
+            Self::FromBrowser => (StatusCode::FORBIDDEN, Reason::BrowserRequestRejected),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The snapshot: everything the agent knows at one moment, published as one value.
+//! The snapshot: the state of the agent at one moment, published as one value.
 //!
 //! The sidecar fills it. Probes, metrics, the status page and other agents read it. It contains only plain values, so
 //! its readers do not depend on the renewal code.
@@ -13,10 +13,11 @@ use crate::cluster::settings::ReloadSetting;
 use crate::health::order::OrderStatus;
 use crate::health::text::{BoundedText, ReasonText};
 use crate::kafka::node_id::NodeId;
-use crate::named_enum::{NamedEnum, named_enum};
+use crate::named_enum::named_enum;
 use crate::pki::certificate::{Certificate as X509, Fingerprint};
 use crate::quorum::json_format;
 use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, StartupProgress, StopDecision};
+use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,8 +45,8 @@ pub struct Snapshot {
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
     pub conditions: Vec<HealthCondition>,
-    pub events: Recent<AgentEvent>,
-    pub orders: Recent<OrderStatus>,
+    pub events: RecentItems<AgentEvent>,
+    pub orders: RecentItems<OrderStatus>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +108,10 @@ pub struct CertificateSnapshot {
     pub last_renewal: Option<RenewalOutcome>,
     /// Failed renewals since the last successful one.
     pub attempts: u32,
+    /// Their errors: the latest one of each reason. If a source cannot issue a leaf, later errors are those of
+    /// handshakes with the expired one.
+    #[serde(default)]
+    pub errors: RecentItems<RenewalOutcome>,
     /// The number of renewals since the agent started, by the reason they ended with.
     pub renewals_by_reason: BTreeMap<ReasonText, u64>,
     pub trust: TrustSnapshot,
@@ -158,19 +163,6 @@ pub struct RenewalOutcome {
     #[serde(default, rename = "verifyDurationMs", with = "json_format")]
     pub verify_duration: Option<Duration>,
 }
-
-/// The outcomes of a renewal that are no failure. Each prints as its reason.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RenewalSuccess {
-    /// Every channel presents the new leaf.
-    Renewed,
-    /// Every listener presents the new leaf, but other channels need a restart of Kafka.
-    ListenersRenewed,
-    /// The previous leaf was verified instead of renewed.
-    Verified,
-}
-
-named_enum!(RenewalSuccess: Renewed = "LeafRenewed", ListenersRenewed = "ListenersRenewed", Verified = "LeafVerified");
 
 /// The trust anchors of a certificate, and the progress of a CA rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -269,7 +261,7 @@ pub struct AgentEvent {
 /// The latest entries, oldest first. Those of another agent are limited as well.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<T>")]
-pub struct Recent<T>(Vec<T>);
+pub struct RecentItems<T>(Vec<T>);
 
 impl Snapshot {
     pub fn new(node: NodeInfo, agent: AgentInfo) -> Self {
@@ -289,8 +281,8 @@ impl Snapshot {
             changed_keys: None,
             log_dirs: Vec::new(),
             conditions: Vec::new(),
-            events: Recent(Vec::new()),
-            orders: Recent(Vec::new()),
+            events: RecentItems::default(),
+            orders: RecentItems::default(),
         }
     }
 
@@ -312,12 +304,12 @@ impl Snapshot {
 }
 
 impl CertificateSnapshot {
-    pub fn new(name: BoundedText, stage: ReasonText, now: SystemTime) -> Self {
+    pub fn new(name: BoundedText, now: SystemTime) -> Self {
         let trust = TrustSnapshot {
             anchors: Vec::new(),
             loaded_anchors: Vec::new(),
             needed_anchors: None,
-            stage,
+            stage: Reason::TrustAnchorsCurrent.into(),
             waits_for: Vec::new(),
             since: now,
         };
@@ -328,6 +320,7 @@ impl CertificateSnapshot {
             next_renewal_at: None,
             last_renewal: None,
             attempts: 0,
+            errors: RecentItems::default(),
             renewals_by_reason: BTreeMap::new(),
             trust,
         }
@@ -336,14 +329,21 @@ impl CertificateSnapshot {
     pub fn record_renewal(&mut self, outcome: RenewalOutcome) {
         let count = self.renewals_by_reason.entry(outcome.reason.clone()).or_default();
         *count = count.saturating_add(1);
+        self.errors.0.retain(|one| one.reason != outcome.reason && !outcome.is_success());
+        if !outcome.is_success() {
+            self.errors.push(outcome.clone());
+        }
         self.last_renewal = Some(outcome);
     }
 }
 
 impl RenewalOutcome {
-    /// `None` if the renewal has failed or must wait.
-    pub fn success(&self) -> Option<RenewalSuccess> {
-        RenewalSuccess::from_name(self.reason.as_str())
+    pub fn has_new_leaf(&self) -> bool {
+        matches!(self.reason.known(), Some(Reason::LeafRenewed | Reason::ListenersRenewed))
+    }
+
+    pub fn is_success(&self) -> bool {
+        self.has_new_leaf() || self.reason == Reason::LeafVerified
     }
 }
 
@@ -380,11 +380,8 @@ impl ChannelSnapshot {
 }
 
 impl HealthCondition {
-    /// The reason of the condition that a pod could not start again with the current settings.
-    pub const SETTINGS_REFUSED: ReasonText = ReasonText::of("SettingsRefused");
-
     /// A condition without a remedy.
-    pub fn new(reason: impl Into<ReasonText>, message: &str, since: SystemTime, deadline: SystemTime) -> Self {
+    pub fn new(reason: Reason, message: &str, since: SystemTime, deadline: SystemTime) -> Self {
         Self { reason: reason.into(), message: BoundedText::new(message), since, deadline, remedy: None }
     }
 
@@ -393,7 +390,7 @@ impl HealthCondition {
     }
 }
 
-impl<T> Recent<T> {
+impl<T> RecentItems<T> {
     /// Enough for the retries of one night.
     pub const MAX_ENTRIES: usize = 50;
 
@@ -409,7 +406,13 @@ impl<T> Recent<T> {
     }
 }
 
-impl<T> From<Vec<T>> for Recent<T> {
+impl<T> Default for RecentItems<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<T> From<Vec<T>> for RecentItems<T> {
     fn from(mut all: Vec<T>) -> Self {
         all.drain(..all.len().saturating_sub(Self::MAX_ENTRIES));
         Self(all)
@@ -433,20 +436,19 @@ mod tests {
 
     #[test]
     fn only_the_latest_entries_are_kept() {
-        let mut recent = Recent::from(Vec::from_iter(0..Recent::<usize>::MAX_ENTRIES + 7));
-        assert_eq!(recent.iter().count(), Recent::<usize>::MAX_ENTRIES);
+        let mut recent = RecentItems::from(Vec::from_iter(0..RecentItems::<usize>::MAX_ENTRIES + 7));
+        assert_eq!(recent.iter().count(), RecentItems::<usize>::MAX_ENTRIES);
         assert_eq!(recent.iter().next(), Some(&7));
         recent.push(0);
-        assert_eq!(recent.iter().count(), Recent::<usize>::MAX_ENTRIES);
+        assert_eq!(recent.iter().count(), RecentItems::<usize>::MAX_ENTRIES);
         assert_eq!(recent.iter().next(), Some(&8));
     }
 
     #[test]
     fn renewals_are_counted_by_reason() {
-        let mut certificate =
-            CertificateSnapshot::new(BoundedText::new("node"), ReasonText::of("TrustAnchorsCurrent"), at(0));
+        let mut certificate = CertificateSnapshot::new(BoundedText::new("node"), at(0));
         for (reason, count) in [("SignerUnreachable", 1), ("LeafRenewed", 1), ("SignerUnreachable", 2)] {
-            let reason = ReasonText::of(reason);
+            let reason = reason.parse::<ReasonText>().unwrap();
             certificate.record_renewal(RenewalOutcome {
                 reason: reason.clone(),
                 message: BoundedText::default(),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::health::probe::{ProbeCheck, ProbeResult};
 use crate::lock::lock;
+use crate::reason::Reason;
 
 /// Watches all loops of the agent. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -37,7 +38,8 @@ impl Watchdog {
         let check = |one: Arc<WatchedLoop>| {
             let silent = now.saturating_duration_since(*lock(&one.last_heartbeat));
             let (seconds, most) = (silent.as_secs(), one.max_interval.as_secs());
-            let stuck = format!("LoopStuck: no heartbeat for {seconds} s; want at most {most} s");
+            let stuck =
+                Reason::LoopStuck.with_message(format_args!("no heartbeat for {seconds} s; want at most {most} s"));
             ProbeCheck::new(one.name, silent <= one.max_interval, stuck)
         };
         let checks = lock(&self.0).iter().filter_map(Weak::upgrade).map(check).collect();

@@ -323,7 +323,7 @@ mod tests {
         let leaf = ca.sign(valid_now(testing::leaf_params("node", &["a"])));
         let provisioner = provisioner(home.path());
         let failure = provisioner.fetch_and_check().unwrap_err();
-        assert_eq!((failure.exit(), failure.reason()), (Exit::Retryable, "FileMissing"));
+        assert_eq!((failure.exit(), failure.reason().name()), (Exit::Retryable, "FileMissing"));
         let anchors = [ca.certificate.clone()];
         let bundle = CertificateBundle::new(leaf.private_key(), leaf.certificate, Vec::new(), anchors);
         disk_io::apply(&provisioner.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
@@ -338,7 +338,7 @@ mod tests {
         let provisioner = provisioner(home.path());
         let check = |want| {
             let failure = provisioner.fetch_and_check().unwrap_err();
-            assert_eq!((failure.exit(), failure.reason()), want);
+            assert_eq!((failure.exit(), failure.reason().name()), want);
         };
         check((Exit::Retryable, "FileMissing"));
         disk_io::apply([&DiskStep::replace(home.path().join("tls.crt"), "no certificate", 0o600)]).unwrap();

@@ -6,6 +6,7 @@ use crate::cluster::{io as cluster_io, ssl_engine};
 use crate::disk::step::DiskStep;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs::NodeInputs;
+use crate::reason::Reason;
 
 /// The jar has about 20 kB. A larger file than this is not kraftlet's jar.
 const MAX_JAR_BYTES: usize = 512 * 1024;
@@ -34,10 +35,10 @@ pub fn steps(inputs: &NodeInputs, source: &Path) -> Result<Vec<DiskStep>, Comman
                       set `reload: adminApi`";
         CommandError::new(Exit::ActionRequired, reason, format!("{message}; {advice}"))
     };
-    let bytes = cluster_io::read(source).map_err(|error| failure("EngineJarUnreadable", error_chain(&error)))?;
+    let bytes = cluster_io::read(source).map_err(|error| failure(Reason::EngineJarUnreadable, error_chain(&error)))?;
     if bytes.len() > MAX_JAR_BYTES || !bytes.starts_with(JAR_MAGIC) {
         let found = format!("{} is not the jar of kraftlet's engine", source.display());
-        return Err(failure("EngineJarInvalid", found));
+        return Err(failure(Reason::EngineJarInvalid, found));
     }
     Ok(vec![
         DiskStep::CreateDir { path: ssl_engine::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },

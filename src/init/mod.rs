@@ -22,6 +22,7 @@ use crate::init::certificates::{CertificateProvisioner, CheckedCertificate};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
+use crate::reason::Reason;
 use crate::storage::file_names::META_PROPERTIES;
 use crate::storage::plan::{LogDirOutcome, PlannedLogDir, StoragePlan};
 
@@ -128,7 +129,7 @@ fn successes<T>(results: impl IntoIterator<Item = Result<T, CommandError>>, erro
 pub fn lock(run_folder: &Path) -> Result<Flock<File>, CommandError> {
     disk_io::lock_dir(run_folder).map_err(disk_error)?.ok_or_else(|| {
         let message = format!("another kraftlet process is using {}", run_folder.display());
-        CommandError::new(Exit::Retryable, "RunFolderLocked", message)
+        CommandError::new(Exit::Retryable, Reason::RunFolderLocked, message)
     })
 }
 
@@ -142,7 +143,7 @@ fn check_still_unformatted(plan: &StoragePlan) -> Result<(), CommandError> {
     let Some(dir) = plan.directories.iter().find(is_formatted) else { return Ok(()) };
     let path = dir.path.display();
     let message = format!("another process has formatted log directory {path} since this one has started");
-    Err(CommandError::new(Exit::Retryable, "StorageRefused", message))
+    Err(CommandError::new(Exit::Retryable, Reason::StorageRefused, message))
 }
 
 fn disk_error(error: DiskError) -> CommandError {

@@ -22,6 +22,7 @@ use crate::program;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs;
 use crate::program::inputs::NodeInputs;
+use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::empty_disk::{QuorumQueryError, QuorumQueryResponse};
 use crate::storage::observed::ObservedStorage;
@@ -126,7 +127,7 @@ pub fn plan_with_responses(
     let fresh_id = || ids.next().expect("there is an id for each directory");
     plan::plan(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
         let failures = refusals.iter().map(CommandError::from_reported);
-        let refused = || CommandError::new(Exit::ActionRequired, "StorageRefused", "the storage cannot be used");
+        let refused = || CommandError::new(Exit::ActionRequired, Reason::StorageRefused, "the storage cannot be used");
         failures.reduce(CommandError::combine).unwrap_or_else(refused)
     })
 }
@@ -137,7 +138,7 @@ fn bootstrap_records(inputs: &NodeInputs) -> Result<Vec<MetadataRecord>, Command
     let mut records = features::feature_levels(cluster.metadata_version);
     for user in &cluster.settings.scram_users {
         let mechanism = user.mechanism.to_string().parse::<ScramMechanism>();
-        let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, "SettingsInvalid", error))?;
+        let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))?;
         let password = inputs::read_password(user.password_file.as_ref())?;
         let salt = scram::deterministic_salt(&cluster.cluster_id, mechanism, &user.name);
         let credential = ScramCredential::derive(mechanism, &user.name, password.as_bytes(), &salt, user.iterations)

@@ -23,6 +23,7 @@ use crate::inject::kafka_container::{
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{agent_containers, annotations, injection_request, plan, scale};
+use crate::reason::Reason;
 
 /// The settings in a ConfigMap, or why no pod can use them.
 pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;
@@ -89,7 +90,7 @@ pub fn plan_attached(request: &AdmissionRequest, attach: &AttachRequest, config:
 pub fn settings_missing(namespace: &str, name: &str) -> InjectionRefusal {
     let place = if namespace.is_empty() { String::new() } else { format!(" in namespace {namespace}") };
     let message = format!("there is no ConfigMap {name}{place} with the settings under the key {SETTINGS_KEY}");
-    InjectionRefusal::new("SettingsMissing", message)
+    InjectionRefusal::new(Reason::SettingsMissing, message)
 }
 
 pub fn settings_text(config_map: &Value) -> Option<&str> {
@@ -100,11 +101,11 @@ pub fn parse_settings(config_map: &Value) -> SettingsResult {
     let name = object_name(config_map);
     let Some(yaml) = settings_text(config_map) else {
         let message = format!("ConfigMap {name} has no key {SETTINGS_KEY}; want the settings there");
-        return Err(InjectionRefusal::new("SettingsMissing", message));
+        return Err(InjectionRefusal::new(Reason::SettingsMissing, message));
     };
     // The text of the settings is not in the message, because it may contain a password.
     let parsed = parse::parse(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
-    parsed.map_err(|error| InjectionRefusal::new("SettingsInvalid", error.without_snippets()))
+    parsed.map_err(|error| InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets()))
 }
 
 /// Checks settings. Values that are already stored on the disks cannot change from those `before`, if there are any.
@@ -114,7 +115,7 @@ fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRef
     if now.cluster_id != before.cluster_id {
         let change = format!("clusterId would change from {} to {}", before.cluster_id, now.cluster_id);
         let message = format!("{change}; it is written on every disk and can never change");
-        return Err(InjectionRefusal::new("ClusterIdChanged", message));
+        return Err(InjectionRefusal::new(Reason::ClusterIdChanged, message));
     }
     let first_node_id = |pool: &Pool| pool.nodes().next().map_or_else(String::new, |(_, id)| id.to_string());
     for pool in &before.pools {
@@ -124,13 +125,13 @@ fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRef
         if first != changed {
             let change = format!("pool {set}: the first node id would change from {first} to {changed}");
             return Err(InjectionRefusal::new(
-                "NodeIdsChanged",
+                Reason::NodeIdsChanged,
                 format!("{change}; node ids are written on the disks"),
             ));
         }
     }
-    let (reason, accept) = ("QuorumTypeChanged", annotations::ACCEPT);
-    let is_accepted = annotation_lists(config_map, accept, reason);
+    let (reason, accept) = (Reason::QuorumTypeChanged, annotations::ACCEPT);
+    let is_accepted = annotation_lists(config_map, accept, reason.name());
     if before.quorum == QuorumVoters::Static && now.quorum != QuorumVoters::Static && !is_accepted {
         let message = format!(
             "quorum.type would change, and the controllers of a static quorum would lose their votes at their next \
@@ -169,7 +170,7 @@ fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal>
         return Ok(());
     };
     let message = format!("{message}. If the cluster has never run, delete the ConfigMap and create it again");
-    Err(InjectionRefusal::new("VotersChanged", message))
+    Err(InjectionRefusal::new(Reason::VotersChanged, message))
 }
 
 /// The ordinals of the controllers in each StatefulSet. There may be ten thousand, so their names are not compared.
@@ -195,7 +196,7 @@ pub fn plan_template(set: &Value, namespace: Option<&str>, cluster: &Cluster, co
         // In a dynamic quorum the settings shrink first: the surplus pods run until they are no voters.
         if replicas > wanted && pool.roles.is_controller() && cluster.quorum == QuorumVoters::Static {
             let message = format!("{differs}; the settings determine the voters, so change the settings first");
-            return Err(InjectionRefusal::new("ReplicasMismatch", message));
+            return Err(InjectionRefusal::new(Reason::ReplicasMismatch, message));
         }
         plan.warnings.push(differs);
     }

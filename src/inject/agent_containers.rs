@@ -15,6 +15,7 @@ use crate::inject::mount::AgentMounts;
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{annotations, entry_point, mount};
 use crate::kubernetes::io::SERVICE_ACCOUNT_DIR;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InjectionConfig {
@@ -171,18 +172,21 @@ fn pod_certificate(
     let name = &certificate.name;
     let refused = |reason, problem: &str| InjectionRefusal::new(reason, format!("certificate {name}: {problem}"));
     let key_type = certificate.key_algorithm.pod_certificate_key_type().ok_or_else(|| {
-        refused("KeyAlgorithmUnsupported", "the kubelet does not create RSA keys of 2048 bits; want at least rsa-3072")
+        refused(
+            Reason::KeyAlgorithmUnsupported,
+            "the kubelet does not create RSA keys of 2048 bits; want at least rsa-3072",
+        )
     })?;
     let namespace = cluster.settings.namespace.as_deref().or(namespace).ok_or_else(|| {
         let problem = "the trust anchors of a pod certificate depend on the namespace, which is unknown; want \
                        `namespace` in the settings";
-        refused("NamespaceUnknown", problem)
+        refused(Reason::NamespaceUnknown, problem)
     })?;
     let seconds = certificate.lifetime.as_secs();
     // The range of `maxExpirationSeconds` (KEP-4317).
     if !(3600..=7_862_400).contains(&seconds) {
         let problem = format!("lifetime of {seconds} s; want 1h to 91d for a pod certificate");
-        return Err(refused("CertificateLifetimeOutOfRange", &problem));
+        return Err(refused(Reason::CertificateLifetimeOutOfRange, &problem));
     }
     let trust_bundle = annotations::trust_bundle_name(signer_name, namespace, &cluster.settings.name);
     Ok(json!({"defaultMode": 0o440, "sources": [

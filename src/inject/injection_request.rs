@@ -8,6 +8,7 @@ use crate::inject::kafka_container::{annotation, list};
 use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::kafka::version::KafkaVersion;
 use crate::pod::name::is_dns_name;
+use crate::reason::Reason;
 
 /// With `Manage`, kraftlet configures Kafka, with the settings in the ConfigMap `cluster`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +84,7 @@ fn check_lists(spec: Option<&Value>) -> Result<(), InjectionRefusal> {
         containers.flat_map(|one| ["volumeMounts", "ports", "envFrom"].map(|name| (name, list(Some(one), name).len())));
     if let Some((name, count)) = of_pod.into_iter().chain(of_containers).find(|(_, count)| *count > MAX_ITEMS) {
         let message = format!("the pod has {count} {name}; want at most {MAX_ITEMS}");
-        return Err(InjectionRefusal::new("PodTooLarge", message));
+        return Err(InjectionRefusal::new(Reason::PodTooLarge, message));
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use crate::inject::kafka_container::{KafkaContainer, text};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::{agent_containers, annotations, mount};
+use crate::reason::Reason;
 
 pub const CLASS_PATH: &str = "CLASSPATH";
 
@@ -27,7 +28,7 @@ pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), I
         kafka.patch.set(&kafka.pointer, "command", json!([kafka.start_script()?, properties]));
     } else if !command.iter().any(|word| word.as_str().is_some_and(|word| word.contains(&properties))) {
         let problem = format!("its command does not name {properties}, which Kafka must be started with");
-        kafka.refuse_unless_accepted("CommandMismatch", format!("container {}: {problem}", kafka.name))?;
+        kafka.refuse_unless_accepted(Reason::CommandMismatch, format!("container {}: {problem}", kafka.name))?;
     }
     if cluster.settings.reload == ReloadSetting::Engine {
         // The kubelet creates this folder in the volume if `init` has not.
@@ -124,7 +125,7 @@ fn add_engine_to_class_path(kafka: &mut KafkaContainer<'_>, run_folder: &str) ->
             let problem = format!("{CLASS_PATH} has a valueFrom, so {jar} cannot be added to it");
             let want = "want a plain value, or `reload: adminApi` in the settings";
             let message = format!("container {}: {problem}; {want}", kafka.name);
-            return Err(InjectionRefusal::new("ClassPathUnsupported", message));
+            return Err(InjectionRefusal::new(Reason::ClassPathUnsupported, message));
         }
     }
     Ok(())

@@ -7,6 +7,7 @@ use crate::inject::image_profile::ImageProfile;
 use crate::inject::pod_patch::PodPatch;
 use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::pod::name::is_dns_name;
+use crate::reason::Reason;
 
 /// Kafka's container in a Pod or a pod template (an object with `metadata` and `spec`), as it was found.
 #[derive(Debug, Clone)]
@@ -42,7 +43,7 @@ impl<'a> KafkaContainer<'a> {
             let name = quoted(annotation(pod, annotations::CONTAINER).unwrap_or(KAFKA_CONTAINER));
             let advice = format!("name Kafka's container with the annotation {}", annotations::CONTAINER);
             let message = format!("the pod has no container {name}, only [{names}]; {advice}");
-            return Err(InjectionRefusal::new("ContainerNotFound", message));
+            return Err(InjectionRefusal::new(Reason::ContainerNotFound, message));
         };
         let profile = match annotation(pod, annotations::IMAGE_PROFILE) {
             Some(name) => Some(name.parse().map_err(|want: String| {
@@ -79,7 +80,7 @@ impl<'a> KafkaContainer<'a> {
         let gid = of(spec, "fsGroup").or_else(|| value("runAsGroup")).or(of_image);
         if uid == 0 {
             let message = format!("container {} runs as root; want a `runAsUser` above 0", self.name);
-            return Err(InjectionRefusal::new("ContainerRunsAsRoot", message));
+            return Err(InjectionRefusal::new(Reason::ContainerRunsAsRoot, message));
         }
         Ok((uid, gid.unwrap_or(uid)))
     }
@@ -95,9 +96,9 @@ impl<'a> KafkaContainer<'a> {
     }
 
     /// Only a warning if the pod's annotation accepts the reason, or if the pod was injected, and so has run like this.
-    pub fn refuse_unless_accepted(&mut self, reason: &'static str, message: String) -> Result<(), InjectionRefusal> {
+    pub fn refuse_unless_accepted(&mut self, reason: Reason, message: String) -> Result<(), InjectionRefusal> {
         let was_injected = annotation(self.patch.pod, annotations::INJECTED).is_some();
-        if was_injected || annotation_lists(self.patch.pod, annotations::ACCEPT, reason) {
+        if was_injected || annotation_lists(self.patch.pod, annotations::ACCEPT, reason.name()) {
             // The message may contain a long name from the pod, and a refusal limits its length.
             self.patch.warnings.push(InjectionRefusal::new(reason, message).to_string());
             return Ok(());
@@ -123,7 +124,7 @@ impl<'a> KafkaContainer<'a> {
         let image = quoted(text(self.container, "image").unwrap_or_default());
         let problem = format!("the image {image} has no known profile, so {what} is unknown");
         let advice = format!("{instead}, or set the annotation {}", annotations::IMAGE_PROFILE);
-        InjectionRefusal::new("ImageUnknown", format!("container {}: {problem}; {advice}", self.name))
+        InjectionRefusal::new(Reason::ImageUnknown, format!("container {}: {problem}; {advice}", self.name))
     }
 }
 
@@ -222,7 +223,7 @@ mod tests {
             "spec": {"containers": [{"name": "kafka"}]}
         });
         let mut kafka = KafkaContainer::find(&pod).unwrap();
-        kafka.refuse_unless_accepted("DiskEphemeral", "v".repeat(1_000_000)).unwrap();
+        kafka.refuse_unless_accepted(Reason::DiskEphemeral, "v".repeat(1_000_000)).unwrap();
         let lengths: Vec<usize> = kafka.patch.warnings.iter().map(String::len).collect();
         assert_eq!(lengths, [4096]);
     }

@@ -16,6 +16,7 @@ use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::yaml::{edit, remove, tree};
 use crate::inject::{admission, annotations, injection_request, plan, removal};
+use crate::reason::Reason;
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -79,7 +80,7 @@ fn plan_files<T>(files: &[&str], inputs: &ManifestInputs, plan: DocumentPlan<T>)
             if let Err(error) = &document.value {
                 // Other documents that cannot be read here are kept: kubectl may be able to read them.
                 if document.text.contains(annotations::INJECT) {
-                    refused.push(InjectionRefusal::new("ManifestInvalid", error.to_string()));
+                    refused.push(InjectionRefusal::new(Reason::ManifestInvalid, error.to_string()));
                 }
                 if document.text.contains(annotations::SETTINGS_KEY) {
                     let problem = "cannot be read, so no settings are taken from it";
@@ -171,7 +172,7 @@ impl<'a> ManifestDocument<'a> {
             };
             warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
             let edited = edit::apply(&text, &root, &plan.operations);
-            text = edited.map_err(|error| object.refusal("ManifestInvalid", error))?;
+            text = edited.map_err(|error| object.refusal(Reason::ManifestInvalid, error))?;
         }
         Ok(text)
     }
@@ -186,7 +187,7 @@ impl<'a> ManifestDocument<'a> {
             let remove = |text: String, pointer: &String| remove::remove(&text, &format!("{root}{pointer}"));
             let edited = edit::apply(&text, &root, &plan.operations);
             let edited = edited.and_then(|text| plan.removed.iter().try_fold(text, remove));
-            text = edited.map_err(|error| object.refusal("ManifestInvalid", error))?;
+            text = edited.map_err(|error| object.refusal(Reason::ManifestInvalid, error))?;
         }
         Ok(text)
     }
@@ -199,7 +200,7 @@ impl ManifestObject<'_> {
         format!("{} {name}: {message}", text(self.value, "kind").unwrap_or("object"))
     }
 
-    fn refusal(&self, reason: &'static str, message: impl Display) -> InjectionRefusal {
+    fn refusal(&self, reason: Reason, message: impl Display) -> InjectionRefusal {
         InjectionRefusal::new(reason, self.about(message))
     }
 
@@ -247,7 +248,7 @@ impl ManifestObject<'_> {
         let namespace = context.namespace(self.value).to_owned();
         if namespace.is_empty() {
             let message = self.about("a policy is for the pods of one namespace; want --namespace");
-            return Err(InjectionRefusal::new("NamespaceUnknown", message));
+            return Err(InjectionRefusal::new(Reason::NamespaceUnknown, message));
         }
         let kafka = KafkaContainer::find(self.value.pointer("/spec/template").unwrap_or(&Value::Null))?;
         let stateful_set = object_name(self.value).to_owned();

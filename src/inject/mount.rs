@@ -9,6 +9,7 @@ use crate::cluster::model::Cluster;
 use crate::cluster::source::ConfiguredSource;
 use crate::inject::kafka_container::{KafkaContainer, text};
 use crate::inject::refusal::InjectionRefusal;
+use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct AgentMounts {
@@ -44,7 +45,7 @@ impl AgentMounts {
             let logs = format!("container {} keeps Kafka's logs on the volume {volume}", kafka.name);
             let message = format!("{logs}, an {kind}: they are deleted with the pod");
             if is_formed_voter {
-                kafka.refuse_unless_accepted("DiskEphemeral", message)?;
+                kafka.refuse_unless_accepted(Reason::DiskEphemeral, message)?;
             } else {
                 kafka.patch.warnings.push(message);
             }
@@ -93,11 +94,14 @@ fn add_mounts<'a>(
         let Some(mount) = mount else {
             let Some(what) = what else { continue };
             let message = format!("container {} has no mount for {path}, {what}", kafka.name);
-            return Err(InjectionRefusal::new("MountMissing", message));
+            return Err(InjectionRefusal::new(Reason::MountMissing, message));
         };
         if mount.get("subPathExpr").is_some() {
             let problem = format!("the mount of {path} has a `subPathExpr`, which cannot be used in another container");
-            return Err(InjectionRefusal::new("MountUnsupported", format!("container {}: {problem}", kafka.name)));
+            return Err(InjectionRefusal::new(
+                Reason::MountUnsupported,
+                format!("container {}: {problem}", kafka.name),
+            ));
         }
         if added.insert(ptr::from_ref(mount)) {
             mounts.push(mount);
@@ -170,7 +174,7 @@ mod tests {
         let mounts = json!([{"name": "data", "mountPath": "/var/lib/kafka/data"}, {"name": "ca", "mountPath": folder}]);
         let pod = json!({"spec": {"containers": [{"name": "kafka", "volumeMounts": mounts}]}});
         let mounts = AgentMounts::of(&KafkaContainer::find(&pod).unwrap(), &cluster);
-        let mounts = mounts.map_err(|refusal| refusal.reason())?;
+        let mounts = mounts.map_err(|refusal| refusal.reason().name())?;
         Ok(mounts.for_init().filter_map(|mount| text(&mount, "mountPath").map(str::to_owned)).collect())
     }
 

@@ -13,6 +13,7 @@ use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::inject::{agent_containers, annotations, entry_point, injection_request, kafka_changes, repair};
+use crate::reason::Reason;
 
 /// The changes for a pod, and warnings for its owner.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -43,7 +44,7 @@ impl<'a> ControllingOwner<'a> {
         let name = owner.and_then(|owner| text(owner, "name")).ok_or_else(|| {
             let message = "the pod has no controlling owner, whose name determines the Kafka node; want a \
                            StatefulSet, or another owner with pods <name>-<ordinal>";
-            InjectionRefusal::new("PodOwnerMissing", message)
+            InjectionRefusal::new(Reason::PodOwnerMissing, message)
         })?;
         Ok(Self { name, service: pod.pointer("/spec/subdomain").and_then(Value::as_str), namespace })
     }
@@ -63,16 +64,16 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
         let found = format!("StatefulSet {} has serviceName {}", set.name, quoted(service));
         let message =
             format!("{found}; the settings have {:?}, so the names of its pods would not resolve", pool.service);
-        return Err(InjectionRefusal::new("ServiceNameMismatch", message));
+        return Err(InjectionRefusal::new(Reason::ServiceNameMismatch, message));
     }
     if settings.run_folder.contains('{') {
         let found = &settings.run_folder;
         let message = format!("runFolder in the settings is {found:?}; want one path for all pods, without braces");
-        return Err(InjectionRefusal::new("SettingsInvalid", message));
+        return Err(InjectionRefusal::new(Reason::SettingsInvalid, message));
     }
     let environment = entry_point::environment(kafka.list("env"));
     entry_point::property_lines(&environment, profile, cluster).map_err(|findings| {
-        InjectionRefusal::new("PropertiesInvalid", format!("container {name}: {}", findings.join("; ")))
+        InjectionRefusal::new(Reason::PropertiesInvalid, format!("container {name}: {}", findings.join("; ")))
     })?;
     let (_, group) = kafka.user()?;
     check_secrets(&kafka, cluster)?;
@@ -91,7 +92,7 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     kafka_changes::add_probe_and_hook(&mut kafka, &settings.agent, grace);
     if agent_containers::needs_signer(cluster) && config.signer_ca.is_none() {
         let message = "the settings have certificates from the signer, whose CA is unknown; install the signer first";
-        return Err(InjectionRefusal::new("SignerCaMissing", message));
+        return Err(InjectionRefusal::new(Reason::SignerCaMissing, message));
     }
     let containers = agent_containers::init_and_sidecar(&kafka, cluster, own_mounts, &kafka_mounts, config)?;
     add_items(&mut kafka.patch, "initContainers", containers);
@@ -135,7 +136,7 @@ pub fn pool<'a>(set: &str, cluster: &'a Cluster) -> Result<&'a Pool, InjectionRe
     cluster.pools.iter().find(|pool| pool.stateful_set == set).ok_or_else(|| {
         let pools = cluster.pool_names();
         let message = format!("StatefulSet {set} has no pool in the settings; they have pools for {pools}");
-        InjectionRefusal::new("StatefulSetUnknown", message)
+        InjectionRefusal::new(Reason::StatefulSetUnknown, message)
     })
 }
 
@@ -150,7 +151,7 @@ fn check_secrets(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), In
                 "certificate {name}: the settings take it from the Secret {secret}, which the pod does not allow; want \
                  the annotation {list}: {secret}"
             );
-            return Err(InjectionRefusal::new("SecretNotAllowed", message));
+            return Err(InjectionRefusal::new(Reason::SecretNotAllowed, message));
         }
     }
     Ok(())
@@ -173,7 +174,10 @@ fn add_cluster_label(patch: &mut PodPatch<'_>, cluster: &str) -> Result<(), Inje
         Some(found) if found == cluster => {}
         Some(found) => {
             let want = format!("want {cluster:?}, the name of the cluster, or no such label");
-            return Err(InjectionRefusal::new("LabelMismatch", format!("label {label} is {}; {want}", quoted(found))));
+            return Err(InjectionRefusal::new(
+                Reason::LabelMismatch,
+                format!("label {label} is {}; {want}", quoted(found)),
+            ));
         }
     }
     Ok(())

@@ -1,10 +1,12 @@
 //! Why a pod cannot be injected. Each message has to be clear by itself: for a denied pod, it is the only output.
 
+use crate::reason::Reason;
+
 /// A Pod, a StatefulSet or settings that are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct InjectionRefusal {
-    reason: &'static str,
+    reason: Reason,
     message: String,
 }
 
@@ -18,7 +20,7 @@ pub fn quoted(value: &str) -> String {
 
 impl InjectionRefusal {
     /// `reason` is for logs, Events and metrics.
-    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
+    pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         let mut message = message.into();
         if message.len() > MAX_MESSAGE_BYTES {
             message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
@@ -28,10 +30,10 @@ impl InjectionRefusal {
     }
 
     pub fn invalid_annotation(name: &str, found: &str, want: &str) -> Self {
-        Self::new("AnnotationInvalid", format!("annotation {name}: {}; want {want}", quoted(found)))
+        Self::new(Reason::AnnotationInvalid, format!("annotation {name}: {}; want {want}", quoted(found)))
     }
 
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         self.reason
     }
 }

@@ -12,6 +12,7 @@ use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation_lists, lists, object_name};
 use crate::inject::refusal::InjectionRefusal;
 use crate::pod::name::is_dns_name;
+use crate::reason::Reason;
 
 /// The annotations of a StatefulSet that decide on a change of its subresource `scale`, which has none. The webhook
 /// reads the StatefulSets of all tenants, so it skips everything else.
@@ -49,7 +50,7 @@ struct ScaledAnnotations {
     accept: Option<String>,
 }
 
-const REASON: &str = "ReplicasBelowSettings";
+const REASON: Reason = Reason::ReplicasBelowSettings;
 
 impl ScaledStatefulSet {
     /// The ConfigMap with the settings to [`check`] against; `None` if kraftlet does not configure the pods, or if the
@@ -57,7 +58,7 @@ impl ScaledStatefulSet {
     pub fn into_config_map(self) -> Option<String> {
         let pod = self.spec.template.metadata.annotations;
         let is_managed = pod.inject.as_deref() == Some("true") && pod.mode.as_deref() != Some("attach");
-        let is_accepted = self.metadata.annotations.accept.is_some_and(|reasons| lists(&reasons, REASON));
+        let is_accepted = self.metadata.annotations.accept.is_some_and(|reasons| lists(&reasons, REASON.name()));
         pod.cluster.filter(|name| is_managed && !is_accepted && is_dns_name(name))
     }
 }
@@ -72,7 +73,7 @@ pub fn check(request: &AdmissionRequest, cluster: &Cluster) -> Result<(), Inject
     let pool = cluster.settings.pools.iter().find(|pool| pool.stateful_set == name);
     let wanted = pool.map_or(0, |pool| u64::from(pool.replicas));
     let accept = annotations::ACCEPT;
-    if after >= before.min(wanted) || annotation_lists(&request.object, accept, REASON) {
+    if after >= before.min(wanted) || annotation_lists(&request.object, accept, REASON.name()) {
         return Ok(());
     }
     let message = format!(

@@ -12,6 +12,7 @@ use crate::kafka::metadata_records::{ControlRecord, InitialVoter, MetadataRecord
 use crate::kafka::record_batch::{BatchKind, Record, RecordBatch, RecordBatchError};
 use crate::kafka::wire::WireReader;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// The file with the bootstrap records up to Kafka 4.3, in every log directory.
 pub const BOOTSTRAP_CHECKPOINT: &str = "bootstrap.checkpoint";
@@ -71,7 +72,7 @@ pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, ReportedError> {
     // The disk was full, or the file was copied incompletely.
     let truncated = || {
         let defect = format!("is cut off at byte {}: it does not end in a snapshot footer", bytes.len());
-        ReportedError::new("CheckpointTruncated", format!("the checkpoint {defect}"))
+        ReportedError::new(Reason::CheckpointTruncated, format!("the checkpoint {defect}"))
     };
     let mut checkpoint = Checkpoint::default();
     let mut stage = CheckpointStage::BeforeHeader;
@@ -108,11 +109,11 @@ pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, ReportedError> {
 }
 
 fn corrupt(defect: impl fmt::Display) -> ReportedError {
-    ReportedError::new("CheckpointCorrupt", format!("the checkpoint {defect}"))
+    ReportedError::new(Reason::CheckpointCorrupt, format!("the checkpoint {defect}"))
 }
 
 fn newer(error: &dyn Error) -> ReportedError {
-    ReportedError::new("CheckpointFromNewerKafka", "the checkpoint is from a newer Kafka").with_source(error)
+    ReportedError::new(Reason::CheckpointFromNewerKafka, "the checkpoint is from a newer Kafka").with_source(error)
 }
 
 fn encode(controls: &[ControlRecord], records: &[MetadataRecord], now_ms: i64) -> Vec<u8> {
@@ -319,7 +320,7 @@ mod tests {
             (encode_bootstrap_checkpoint(&[newer_type], 5), "ok"),
         ] {
             let got = decode_checkpoint(&bytes);
-            assert_eq!(got.map_or_else(|error| error.reason(), |_| "ok"), want, "{} bytes", bytes.len());
+            assert_eq!(got.map_or_else(|error| error.reason().name(), |_| "ok"), want, "{} bytes", bytes.len());
         }
     }
 

@@ -6,6 +6,7 @@ use crate::kafka::requests::{ErrorCode, ResponseError};
 use crate::network::dial_error::DialError;
 use crate::pki::handshake::PresentedCertificates;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
@@ -27,11 +28,11 @@ pub enum ConnectionError {
 }
 
 impl ConnectionError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
             Self::Dial(error) => error.reason(),
-            Self::Tls { .. } => "TlsHandshakeFailed",
-            Self::ResponseTimedOut { .. } | Self::ConnectionClosed { .. } => "PeerNotResponding",
+            Self::Tls { .. } => Reason::TlsHandshakeFailed,
+            Self::ResponseTimedOut { .. } | Self::ConnectionClosed { .. } => Reason::PeerNotResponding,
             Self::Other(error) => error.reason(),
             Self::Response { source, .. } => source.reason(),
         }

@@ -32,6 +32,7 @@ use crate::kafka::{configs, raft_voters, reassignments, registrations, requests,
 use crate::network::io::{ByteStream, connect_tcp};
 use crate::pki::handshake::PresentedCertificates;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 pub struct KafkaConnection {
     address: String,
@@ -227,7 +228,7 @@ impl KafkaConnection {
     async fn require_common_version(&mut self, api: KafkaApi) -> Result<KafkaApi, ConnectionError> {
         self.common_version(api).await?.ok_or_else(|| {
             let want = "want a listener of the right role, in KRaft mode";
-            self.peer_error("PeerResponseInvalid", format!("does not support {}; {want}", api.name))
+            self.peer_error(Reason::PeerResponseInvalid, format!("does not support {}; {want}", api.name))
         })
     }
 
@@ -254,7 +255,7 @@ impl KafkaConnection {
         let enabled = self.send_request(KafkaApi::SASL_HANDSHAKE, request, sasl::decode_sasl_handshake).await?;
         if let Some(enabled) = enabled {
             let defect = format!("does not accept SASL mechanism {mechanism}; it accepts {enabled}");
-            return Err(self.peer_error("SaslMechanismNotEnabled", defect));
+            return Err(self.peer_error(Reason::SaslMechanismNotEnabled, defect));
         }
         match mechanism {
             LoginMechanism::Plain => self.authenticate(login, &sasl::plain_message(login)).await.map(drop),
@@ -285,7 +286,7 @@ impl KafkaConnection {
         ConnectionError::Other(error.context(message))
     }
 
-    fn peer_error(&self, reason: &'static str, defect: impl fmt::Display) -> ConnectionError {
+    fn peer_error(&self, reason: Reason, defect: impl fmt::Display) -> ConnectionError {
         ConnectionError::Other(ReportedError::new(reason, format!("{} {defect}", self.address)))
     }
 
@@ -322,12 +323,12 @@ impl KafkaConnection {
         }
         // A TLS alert begins with 21 and major version 3. As a length that would be 337 MB.
         if length.starts_with(&[21, 3]) {
-            return Err(self.peer_error("TlsHandshakeFailed", "requires TLS; the connection was without TLS"));
+            return Err(self.peer_error(Reason::TlsHandshakeFailed, "requires TLS; the connection was without TLS"));
         }
         let length = u32::from_be_bytes(length) as usize;
         if length > MAX_RESPONSE_BYTES {
             let defect = format!("announces a response of {length} bytes; want at most {MAX_RESPONSE_BYTES}");
-            return Err(self.peer_error("PeerResponseInvalid", defect));
+            return Err(self.peer_error(Reason::PeerResponseInvalid, defect));
         }
         let mut response = vec![0; length];
         self.stream.read_exact(&mut response).await.map_err(|error| self.stream_error(error))?;
@@ -371,7 +372,7 @@ fn random_bytes<const N: usize>() -> Result<[u8; N], ReportedError> {
 }
 
 fn no_random_numbers() -> ReportedError {
-    ReportedError::new("RandomNumbersUnavailable", "the operating system provides no random numbers")
+    ReportedError::new(Reason::RandomNumbersUnavailable, "the operating system provides no random numbers")
 }
 
 #[cfg(test)]

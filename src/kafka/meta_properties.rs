@@ -11,6 +11,7 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::properties;
 use crate::kafka::uuid::Uuid;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaProperties {
@@ -25,7 +26,7 @@ impl MetaProperties {
     /// Like Kafka, uses the last value of a duplicate key.
     pub fn decode(bytes: &[u8]) -> Result<Self, ReportedError> {
         let error = |reason, defect: &str| ReportedError::new(reason, format!("meta.properties {defect}"));
-        let invalid = |defect: &str| error("MetaPropertiesInvalid", defect);
+        let invalid = |defect: &str| error(Reason::MetaPropertiesInvalid, defect);
         let pairs =
             properties::parse(bytes).map_err(|error| invalid("is not a valid properties file").with_source(&error))?;
         // After a power loss a file may consist of NUL bytes.
@@ -40,11 +41,11 @@ impl MetaProperties {
             ("1", _) => {}
             ("0", _) => {
                 let defect = "has version 0, from a broker that used ZooKeeper; want version 1, from KRaft";
-                return Err(error("MetaPropertiesFromZooKeeper", defect));
+                return Err(error(Reason::MetaPropertiesFromZooKeeper, defect));
             }
             (_, Ok(newer @ 2..)) => {
                 let defect = format!("has version {newer}, from a newer Kafka; want version 1");
-                return Err(error("MetaPropertiesFromNewerKafka", &defect));
+                return Err(error(Reason::MetaPropertiesFromNewerKafka, &defect));
             }
             _ => {
                 let found: String = version.chars().take(40).collect();

@@ -7,6 +7,7 @@ use std::fmt::Write;
 use std::iter::Peekable;
 
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// Far above any real configuration file. The limit keeps a mounted file from filling the memory.
 pub const MAX_BYTES: usize = 1024 * 1024;
@@ -18,7 +19,7 @@ pub const MAX_BYTES: usize = 1024 * 1024;
 pub fn parse(bytes: &[u8]) -> Result<Vec<(String, String)>, ReportedError> {
     if bytes.len() > MAX_BYTES {
         let message = format!("the file has {} bytes; want at most {MAX_BYTES}", bytes.len());
-        return Err(ReportedError::new("PropertiesTooLarge", message));
+        return Err(ReportedError::new(Reason::PropertiesTooLarge, message));
     }
     let mut rest = (0..).zip(bytes.iter().copied()).peekable();
     let mut pairs = Vec::new();
@@ -174,7 +175,7 @@ fn malformed_escape(bytes: &[u8], at: u32) -> ReportedError {
     let before = String::from_utf8_lossy(bytes.split_at(at as usize).0).replace("\r\n", "\n");
     let line = before.matches(['\n', '\r']).count() + 1;
     let message = format!("line {line}: \\u is not followed by four hexadecimal digits; want \\\\ for a backslash");
-    ReportedError::new("PropertiesInvalid", message)
+    ReportedError::new(Reason::PropertiesInvalid, message)
 }
 
 #[cfg(test)]
@@ -243,7 +244,7 @@ mod tests {
     #[test]
     fn oversized_file_is_refused() {
         assert_eq!(parse(&vec![b'\n'; MAX_BYTES]), Ok(vec![]));
-        assert_eq!(parse(&vec![b'\n'; MAX_BYTES + 1]).unwrap_err().reason(), "PropertiesTooLarge");
+        assert_eq!(parse(&vec![b'\n'; MAX_BYTES + 1]).unwrap_err().reason().name(), "PropertiesTooLarge");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use zeroize::Zeroizing;
 
 use crate::kafka::node_id::NodeId;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
+use crate::reason::Reason;
 
 /// The longest response that is read. DescribeQuorum has about 60 bytes for each node, and Metadata of Kafka 3.7
 /// about 40 for each partition with three replicas.
@@ -62,11 +63,11 @@ pub enum ResponseError {
 }
 
 impl ResponseError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::Rejected { code: ErrorCode::SASL_AUTHENTICATION_FAILED, .. } => "LoginRejected",
-            Self::Rejected { .. } => "PeerRequestRejected",
-            Self::Wire(_) | Self::Invalid(_) => "PeerResponseInvalid",
+            Self::Rejected { code: ErrorCode::SASL_AUTHENTICATION_FAILED, .. } => Reason::LoginRejected,
+            Self::Rejected { .. } => Reason::PeerRequestRejected,
+            Self::Wire(_) | Self::Invalid(_) => Reason::PeerResponseInvalid,
         }
     }
 

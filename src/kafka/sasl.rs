@@ -13,6 +13,7 @@ use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::scram::ScramMechanism;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// `Debug` omits the password, and drop wipes it.
 #[derive(Clone, PartialEq, Eq)]
@@ -34,7 +35,7 @@ const MAX_BYTES: usize = 1024;
 
 impl SaslLogin {
     pub fn new(mechanism: LoginMechanism, username: &str, password: Zeroizing<String>) -> Result<Self, ReportedError> {
-        let invalid = |message: &str| Err(ReportedError::new("CredentialsInvalid", message));
+        let invalid = |message: &str| Err(ReportedError::new(Reason::CredentialsInvalid, message));
         for (what, length) in [("user name", username.len()), ("password", password.len())] {
             if !(1..=MAX_BYTES).contains(&length) {
                 return invalid(&format!("the {what} has {length} bytes; want 1 to {MAX_BYTES}"));
@@ -205,7 +206,7 @@ mod tests {
         assert_eq!(decode_authenticate(&authenticate_response(0, None)), Ok(b"r=x".to_vec()));
         let error = decode_authenticate(&authenticate_response(58, Some("Invalid username"))).unwrap_err();
         assert_eq!(error.to_string(), "the response is SASL_AUTHENTICATION_FAILED, error 58 (Invalid username)");
-        assert_eq!(error.reason(), "LoginRejected");
+        assert_eq!(error.reason().name(), "LoginRejected");
     }
 
     #[test]

@@ -18,6 +18,7 @@ use crate::kafka::uuid::ClusterId;
 use crate::kafka::wire::sanitize_peer_text;
 use crate::named_enum::{NamedEnum, named_enum};
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// The numbers are those in a UserScramCredentialRecord.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -98,11 +99,11 @@ impl<'a> ScramClientFirst<'a> {
         let iterations = attribute("i=").and_then(|rounds| rounds.parse().ok()).ok_or_else(unreadable)?;
         if !nonce.starts_with(&self.nonce) || nonce == self.nonce {
             let message = "the server's SCRAM nonce does not begin with the client's nonce";
-            return Err(ReportedError::new("ServerNotAuthenticated", message));
+            return Err(ReportedError::new(Reason::ServerNotAuthenticated, message));
         }
         let keys = ScramKeys::derive(self.mechanism, self.password.as_bytes(), &salt, iterations).map_err(|error| {
             let message = "the server's SCRAM iteration count is out of range";
-            ReportedError::new("PeerResponseInvalid", message).with_source(&error)
+            ReportedError::new(Reason::PeerResponseInvalid, message).with_source(&error)
         })?;
         // "biws" is base64 of "n,,".
         let without_proof = format!("c=biws,r={nonce}");
@@ -121,14 +122,14 @@ impl ScramClientFinal {
         let first = text(server_final).and_then(|text| text.split(',').next()).ok_or_else(unreadable)?;
         if let Some(error) = first.strip_prefix("e=") {
             let message = format!("the server returned SCRAM error {:?}", sanitize_peer_text(error));
-            return Err(ReportedError::new("LoginRejected", message));
+            return Err(ReportedError::new(Reason::LoginRejected, message));
         }
         let signature = first.strip_prefix("v=").and_then(|text| BASE64_STANDARD.decode(text).ok());
         let signature = signature.ok_or_else(unreadable)?;
         let server_key = hmac::Key::new(self.keys.hmac, &self.keys.server_key);
         let message = "the server's SCRAM signature is wrong, so the server is not authenticated";
         hmac::verify(&server_key, self.auth_message.as_bytes(), &signature)
-            .map_err(|_| ReportedError::new("ServerNotAuthenticated", message))
+            .map_err(|_| ReportedError::new(Reason::ServerNotAuthenticated, message))
     }
 }
 
@@ -137,7 +138,7 @@ impl ScramKeys {
     fn derive(mechanism: ScramMechanism, password: &[u8], salt: &[u8], iterations: u32) -> Result<Self, ReportedError> {
         let rounds = NonZeroU32::new(iterations).filter(|_| (4096..=16384).contains(&iterations)).ok_or_else(|| {
             let message = format!("SCRAM iterations are {iterations}; want 4096 to 16384");
-            ReportedError::new("ScramIterationsOutOfRange", message)
+            ReportedError::new(Reason::ScramIterationsOutOfRange, message)
         })?;
         let (hmac, pbkdf2) = match mechanism {
             ScramMechanism::Sha256 => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
@@ -174,7 +175,7 @@ impl FromStr for ScramMechanism {
         Self::from_name(text).ok_or_else(|| {
             let found: String = text.chars().take(40).collect();
             let message = format!("SCRAM mechanism {found:?} is not supported; want SCRAM-SHA-256 or SCRAM-SHA-512");
-            ReportedError::new("ScramMechanismUnsupported", message)
+            ReportedError::new(Reason::ScramMechanismUnsupported, message)
         })
     }
 }
@@ -201,7 +202,7 @@ pub fn deterministic_salt(cluster_id: &ClusterId, mechanism: ScramMechanism, nam
 }
 
 fn malformed(which: &str) -> ReportedError {
-    ReportedError::new("PeerResponseInvalid", format!("the SCRAM server-{which}-message is malformed"))
+    ReportedError::new(Reason::PeerResponseInvalid, format!("the SCRAM server-{which}-message is malformed"))
 }
 
 fn text(message: &[u8]) -> Option<&str> {

@@ -10,6 +10,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
 
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// Kafka's `Uuid`: any 16 bytes, the most significant byte first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -98,12 +99,18 @@ impl ClusterId {
         let uuid: Uuid = text.parse()?;
         let (reason, defect) = if let Some(source) = self.published_in() {
             let defect = format!("is the example of {source}, so other clusters have it; want one of your own");
-            ("ClusterIdNotUnique", defect)
+            (Reason::ClusterIdNotUnique, defect)
         } else if text.starts_with('-') {
-            ("ClusterIdInvalid", "begins with \"-\", which Kafka's command-line tools read as an option".to_owned())
+            (
+                Reason::ClusterIdInvalid,
+                "begins with \"-\", which Kafka's command-line tools read as an option".to_owned(),
+            )
         } else if uuid.to_string() != text {
             // Kafka 3.7 and 3.8 store the canonical text instead.
-            ("ClusterIdInvalid", format!("is not the canonical text of its 16 bytes; some releases store it as {uuid}"))
+            (
+                Reason::ClusterIdInvalid,
+                format!("is not the canonical text of its 16 bytes; some releases store it as {uuid}"),
+            )
         } else {
             return Ok(());
         };
@@ -131,7 +138,7 @@ impl FromStr for Uuid {
             let found: String = text.chars().take(40).collect();
             let want = "want 22 characters of A-Z a-z 0-9 - _";
             let message = format!("id {found:?} is not 16 bytes in base64url without padding; {want}");
-            ReportedError::new("IdInvalid", message)
+            ReportedError::new(Reason::IdInvalid, message)
         })
     }
 }
@@ -156,7 +163,7 @@ impl TryFrom<Uuid> for DirectoryId {
             return Ok(Self(uuid));
         }
         let message = format!("directory id {uuid} is one of the first 100 ids, which Kafka reserves");
-        Err(ReportedError::new("DirectoryIdReserved", message))
+        Err(ReportedError::new(Reason::DirectoryIdReserved, message))
     }
 }
 
@@ -185,7 +192,7 @@ impl FromStr for ClusterId {
         }
         let want = "want 1 to 255 printable ASCII characters without spaces around them";
         let found: String = text.chars().take(40).collect();
-        Err(ReportedError::new("IdInvalid", format!("cluster id {found:?} cannot be stored; {want}")))
+        Err(ReportedError::new(Reason::IdInvalid, format!("cluster id {found:?} cannot be stored; {want}")))
     }
 }
 
@@ -274,10 +281,14 @@ mod tests {
         ] {
             let id: ClusterId = text.parse().unwrap();
             assert_eq!(id.as_str(), text);
-            assert_eq!(id.check_for_new_cluster().map_or_else(|error| error.reason(), |()| "ok"), want, "{text}");
+            assert_eq!(
+                id.check_for_new_cluster().map_or_else(|error| error.reason().name(), |()| "ok"),
+                want,
+                "{text}"
+            );
         }
         for text in ["", " a", "a\n", "caf\u{e9}", &"a".repeat(256)] {
-            assert_eq!(text.parse::<ClusterId>().unwrap_err().reason(), "IdInvalid", "{text:?}");
+            assert_eq!(text.parse::<ClusterId>().unwrap_err().reason().name(), "IdInvalid", "{text:?}");
         }
     }
 }

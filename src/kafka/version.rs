@@ -7,6 +7,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// A Kafka release from 3.7 to 4.4, with or without its patch number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -137,7 +138,7 @@ impl fmt::Display for MetadataVersion {
 
 fn unsupported(what: &str, text: &str, want: &str) -> ReportedError {
     let found: String = text.chars().take(40).collect();
-    ReportedError::new("SettingsInvalid", format!("{what} version {found:?} is not supported; want {want}"))
+    ReportedError::new(Reason::SettingsInvalid, format!("{what} version {found:?} is not supported; want {want}"))
 }
 
 /// Major and minor number, and the patch number if there is one.

@@ -7,6 +7,8 @@ use std::time::Duration;
 use kube::core::Status;
 use serde::Deserialize;
 
+use crate::reason::Reason;
+
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
     #[error("environment variable {what} is not set; want a pod with a service account token")]
@@ -42,15 +44,15 @@ struct ProxyError {
 const MAX_MESSAGE_BYTES: usize = 1024;
 
 impl ApiError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::NotInAPod { .. } => "PodEnvironmentMissing",
-            Self::Unreadable { .. } | Self::InvalidToken { .. } => "ServiceAccountInvalid",
-            Self::InvalidName(_) => "NameInvalid",
-            Self::Unreachable(_) => "ApiServerUnreachable",
-            Self::TimedOut { .. } => "ApiServerNotResponding",
-            Self::TooLarge { .. } | Self::InvalidJson(_) => "ApiServerResponseInvalid",
-            Self::Rejected { .. } => "ApiServerRequestRejected",
+            Self::NotInAPod { .. } => Reason::PodEnvironmentMissing,
+            Self::Unreadable { .. } | Self::InvalidToken { .. } => Reason::ServiceAccountInvalid,
+            Self::InvalidName(_) => Reason::NameInvalid,
+            Self::Unreachable(_) => Reason::ApiServerUnreachable,
+            Self::TimedOut { .. } => Reason::ApiServerNotResponding,
+            Self::TooLarge { .. } | Self::InvalidJson(_) => Reason::ApiServerResponseInvalid,
+            Self::Rejected { .. } => Reason::ApiServerRequestRejected,
         }
     }
 

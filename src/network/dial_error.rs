@@ -6,6 +6,8 @@
 use std::io;
 use std::io::ErrorKind;
 
+use crate::reason::Reason;
+
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     #[error("{address:?} is not an address; want host:port, with an IPv6 address in brackets")]
@@ -28,17 +30,17 @@ pub enum DialError {
 }
 
 impl DialError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::InvalidAddress { .. } => "AddressInvalid",
-            Self::UnknownHost { .. } => "PeerNameNotResolved",
-            Self::LookupFailed { .. } | Self::LookupTimedOut { .. } => "DnsLookupFailed",
-            Self::ConnectionRefused { .. } | Self::ConnectTimedOut { .. } => "PeerUnreachable",
+            Self::InvalidAddress { .. } => Reason::AddressInvalid,
+            Self::UnknownHost { .. } => Reason::PeerNameNotResolved,
+            Self::LookupFailed { .. } | Self::LookupTimedOut { .. } => Reason::DnsLookupFailed,
+            Self::ConnectionRefused { .. } | Self::ConnectTimedOut { .. } => Reason::PeerUnreachable,
             Self::ConnectFailed { source, .. } => match source.kind() {
                 ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable | ErrorKind::AddrNotAvailable => {
-                    "PeerUnreachable"
+                    Reason::PeerUnreachable
                 }
-                _ => "ConnectionFailed",
+                _ => Reason::ConnectionFailed,
             },
         }
     }

@@ -183,7 +183,7 @@ mod tests {
             resolve("kafka-1.kafka:9093", std::future::pending(), deadline).await.unwrap_err()
         });
         assert_eq!(error.to_string(), "the DNS lookup of kafka-1.kafka:9093 timed out");
-        assert_eq!(error.reason(), "DnsLookupFailed");
+        assert_eq!(error.reason().name(), "DnsLookupFailed");
         assert!(!error.is_peer_absent());
     }
 }

@@ -15,6 +15,7 @@ use crate::pki::key_kind::KeyKind;
 use crate::pki::reported_error::{ReportedError, check_size};
 use crate::pki::subject;
 use crate::pki::validity::Validity;
+use crate::reason::Reason;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificate {
@@ -56,7 +57,7 @@ impl Certificate {
 
     /// Parses one certificate. Bytes after it are an error.
     pub fn from_der(der: &[u8]) -> Result<Self, ReportedError> {
-        check_size("certificate", der, Self::MAX_BYTES, "CertificateTooLarge")?;
+        check_size("certificate", der, Self::MAX_BYTES, Reason::CertificateTooLarge)?;
         let (rest, x509) = X509Certificate::from_der(der).map_err(malformed)?;
         if !rest.is_empty() {
             return Err(malformed(format!("{} bytes follow it", rest.len())));
@@ -226,7 +227,7 @@ impl fmt::Debug for Certificate {
 }
 
 fn malformed(error: impl fmt::Display) -> ReportedError {
-    ReportedError::new("CertificateInvalid", format!("not an X.509 certificate: {error}"))
+    ReportedError::new(Reason::CertificateInvalid, format!("not an X.509 certificate: {error}"))
 }
 
 fn subject_alternative_names(x509: &X509Certificate<'_>) -> Result<(Vec<String>, Vec<IpAddr>), ReportedError> {
@@ -327,7 +328,7 @@ mod tests {
         let der = testing::root("ca").certificate.der().to_vec();
         let check = |der: &[u8], reason, message: &str| {
             let error = Certificate::from_der(der).unwrap_err();
-            assert_eq!(error.reason(), reason);
+            assert_eq!(error.reason().name(), reason);
             assert!(error.to_string().starts_with(message), "{error}");
         };
         check(b"", "CertificateInvalid", "not an X.509 certificate: ");

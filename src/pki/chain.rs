@@ -10,6 +10,7 @@ use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::pem;
 use crate::pki::pem::{PemBlock, PemLabel};
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// Why a chain does not verify. All errors that no caller handles are in `Other`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,13 +31,13 @@ pub enum ChainVerifyError {
 }
 
 impl ChainVerifyError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::NoAnchors => "TrustAnchorsMissing",
-            Self::UnknownIssuer { .. } => "IssuerNotTrusted",
-            Self::Expired => "CertificateExpired",
-            Self::NotYetValid => "CertificateNotYetValid",
-            Self::SignatureAlgorithm => "ChainSignatureAlgorithmUnsupported",
+            Self::NoAnchors => Reason::TrustAnchorsMissing,
+            Self::UnknownIssuer { .. } => Reason::IssuerNotTrusted,
+            Self::Expired => Reason::CertificateExpired,
+            Self::NotYetValid => Reason::CertificateNotYetValid,
+            Self::SignatureAlgorithm => Reason::ChainSignatureAlgorithmUnsupported,
             Self::Other(error) => error.reason(),
         }
     }
@@ -81,7 +82,7 @@ pub fn parse_public_pem(pem: &[u8]) -> Result<Vec<Certificate>, ReportedError> {
     let blocks = blocks(pem)?;
     if let Some(PemBlock { line, .. }) = blocks.iter().find(|block| matches!(block.label, PemLabel::PrivateKey(_))) {
         let message = format!("line {line}: a private key in a file of public certificates; want certificates only");
-        return Err(ReportedError::new("PrivateKeyExposed", message));
+        return Err(ReportedError::new(Reason::PrivateKeyExposed, message));
     }
     at_least_one(certificates(&blocks)?)
 }
@@ -113,11 +114,11 @@ pub fn check_order<'a>(chain: impl IntoIterator<Item = &'a Certificate>) -> Resu
     for (index, certificate) in chain.into_iter().enumerate() {
         let name = format!("certificate {} ({:?})", index + 1, certificate.subject());
         if !seen.insert(certificate.fingerprint()) {
-            return Err(ReportedError::new("ChainCertificateDuplicate", format!("{name} appears twice")));
+            return Err(ReportedError::new(Reason::ChainCertificateDuplicate, format!("{name} appears twice")));
         }
         if let Some(before) = last.replace(certificate).filter(|before| !before.names_as_issuer(certificate)) {
             let message = format!("{name} is not the issuer of the one before it, which names {:?}", before.issuer());
-            return Err(ReportedError::new("ChainOutOfOrder", message));
+            return Err(ReportedError::new(Reason::ChainOutOfOrder, message));
         }
     }
     Ok(())
@@ -146,7 +147,7 @@ pub fn verify(
     for anchor in anchors {
         roots.push(webpki::anchor_from_trusted_cert(anchor.der()).map_err(|error| {
             let message = format!("trust anchor {:?} cannot be used: {error}", anchor.subject());
-            ChainVerifyError::Other(ReportedError::new("TrustAnchorInvalid", message))
+            ChainVerifyError::Other(ReportedError::new(Reason::TrustAnchorInvalid, message))
         })?);
     }
     let between = verified_intermediates(intermediates).iter();
@@ -162,9 +163,9 @@ pub fn verify(
 fn blocks(pem: &[u8]) -> Result<Vec<PemBlock>, ReportedError> {
     if pem.len() > MAX_PEM_BYTES {
         let message = format!("{} bytes of certificates; want at most {MAX_PEM_BYTES}", pem.len());
-        return Err(ReportedError::new("CertificateTooLarge", message));
+        return Err(ReportedError::new(Reason::CertificateTooLarge, message));
     }
-    pem::blocks(pem).map_err(|error| ReportedError::new("CertificateInvalid", error))
+    pem::blocks(pem).map_err(|error| ReportedError::new(Reason::CertificateInvalid, error))
 }
 
 fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> {
@@ -175,7 +176,7 @@ fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> 
             PemLabel::Certificate => certificates.push(Certificate::from_der(der).map_err(unparsed)?),
             PemLabel::CertificateRequest => {
                 let message = "a certificate request; want the certificate that was issued for it";
-                return Err(ReportedError::new("CertificateIsCsr", format!("line {line}: {message}")));
+                return Err(ReportedError::new(Reason::CertificateIsCsr, format!("line {line}: {message}")));
             }
             PemLabel::PrivateKey(_) | PemLabel::Parameters => {}
         }
@@ -186,7 +187,7 @@ fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> 
 fn at_least_one(certificates: Vec<Certificate>) -> Result<Vec<Certificate>, ReportedError> {
     if certificates.is_empty() {
         let message = "no certificate in it; want PEM blocks BEGIN CERTIFICATE";
-        return Err(ReportedError::new("CertificateMissing", message));
+        return Err(ReportedError::new(Reason::CertificateMissing, message));
     }
     Ok(certificates)
 }
@@ -214,19 +215,19 @@ fn chain_verify_error(error: Error, leaf: &Certificate, usage: Option<ExtendedKe
         | Error::SignatureAlgorithmMismatch => return ChainVerifyError::SignatureAlgorithm,
         // A trust anchor or intermediate has the issuer's name but another key.
         Error::InvalidSignatureForPublicKey => {
-            ("ChainSignatureInvalid", "a signature in the chain is not by the issuer it names".to_owned())
+            (Reason::ChainSignatureInvalid, "a signature in the chain is not by the issuer it names".to_owned())
         }
         Error::RequiredEkuNotFoundContext(_) | Error::EmptyEkuExtension => {
             let usage = usage.map_or("any usage".to_owned(), |usage| usage.to_string());
-            ("ChainUsageNotAllowed", format!("a certificate in the chain does not allow {usage}"))
+            (Reason::ChainUsageNotAllowed, format!("a certificate in the chain does not allow {usage}"))
         }
-        Error::CaUsedAsEndEntity => ("LeafIsCa", "the leaf is a CA certificate".to_owned()),
+        Error::CaUsedAsEndEntity => (Reason::LeafIsCa, "the leaf is a CA certificate".to_owned()),
         Error::EndEntityUsedAsCa => {
-            ("IssuerNotCa", "a certificate in the chain was issued by one that is not a CA".to_owned())
+            (Reason::IssuerNotCa, "a certificate in the chain was issued by one that is not a CA".to_owned())
         }
-        Error::PathLenConstraintViolated => ("ChainConstraintViolated", forbidden("path length")),
-        Error::NameConstraintViolation => ("ChainConstraintViolated", forbidden("name constraints")),
-        other => ("ChainNotVerified", format!("the chain does not verify: {other}")),
+        Error::PathLenConstraintViolated => (Reason::ChainConstraintViolated, forbidden("path length")),
+        Error::NameConstraintViolation => (Reason::ChainConstraintViolated, forbidden("name constraints")),
+        other => (Reason::ChainNotVerified, format!("the chain does not verify: {other}")),
     };
     ChainVerifyError::Other(ReportedError::new(reason, message))
 }
@@ -250,7 +251,7 @@ mod tests {
         let list = |all: &[&TestCertificate]| all.iter().map(|one| one.certificate.clone()).collect::<Vec<_>>();
         match verify(&leaf.certificate, &list(between), &list(anchors), testing::now(), usage) {
             Ok(()) => "verified".to_owned(),
-            Err(error) => error.reason().to_owned(),
+            Err(error) => error.reason().to_string(),
         }
     }
 
@@ -272,7 +273,7 @@ mod tests {
         let good = certificate_pem(&testing::root("a").certificate);
         let check = |pem: &[u8], reason, message: &str| {
             let error = parse_pem(pem).unwrap_err();
-            assert_eq!((error.reason(), error.to_string().as_str()), (reason, message));
+            assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
         check(b"", "CertificateMissing", "no certificate in it; want PEM blocks BEGIN CERTIFICATE");
         check(
@@ -312,7 +313,7 @@ mod tests {
         for label in ["PRIVATE KEY", "EC PRIVATE KEY", "ENCRYPTED PRIVATE KEY"] {
             let pem = format!("{certificate}{}", key.replace("PRIVATE KEY", label));
             let error = parse_public_pem(pem.as_bytes()).unwrap_err();
-            assert_eq!((error.reason(), error.to_string()), ("PrivateKeyExposed", message.clone()));
+            assert_eq!((error.reason().name(), error.to_string()), ("PrivateKeyExposed", message.clone()));
         }
     }
 

@@ -17,6 +17,7 @@ use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::{ReportedError, check_size};
 use crate::pki::sign::SignError;
 use crate::pki::{pem, sign};
+use crate::reason::Reason;
 
 /// A public key whose owner has proved the possession of the private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,19 +32,19 @@ pub const MAX_BYTES: usize = 16 * 1024;
 impl KeyOnlyRequest {
     /// Parses the only request in a PEM text.
     pub fn from_pem(pem: &[u8]) -> Result<Self, ReportedError> {
-        check_size("request", pem, MAX_BYTES, "CsrTooLarge")?;
+        check_size("request", pem, MAX_BYTES, Reason::CsrTooLarge)?;
         let mut found = pem::blocks(pem).map_err(malformed)?;
         found.retain(|block| block.label == PemLabel::CertificateRequest);
         let [request] = found.as_slice() else {
             let message = format!("{} PEM blocks CERTIFICATE REQUEST; want one", found.len());
-            return Err(ReportedError::new("CsrInvalid", message));
+            return Err(ReportedError::new(Reason::CsrInvalid, message));
         };
         Self::from_der(&request.der)
     }
 
     /// Parses a request, verifies that it is signed with its own key, and checks that it contains nothing else.
     pub fn from_der(der: &[u8]) -> Result<Self, ReportedError> {
-        check_size("request", der, MAX_BYTES, "CsrTooLarge")?;
+        check_size("request", der, MAX_BYTES, Reason::CsrTooLarge)?;
         let (rest, request) = X509CertificationRequest::from_der(der).map_err(malformed)?;
         if !rest.is_empty() {
             return Err(malformed(format!("{} bytes follow it", rest.len())));
@@ -60,9 +61,9 @@ impl KeyOnlyRequest {
             X509Error::SignatureUnsupportedAlgorithm => {
                 let want = "want a key for ECDSA on P-256 or P-384, or RSA";
                 let message = format!("the signature algorithm of the request is not supported; {want}");
-                ReportedError::new("KeyAlgorithmUnsupported", message)
+                ReportedError::new(Reason::KeyAlgorithmUnsupported, message)
             }
-            _ => ReportedError::new("CsrSignatureInvalid", "the request is not signed with its own key"),
+            _ => ReportedError::new(Reason::CsrSignatureInvalid, "the request is not signed with its own key"),
         })?;
         let key = &info.subject_pki;
         Ok(Self { public_key_info: key.raw.to_vec(), kind: KeyKind::of_public_key(key) })
@@ -97,11 +98,11 @@ fn create(key: &PrivateKey, subject: DistinguishedName, hosts: &[Host]) -> Resul
 
 fn extra_content(what: &str) -> ReportedError {
     let want = "want only a public key, since the signer takes the rest from its settings";
-    ReportedError::new("CsrContentNotAllowed", format!("the request contains {what}; {want}"))
+    ReportedError::new(Reason::CsrContentNotAllowed, format!("the request contains {what}; {want}"))
 }
 
 pub fn malformed(what: impl fmt::Display) -> ReportedError {
-    ReportedError::new("CsrInvalid", format!("not a PKCS#10 request: {what}"))
+    ReportedError::new(Reason::CsrInvalid, format!("not a PKCS#10 request: {what}"))
 }
 
 #[cfg(test)]
@@ -116,7 +117,7 @@ mod tests {
     use crate::pki::key_kind::KeyAlgorithm;
 
     fn refused(pem: &str) -> &'static str {
-        KeyOnlyRequest::from_pem(pem.as_bytes()).unwrap_err().reason()
+        KeyOnlyRequest::from_pem(pem.as_bytes()).unwrap_err().reason().name()
     }
 
     #[test]
@@ -155,12 +156,12 @@ mod tests {
         let mut request = der(&create_key_only(&one).unwrap());
         let at = request.windows(64).position(|bytes| bytes == point(&one)).unwrap();
         request[at..at + 64].copy_from_slice(&point(&other));
-        assert_eq!(KeyOnlyRequest::from_der(&request).unwrap_err().reason(), "CsrSignatureInvalid");
+        assert_eq!(KeyOnlyRequest::from_der(&request).unwrap_err().reason().name(), "CsrSignatureInvalid");
         // The last byte of the OID ecdsa-with-SHA256; 4 is SHA512, which belongs to P-521.
         let algorithm = b"\x2a\x86\x48\xce\x3d\x04\x03\x02";
         let at = request.windows(algorithm.len()).position(|bytes| bytes == algorithm).unwrap();
         request[at + 7] = 4;
-        assert_eq!(KeyOnlyRequest::from_der(&request).unwrap_err().reason(), "KeyAlgorithmUnsupported");
+        assert_eq!(KeyOnlyRequest::from_der(&request).unwrap_err().reason().name(), "KeyAlgorithmUnsupported");
         let pem = create_key_only(&one).unwrap();
         assert_eq!(refused(&format!("{pem}{pem}")), "CsrInvalid");
         assert_eq!(refused("hello"), "CsrInvalid");

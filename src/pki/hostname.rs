@@ -11,6 +11,7 @@ use std::str::FromStr;
 
 use crate::pki::certificate::Certificate;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// The DNS name or IP address of a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -44,7 +45,7 @@ impl FromStr for Host {
         if let Some(defect) = name_defect(text) {
             let host: String = text.chars().take(80).collect();
             let want = "want a DNS name of letters, digits and hyphens, or an IP address";
-            return Err(ReportedError::new("HostInvalid", format!("host {host:?} {defect}; {want}")));
+            return Err(ReportedError::new(Reason::HostInvalid, format!("host {host:?} {defect}; {want}")));
         }
         Ok(Self::Name(text.to_ascii_lowercase()))
     }

@@ -19,6 +19,7 @@ use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::CertificateSerial;
+use crate::reason::Reason;
 
 /// No random bytes, or a key, a chain or trust anchors that rustls rejects. Callers only report it.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +27,7 @@ use crate::pki::sign::CertificateSerial;
 pub struct PkiError(ReportedError);
 
 impl PkiError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         self.0.reason()
     }
 }
@@ -77,7 +78,7 @@ fn random_bytes() -> Result<[u8; 16], PkiError> {
 }
 
 fn random_error(message: &str) -> PkiError {
-    PkiError(ReportedError::new("RandomNumbersUnavailable", message))
+    PkiError(ReportedError::new(Reason::RandomNumbersUnavailable, message))
 }
 
 /// The configuration of the agent's own handshakes: the node's leaf as client certificate, the node's trust anchors,
@@ -96,7 +97,7 @@ pub fn tls_client<'a>(
     // Without revocation lists, the builder only fails without trust anchors.
     let verifier: Arc<dyn ServerCertVerifier> = verifier.map_err(|_| {
         let message = format!("cannot configure TLS with leaf {leaf}: no trust anchor");
-        PkiError(ReportedError::new("TlsConfigurationInvalid", message))
+        PkiError(ReportedError::new(Reason::TlsConfigurationInvalid, message))
     })?;
     let builder = ClientConfig::builder_with_provider(crypto_provider()).with_protocol_versions(ALL_VERSIONS);
     let builder = builder.map_err(tls_error(&leaf))?.dangerous().with_custom_certificate_verifier(verifier.clone());
@@ -130,7 +131,7 @@ fn chain_and_leaf<'a>(chain: impl IntoIterator<Item = &'a Certificate>) -> (Vec<
 /// rustls rejects the key, the chain, a trust anchor or the TLS versions.
 fn tls_error(leaf: &str) -> impl Fn(rustls::Error) -> PkiError {
     let message = format!("cannot configure TLS with leaf {leaf}");
-    move |error| PkiError(ReportedError::new("TlsConfigurationInvalid", &message).with_source(&error))
+    move |error| PkiError(ReportedError::new(Reason::TlsConfigurationInvalid, &message).with_source(&error))
 }
 
 fn key_der(key: &PrivateKey) -> PrivateKeyDer<'static> {
@@ -253,7 +254,7 @@ mod tests {
     fn key_of_another_leaf_is_refused() {
         let (a, b) = (testing::root("a"), testing::root("b"));
         let error = tls_client(&a.private_key(), [&b.certificate], std::slice::from_ref(&a.certificate)).unwrap_err();
-        assert_eq!(error.reason(), "TlsConfigurationInvalid");
+        assert_eq!(error.reason().name(), "TlsConfigurationInvalid");
         assert_eq!(
             error.to_string(),
             format!("cannot configure TLS with leaf {}", b.certificate.fingerprint().short())

@@ -6,6 +6,7 @@
 
 use crate::pki::certificate::Certificate;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JksStore {
@@ -28,7 +29,7 @@ impl JksStore {
     pub fn parse(bytes: &[u8]) -> Result<Self, ReportedError> {
         let mut reader = JksReader { rest: bytes, entry: 0 };
         let (Ok(MAGIC), Ok(version @ 1..=2), Ok(count)) = (reader.number(4), reader.number(4), reader.number(4)) else {
-            return Err(ReportedError::new("StoreInvalid", "not a JKS store of version 1 or 2"));
+            return Err(ReportedError::new(Reason::StoreInvalid, "not a JKS store of version 1 or 2"));
         };
         let mut jks = Self::default();
         // Each entry needs bytes, so a wrong count fails at the end of the file.
@@ -80,7 +81,7 @@ impl<'a> JksReader<'a> {
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], ReportedError> {
         let (taken, rest) = self.rest.split_at_checked(count).ok_or_else(|| {
-            ReportedError::new("StoreInvalid", format!("the JKS store ends before entry {} does", self.entry))
+            ReportedError::new(Reason::StoreInvalid, format!("the JKS store ends before entry {} does", self.entry))
         })?;
         self.rest = rest;
         Ok(taken)
@@ -88,7 +89,7 @@ impl<'a> JksReader<'a> {
 
     /// The entry is neither a key nor a certificate, or its certificate is not X.509.
     fn unknown_type(&self) -> ReportedError {
-        ReportedError::new("StoreInvalid", format!("entry {} of the JKS store has an unknown type", self.entry))
+        ReportedError::new(Reason::StoreInvalid, format!("entry {} of the JKS store has an unknown type", self.entry))
     }
 }
 

@@ -9,6 +9,7 @@ use x509_parser::x509::{AlgorithmIdentifier, SubjectPublicKeyInfo};
 
 use crate::named_enum::{NamedEnum, named_enum};
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// The kind of an existing key, in a file or in a certificate. An unknown curve or algorithm has its OID as its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -170,7 +171,7 @@ impl FromStr for KeyAlgorithm {
         Self::from_name(name).ok_or_else(|| {
             let found: String = name.chars().take(40).collect();
             let want = "want ecdsa-p256, ecdsa-p384, rsa-2048, rsa-3072 or rsa-4096";
-            ReportedError::new("KeyAlgorithmUnsupported", format!("unknown key algorithm {found:?}; {want}"))
+            ReportedError::new(Reason::KeyAlgorithmUnsupported, format!("unknown key algorithm {found:?}; {want}"))
         })
     }
 }

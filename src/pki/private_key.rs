@@ -23,6 +23,7 @@ use crate::pki::key_kind::{KeyKind, significant_bits};
 use crate::pki::pem;
 use crate::pki::pem::{PemLabel, PrivateKeyFormat};
 use crate::pki::reported_error::{ReportedError, check_size};
+use crate::reason::Reason;
 
 /// A private key: never printed, never serialized, wiped on drop.
 #[derive(Clone)]
@@ -39,8 +40,8 @@ impl PrivateKey {
     /// Parses the only key in `pem`, and ignores certificates and other text around it. Kafka accepts exactly one, and
     /// kraftlet does not guess which one was meant.
     pub fn from_pem(pem: &[u8]) -> Result<Self, ReportedError> {
-        check_size("key file", pem, Self::MAX_PEM_BYTES, "KeyTooLarge")?;
-        let blocks = pem::blocks(pem).map_err(|error| ReportedError::new("KeyInvalid", error))?;
+        check_size("key file", pem, Self::MAX_PEM_BYTES, Reason::KeyTooLarge)?;
+        let blocks = pem::blocks(pem).map_err(|error| ReportedError::new(Reason::KeyInvalid, error))?;
         let keys = blocks.iter().filter_map(|block| match block.label {
             PemLabel::PrivateKey(format) => Some((format, &block.der)),
             PemLabel::Certificate | PemLabel::CertificateRequest | PemLabel::Parameters => None,
@@ -51,10 +52,10 @@ impl PrivateKey {
             [(PrivateKeyFormat::Sec1, der)] => return Self::load(sec1_kind(der), der, "SEC1 (EC)"),
             [(PrivateKeyFormat::Encrypted, _)] => {
                 let message = "the private key is encrypted; want it without a password, as cert-manager writes it";
-                ("KeyEncrypted", message.to_owned())
+                (Reason::KeyEncrypted, message.to_owned())
             }
-            [] => ("KeyMissing", "no private key in it; want one PEM block BEGIN PRIVATE KEY".to_owned()),
-            several => ("KeyAmbiguous", format!("{} private keys in it; want one", several.len())),
+            [] => (Reason::KeyMissing, "no private key in it; want one PEM block BEGIN PRIVATE KEY".to_owned()),
+            several => (Reason::KeyAmbiguous, format!("{} private keys in it; want one", several.len())),
         };
         Err(ReportedError::new(reason, message))
     }
@@ -66,7 +67,8 @@ impl PrivateKey {
     /// A key that Kafka supports is encoded again as version 1 of PKCS#8, so that no reader depends on optional fields.
     /// `kind` is `None` if `der` is not of this form.
     fn load(kind: Option<KeyKind>, der: &[u8], form: &str) -> Result<Self, ReportedError> {
-        let malformed = || ReportedError::new("KeyInvalid", format!("the private key cannot be parsed as {form}"));
+        let malformed =
+            || ReportedError::new(Reason::KeyInvalid, format!("the private key cannot be parsed as {form}"));
         let kind = kind.ok_or_else(malformed)?;
         let loaded = match &kind {
             KeyKind::Rsa { bits: 0 } => None,
@@ -224,7 +226,7 @@ mod tests {
     fn invalid_key_files_have_distinct_errors() {
         let check = |pem: &[u8], reason, message: &str| {
             let error = PrivateKey::from_pem(pem).unwrap_err();
-            assert_eq!((error.reason(), error.to_string().as_str()), (reason, message));
+            assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
         let encrypted = "the private key is encrypted; want it without a password, as cert-manager writes it";
         check(&fixture("encrypted.pkcs8"), "KeyEncrypted", encrypted);

@@ -4,24 +4,25 @@ use std::error::Error;
 use std::fmt;
 
 use crate::error_chain::error_chain;
+use crate::reason::Reason;
 
 /// An error with a reason and a message. It has no variants: callers only decide whether to try again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ReportedError {
-    reason: &'static str,
+    reason: Reason,
     message: String,
     source: Option<Box<ReportedError>>,
     is_retryable: bool,
 }
 
 impl ReportedError {
-    pub fn new(reason: &'static str, message: impl fmt::Display) -> Self {
+    pub fn new(reason: Reason, message: impl fmt::Display) -> Self {
         Self { reason, message: message.to_string(), source: None, is_retryable: false }
     }
 
     /// An error that may end although no person changes anything.
-    pub fn retryable(reason: &'static str, message: impl fmt::Display) -> Self {
+    pub fn retryable(reason: Reason, message: impl fmt::Display) -> Self {
         Self::new(reason, message).retryable_if(true)
     }
 
@@ -41,7 +42,7 @@ impl ReportedError {
         Self { source: Some(Box::new(self)), ..outer }
     }
 
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         self.reason
     }
 
@@ -51,7 +52,7 @@ impl ReportedError {
 }
 
 /// An error if the input has more than `max_bytes`. `what` names it in the message.
-pub fn check_size(what: &str, input: &[u8], max_bytes: usize, reason: &'static str) -> Result<(), ReportedError> {
+pub fn check_size(what: &str, input: &[u8], max_bytes: usize, reason: Reason) -> Result<(), ReportedError> {
     if input.len() <= max_bytes {
         return Ok(());
     }
@@ -64,15 +65,17 @@ mod tests {
 
     #[test]
     fn message_and_causes_are_printed_once() {
-        let cause = ReportedError::new("A", "the file ends early").with_source(&ReportedError::new("B", "no footer"));
+        let cause = ReportedError::new(Reason::FileEmpty, "the file ends early")
+            .with_source(&ReportedError::new(Reason::FileMissing, "no footer"));
         let error = cause.context("x is damaged");
-        assert_eq!((error.reason(), error.to_string().as_str()), ("A", "x is damaged"));
+        assert_eq!((error.reason().name(), error.to_string().as_str()), ("FileEmpty", "x is damaged"));
         assert_eq!(error_chain(&error), "x is damaged: the file ends early: no footer");
     }
 
     #[test]
     fn causes_do_not_change_whether_to_try_again() {
-        let (once, again) = (ReportedError::new("A", "a"), ReportedError::retryable("B", "b"));
+        let (once, again) =
+            (ReportedError::new(Reason::FileEmpty, "a"), ReportedError::retryable(Reason::FileMissing, "b"));
         assert!(again.clone().with_source(&once).context("c").is_retryable());
         assert!(!once.with_source(&again).context("c").is_retryable());
     }

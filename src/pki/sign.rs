@@ -19,6 +19,7 @@ use crate::pki::chain;
 use crate::pki::hostname::Host;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct CertificateAuthority {
@@ -90,17 +91,17 @@ impl CertificateAuthority {
     pub fn new(certificate: Certificate, key: PrivateKey) -> Result<Self, SignError> {
         let subject = certificate.subject();
         if !certificate.is_ca() {
-            return Err(SignError::new("CaCertificateInvalid", format!("{subject:?} is not a CA certificate")));
+            return Err(SignError::new(Reason::CaCertificateInvalid, format!("{subject:?} is not a CA certificate")));
         }
         if key.public_key().is_empty() {
             // Such a key is not loaded, so it cannot be compared with the certificate.
-            let reason = if key.kind().is_weak() { "KeyTooWeak" } else { "KeyAlgorithmUnsupported" };
+            let reason = if key.kind().is_weak() { Reason::KeyTooWeak } else { Reason::KeyAlgorithmUnsupported };
             let want = "want ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits";
             return Err(SignError::new(reason, format!("the key of the CA is {}; {want}", key.kind())));
         }
         if !key.matches(&certificate) {
             let message = format!("the key does not belong to the CA certificate {subject:?}");
-            return Err(SignError::new("CaKeyMismatch", message));
+            return Err(SignError::new(Reason::CaKeyMismatch, message));
         }
         let ca = Self { key_pair: key_pair(&key)?, certificate, key };
         // rcgen rejects some certificates that are valid for others.
@@ -130,7 +131,7 @@ impl CertificateAuthority {
         let ca = &self.certificate;
         if ca.not_after() <= now {
             // No peer would accept the certificate.
-            return Err(SignError::new("CaExpired", format!("the CA {:?} has expired", ca.subject())));
+            return Err(SignError::new(Reason::CaExpired, format!("the CA {:?} has expired", ca.subject())));
         }
         let ends_at = now.checked_add(request.lifetime).map(|at| at.min(ca.not_after()));
         let mut params = certificate_params(request.common_name, serial, now, ends_at, request.backdated_by)?;
@@ -149,7 +150,7 @@ impl CertificateAuthority {
         let anchors = std::slice::from_ref(ca);
         chain::verify(&leaf, &[], anchors, now, Some(ExtendedKeyUsage::ClientAuth)).map_err(|error| {
             let message = format!("the new certificate does not verify against the CA {:?}", ca.subject());
-            SignError(ReportedError::new("ChainNotVerified", message).with_source(&error))
+            SignError(ReportedError::new(Reason::ChainNotVerified, message).with_source(&error))
         })?;
         Ok(leaf)
     }
@@ -175,18 +176,18 @@ impl CertificateSerial {
 }
 
 impl SignError {
-    fn new(reason: &'static str, message: impl Into<String>) -> Self {
+    fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self(ReportedError::new(reason, message.into()))
     }
 
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         self.0.reason()
     }
 }
 
 impl From<rcgen::Error> for SignError {
     fn from(error: rcgen::Error) -> Self {
-        Self(ReportedError::new("CertificateNotCreated", "cannot create the certificate").with_source(&error))
+        Self(ReportedError::new(Reason::CertificateNotCreated, "cannot create the certificate").with_source(&error))
     }
 }
 
@@ -238,11 +239,11 @@ fn date(at: Option<SystemTime>) -> Result<OffsetDateTime, SignError> {
         .and_then(|since| i64::try_from(since.as_secs()).ok())
         .and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok())
         // Before 1970 or after 9999.
-        .ok_or_else(|| SignError::new("CertificateDatesInvalid", "the certificate's dates are out of range"))
+        .ok_or_else(|| SignError::new(Reason::CertificateDatesInvalid, "the certificate's dates are out of range"))
 }
 
 fn parse_created(certificate: &rcgen::Certificate) -> Result<Certificate, SignError> {
-    let invalid = ReportedError::new("CertificateInvalid", "the new certificate cannot be parsed");
+    let invalid = ReportedError::new(Reason::CertificateInvalid, "the new certificate cannot be parsed");
     Certificate::from_der(certificate.der()).map_err(|error| SignError(invalid.with_source(&error)))
 }
 
@@ -317,7 +318,7 @@ mod tests {
         let leaf = root.sign(testing::leaf_params("node", &["a"]));
         let check = |certificate: &Certificate, key, reason, message: &str| {
             let error = CertificateAuthority::new(certificate.clone(), key).unwrap_err();
-            assert_eq!((error.reason(), error.to_string().as_str()), (reason, message));
+            assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
         let mismatch = "the key does not belong to the CA certificate \"CN=root\"";
         check(&root.certificate, leaf.private_key(), "CaKeyMismatch", mismatch);
@@ -345,7 +346,7 @@ mod tests {
         assert_eq!(certificate.subject(), "CN=ca,DC=acme,DC=com");
         let ca = CertificateAuthority::new(certificate, PrivateKey::from_pem(pem).unwrap()).unwrap();
         let error = sign(&ca, &key(KeyAlgorithm::default()), testing::days(1)).unwrap_err();
-        assert_eq!(error.reason(), "ChainNotVerified");
+        assert_eq!(error.reason().name(), "ChainNotVerified");
         assert!(error_chain(&error).contains(": no path from \"CN=demo-node\", issued by "), "{error:?}");
     }
 

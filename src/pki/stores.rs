@@ -17,6 +17,7 @@ use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::{chain, pem};
+use crate::reason::Reason;
 
 /// The password of a PKCS12 store: never printed, wiped on drop.
 #[derive(Clone, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub struct StorePassword(Zeroizing<String>);
 impl StorePassword {
     /// The caller must remove the line end if the password comes from a file.
     pub fn new(password: Zeroizing<String>) -> Result<Self, ReportedError> {
-        let invalid = |message: &str| Err(ReportedError::new("StorePasswordInvalid", message));
+        let invalid = |message: &str| Err(ReportedError::new(Reason::StorePasswordInvalid, message));
         // The minimum is that of keytool: a store without a password has no integrity check. Kafka reads the password
         // from a file that contains nothing else, so a longer one is the wrong file.
         let length = password.chars().count();
@@ -101,7 +102,8 @@ fn encode_pkcs12(
 ) -> Result<Vec<u8>, ReportedError> {
     let mut store = KeyStore::new();
     add_entries(&mut store).and_then(|()| store.writer(password.expose()).write()).map_err(|error| {
-        ReportedError::new("StoreEncodingFailed", format!("cannot encode the {name} as PKCS12")).with_source(&error)
+        ReportedError::new(Reason::StoreEncodingFailed, format!("cannot encode the {name} as PKCS12"))
+            .with_source(&error)
     })
 }
 
@@ -198,12 +200,12 @@ mod tests {
     fn invalid_passwords_are_refused_and_none_is_printed() {
         let error = StorePassword::new(Zeroizing::new("12345".to_owned())).unwrap_err();
         assert_eq!(
-            (error.reason(), error.to_string().as_str()),
+            (error.reason().name(), error.to_string().as_str()),
             ("StorePasswordInvalid", "store password of 5 characters; want 6 to 1024")
         );
         let line_end = StorePassword::new(Zeroizing::new("secret\n".to_owned())).unwrap_err();
         let umlaut = StorePassword::new(Zeroizing::new("chängeit".to_owned())).unwrap_err();
-        assert_eq!([line_end.reason(), umlaut.reason()], ["StorePasswordInvalid"; 2]);
+        assert_eq!([line_end.reason().name(), umlaut.reason().name()], ["StorePasswordInvalid"; 2]);
         assert_eq!(format!("{:?}", password()), "<redacted>");
         assert_eq!(password().clone().expose(), "change it-1");
     }

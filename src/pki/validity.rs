@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// The period in which a certificate is valid, both ends included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +41,7 @@ impl RenewPoint {
     pub fn from_percent(percent: u64) -> Result<Self, ReportedError> {
         let Ok(percent @ 10..=90) = u8::try_from(percent) else {
             let message = format!("renew point of {percent} percent; want 10 to 90");
-            return Err(ReportedError::new("RenewPointOutOfRange", message));
+            return Err(ReportedError::new(Reason::RenewPointOutOfRange, message));
         };
         Ok(Self(percent))
     }

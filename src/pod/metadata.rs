@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 use crate::pki::reported_error::ReportedError;
 use crate::pod::name::PodName;
+use crate::reason::Reason;
 
 /// The metadata of one pod. Only the name is always present: outside Kubernetes there is no namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub fn parse(
     folder: &str,
     files: &BTreeMap<String, String>,
 ) -> Result<PodMetadata, ReportedError> {
-    let invalid = |message: String| ReportedError::new("PodMetadataInvalid", message);
+    let invalid = |message: String| ReportedError::new(Reason::PodMetadataInvalid, message);
     let trimmed = |values: &BTreeMap<String, String>, key: &str| {
         values.get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
     };

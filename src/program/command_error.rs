@@ -5,6 +5,7 @@ use std::fmt;
 use crate::cluster::template::TemplateError;
 pub use crate::error_chain::error_chain;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -24,7 +25,7 @@ pub enum Exit {
 #[derive(Debug)]
 pub struct CommandError {
     exit: Exit,
-    messages: Vec<(String, &'static str)>,
+    messages: Vec<(String, Reason)>,
     /// Lines after the errors: warnings, or what to try.
     notes: Vec<String>,
 }
@@ -54,17 +55,17 @@ impl Exit {
 }
 
 impl CommandError {
-    pub fn new(exit: Exit, reason: &'static str, message: impl fmt::Display) -> Self {
+    pub fn new(exit: Exit, reason: Reason, message: impl fmt::Display) -> Self {
         Self { exit, messages: vec![(message.to_string(), reason)], notes: Vec::new() }
     }
 
     /// An error with several messages and their reasons; `None` if there are none.
-    pub fn from_messages(exit: Exit, messages: Vec<(String, &'static str)>) -> Option<Self> {
+    pub fn from_messages(exit: Exit, messages: Vec<(String, Reason)>) -> Option<Self> {
         (!messages.is_empty()).then_some(Self { exit, messages, notes: Vec::new() })
     }
 
     /// An error whose message is `error` with its sources, joined by `": "`.
-    pub fn from_error(exit: Exit, reason: &'static str, error: &dyn std::error::Error) -> Self {
+    pub fn from_error(exit: Exit, reason: Reason, error: &dyn std::error::Error) -> Self {
         Self::new(exit, reason, error_chain(error))
     }
 
@@ -97,8 +98,8 @@ impl CommandError {
         self
     }
 
-    pub fn reason(&self) -> &'static str {
-        self.messages.first().map_or("CommandFailed", |(_, reason)| reason)
+    pub fn reason(&self) -> Reason {
+        self.messages.first().map_or(Reason::CommandFailed, |(_, reason)| *reason)
     }
 
     pub fn message(&self) -> String {
@@ -113,7 +114,7 @@ impl CommandError {
 /// A template that cannot be rendered is a wrong setting.
 impl From<TemplateError> for CommandError {
     fn from(error: TemplateError) -> Self {
-        Self::new(Exit::Usage, "TemplateInvalid", error)
+        Self::new(Exit::Usage, Reason::TemplateInvalid, error)
     }
 }
 
@@ -132,7 +133,8 @@ mod tests {
 
     #[test]
     fn exit_code_says_whether_a_retry_may_help() {
-        let [lasting, passing] = [ReportedError::new("A", "a"), ReportedError::retryable("B", "b")];
+        let [lasting, passing] =
+            [ReportedError::new(Reason::FileEmpty, "a"), ReportedError::retryable(Reason::FileMissing, "b")];
         let errors = [&lasting, &passing].map(CommandError::from_reported);
         assert_eq!(errors.map(|error| error.exit()), [Exit::ActionRequired, Exit::Retryable]);
         assert_eq!(CommandError::invalid_input(passing).exit(), Exit::Usage);
@@ -140,8 +142,9 @@ mod tests {
 
     #[test]
     fn joined_errors_keep_all_messages_and_the_higher_code() {
-        let failure = CommandError::new(Exit::Retryable, "EmptyDiskLeaderMissing", "no leader answers")
-            .combine(CommandError::new(Exit::ActionRequired, "LogDirClusterIdMismatch", "/data is of another cluster"));
+        let failure = CommandError::new(Exit::Retryable, Reason::EmptyDiskLeaderMissing, "no leader answers").combine(
+            CommandError::new(Exit::ActionRequired, Reason::LogDirClusterIdMismatch, "/data is of another cluster"),
+        );
         assert_eq!(failure.exit().code(), 2);
         assert_eq!(
             failure.to_string(),

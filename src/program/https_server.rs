@@ -23,6 +23,7 @@ use crate::pki::io::{PkiError, generate_key, random_serial, tls_server};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::sign::{CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, SignError, public_key_info};
 use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
 
 #[derive(Debug, Clone)]
 pub struct ServingCertificate {
@@ -72,13 +73,14 @@ pub fn service_names(service: &str, namespace: &str) -> Result<Vec<Host>, Comman
         service.to_owned(),
     ];
     let names = names.iter().map(|name| name.parse()).collect::<Result<_, _>>();
-    names.map_err(|error| CommandError::new(Exit::Usage, "ServiceInvalid", error))
+    names.map_err(|error| CommandError::new(Exit::Usage, Reason::ServiceInvalid, error))
 }
 
 /// Completes at SIGTERM or SIGINT. Both are handled from this call on.
 pub fn termination_signal() -> Result<impl Future<Output = ()> + Unpin, CommandError> {
-    let signal_error =
-        |error| CommandError::new(Exit::Retryable, "SignalHandlerFailed", format!("cannot wait for signals: {error}"));
+    let signal_error = |error| {
+        CommandError::new(Exit::Retryable, Reason::SignalHandlerFailed, format!("cannot wait for signals: {error}"))
+    };
     let mut terminate = signal(SignalKind::terminate()).map_err(signal_error)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(signal_error)?;
     Ok(Box::pin(async move {
@@ -91,7 +93,7 @@ pub fn termination_signal() -> Result<impl Future<Output = ()> + Unpin, CommandE
 
 pub async fn listen(port: u16) -> Result<TcpListener, CommandError> {
     http_server::bind_all(port).map_err(|error| {
-        CommandError::new(Exit::Retryable, "PortInUse", format!("cannot listen on port {port}: {error}"))
+        CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on port {port}: {error}"))
     })
 }
 
@@ -114,7 +116,7 @@ where
     let mut server = tokio::spawn(http_server::serve(port, answer, stopped));
     tokio::select! {
         () = end => {}
-        _ = &mut server => return Err(CommandError::new(Exit::Retryable, "LoopEnded", "the HTTP server has ended")),
+        _ = &mut server => return Err(CommandError::new(Exit::Retryable, Reason::LoopEnded, "the HTTP server has ended")),
     }
     drop(running);
     let _ = timeout(SHUTDOWN_TIMEOUT, server).await;

@@ -19,6 +19,7 @@ use crate::pki::stores::StorePassword;
 use crate::pod::metadata::PodMetadata;
 use crate::pod::{io as pod_io, metadata};
 use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Args)]
 pub struct InputArgs {
@@ -113,7 +114,7 @@ pub fn server_properties(
     let (version, strict) = (cluster.kafka_version, cluster.settings.strict_properties);
     let mut violations = kafka_rules::violations(&server.lines, node.pool.roles, version);
     violations.extend(kafka_rules::rejected(&server.lines, version, strict));
-    let violations = violations.into_iter().map(|message| (message, "PropertiesInvalid")).collect();
+    let violations = violations.into_iter().map(|message| (message, Reason::PropertiesInvalid)).collect();
     match CommandError::from_messages(Exit::Usage, violations) {
         None => Ok(server),
         Some(error) if strict => Err(error),
@@ -133,10 +134,10 @@ pub struct PodInputs {
 pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
     let (mut environment, unreadable) = pod_io::environment();
     if let Some(variable) = unreadable.iter().find(|name| name.starts_with("KAFKA_") || name.starts_with("POD_")) {
-        return Err(CommandError::new(Exit::Usage, "EnvironmentInvalid", format!("{variable} is not UTF-8")));
+        return Err(CommandError::new(Exit::Usage, Reason::EnvironmentInvalid, format!("{variable} is not UTF-8")));
     }
     let mut files = pod_io::downward_api(&args.pod_info)
-        .map_err(|error| CommandError::from_error(Exit::Usage, "PodMetadataInvalid", &error))?;
+        .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PodMetadataInvalid, &error))?;
     if let Some(name) = &args.pod_name {
         // The downward API describes the pod that the command runs in. The selected pod only has the same namespace.
         files.retain(|file, _| file == "namespace");
@@ -159,7 +160,7 @@ pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
             [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), format!("{file}: {refusal}"))),
             several => {
                 let message = format!("{file} has {} ConfigMaps with settings; want one", several.len());
-                Err(CommandError::new(Exit::Usage, "SettingsInvalid", message))
+                Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message))
             }
         }
     })
@@ -168,8 +169,9 @@ pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
 /// Reads a password from a file, without trailing line breaks.
 pub fn read_password(path: &Path) -> Result<Zeroizing<String>, CommandError> {
     let bytes = cluster_io::read(path).map_err(CommandError::invalid_input)?;
-    let failure =
-        |message: &str| CommandError::new(Exit::Usage, "PasswordInvalid", format!("{}: {message}", path.display()));
+    let failure = |message: &str| {
+        CommandError::new(Exit::Usage, Reason::PasswordInvalid, format!("{}: {message}", path.display()))
+    };
     let text = std::str::from_utf8(&bytes).map_err(|_| failure("the password is not UTF-8"))?;
     let text = text.trim_end_matches(['\r', '\n']);
     if text.is_empty() {
@@ -181,7 +183,7 @@ pub fn read_password(path: &Path) -> Result<Zeroizing<String>, CommandError> {
 fn login(cluster: &Cluster) -> Result<Option<SaslLogin>, CommandError> {
     let Some(sasl) = &cluster.settings.agent.sasl else { return Ok(None) };
     let failure = |reason, message: String| CommandError::new(Exit::Usage, reason, format!("agent.sasl: {message}"));
-    let unsupported = || failure("SettingsInvalid", format!("the agent cannot log in with {}", sasl.mechanism));
+    let unsupported = || failure(Reason::SettingsInvalid, format!("the agent cannot log in with {}", sasl.mechanism));
     let mechanism = sasl.mechanism.login_mechanism().ok_or_else(unsupported)?;
     let password = read_password(sasl.password_file.as_ref())?;
     let login = SaslLogin::new(mechanism, &sasl.username, password);
@@ -218,6 +220,6 @@ fn user_lines(
             Err(problems) => errors.extend(problems),
         }
     }
-    let errors = errors.into_iter().map(|message| (message, "PropertiesInvalid")).collect();
+    let errors = errors.into_iter().map(|message| (message, Reason::PropertiesInvalid)).collect();
     CommandError::from_messages(Exit::Usage, errors).map_or(Ok(lines), Err)
 }

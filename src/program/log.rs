@@ -15,6 +15,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::error_chain::error_chain;
 use crate::health::log_level::LogLevel;
 use crate::lock::lock;
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 pub struct LogLevelArgs {
@@ -35,21 +36,21 @@ pub enum LogFormat {
 
 /// The reasons of failures that are retried. Each is logged once until the next success, also if several alternate.
 #[derive(Debug, Default)]
-pub struct LoggedReasons(BTreeSet<&'static str>);
+pub struct LoggedReasons(BTreeSet<Reason>);
 
 /// Writes each event as one line. Otherwise text from outside, such as a name in a pod, could look like further events.
 struct EventWriter<W>(W);
 
 impl LoggedReasons {
     /// Logs an error, unless there was one with this reason since the last success.
-    pub fn warn(&mut self, what: &str, reason: &'static str, error: &dyn Error) {
+    pub fn warn(&mut self, what: &str, reason: Reason, error: &dyn Error) {
         if self.add(reason) {
-            tracing::warn!(reason, "{what}: {}", error_chain(error));
+            tracing::warn!(reason = reason.name(), "{what}: {}", error_chain(error));
         }
     }
 
     /// Whether to log a failure with this reason.
-    pub fn add(&mut self, reason: &'static str) -> bool {
+    pub fn add(&mut self, reason: Reason) -> bool {
         self.0.insert(reason)
     }
 
@@ -148,9 +149,11 @@ mod tests {
     #[test]
     fn lasting_failure_is_logged_once() {
         let mut logged = LoggedReasons::default();
-        let results = ["Unreachable", "TimedOut", "Unreachable", "TimedOut"].map(|reason| logged.add(reason));
+        let results =
+            [Reason::PeerUnreachable, Reason::PeerNotResponding, Reason::PeerUnreachable, Reason::PeerNotResponding]
+                .map(|reason| logged.add(reason));
         assert_eq!(results, [true, true, false, false]);
         logged.clear();
-        assert!(logged.add("Unreachable"));
+        assert!(logged.add(Reason::PeerUnreachable));
     }
 }

@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
 
 /// Runs the async part of a command on one thread. `exit` is the exit code if that is impossible.
 pub fn block_on<T>(exit: Exit, work: impl Future<Output = T>) -> Result<T, CommandError> {
@@ -26,7 +27,8 @@ pub fn block_on_server<T>(work: impl Future<Output = T>) -> Result<T, CommandErr
 }
 
 fn run<T>(runtime: &mut Builder, exit: Exit, work: impl Future<Output = T>) -> Result<T, CommandError> {
-    let failed = |error| CommandError::new(exit, "RuntimeFailed", format!("cannot start the event loop: {error}"));
+    let failed =
+        |error| CommandError::new(exit, Reason::RuntimeFailed, format!("cannot start the event loop: {error}"));
     let runtime = runtime.enable_all().build().map_err(failed)?;
     let result = runtime.block_on(work);
     // A DNS lookup runs on a thread that cannot be interrupted, so do not wait for it.

@@ -10,11 +10,12 @@ use crate::quorum::history::QuorumHistory;
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
 use crate::quorum::voters::join_ids;
+use crate::reason::Reason;
 
 /// A lasting state that needs attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumCondition {
-    pub reason: &'static str,
+    pub reason: Reason,
     pub message: String,
     pub since: SystemTime,
     /// When it begins to do harm. If that is in the past, it does harm now.
@@ -77,50 +78,40 @@ fn repair_time(evaluator: &QuorumEvaluator) -> Duration {
 fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let (quorum, history) = (evaluator.quorum.as_ref()?, &evaluator.history);
     let grace = evaluator.config.election_grace();
-    let (reason, after, remedy) = match quorum.state {
+    let (after, remedy) = match quorum.state {
         QuorumState::Healthy => return None,
         // An agent that has just started has too few observations.
         QuorumState::Unknown if history.timeline.age(history.leaderless_since?) < grace => return None,
-        QuorumState::Unknown => ("QuorumUnknown", Duration::ZERO, DOCTOR),
-        QuorumState::Forming => ("QuorumForming", MAX_FORMING_TIME, PODS),
-        QuorumState::Degraded => ("QuorumDegraded", repair_time(evaluator), STATUS),
-        QuorumState::MajorityLost => ("QuorumMajorityLost", Duration::ZERO, PODS),
-        QuorumState::Leaderless => ("QuorumLeaderless", Duration::ZERO, DOCTOR),
-        QuorumState::Unstable => ("QuorumUnstable", Duration::ZERO, STATUS),
-        QuorumState::Wedged => ("QuorumWedged", Duration::ZERO, STATUS),
+        QuorumState::Unknown | QuorumState::Leaderless => (Duration::ZERO, DOCTOR),
+        QuorumState::Forming => (MAX_FORMING_TIME, PODS),
+        QuorumState::Degraded => (repair_time(evaluator), STATUS),
+        QuorumState::MajorityLost => (Duration::ZERO, PODS),
+        QuorumState::Unstable | QuorumState::Wedged => (Duration::ZERO, STATUS),
     };
     // A leader that this agent has seen is lost. Otherwise the cluster may be starting after a complete stop.
     let is_starting = quorum.awaits_pods && quorum.leader.is_none();
     let after = if is_starting { MAX_FORMING_TIME } else { after };
-    Some(condition(reason, &quorum.message, quorum.since, after, remedy))
+    Some(condition(quorum.state.reason(), &quorum.message, quorum.since, after, remedy))
 }
 
 fn controller_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     // A broker that does not fetch from the leader is fenced, and that is a condition of the broker.
     let controller = evaluator.controller.as_ref().filter(|_| evaluator.config.roles.is_controller())?;
-    let (reason, after) = match controller.status {
-        // A missing leader is a condition of the quorum.
-        ControllerStatus::Unknown
-        | ControllerStatus::Leader
-        | ControllerStatus::CaughtUp
-        | ControllerStatus::Observer => return None,
-        ControllerStatus::Behind => ("ControllerBehind", repair_time(evaluator)),
-        ControllerStatus::Silent => ("ControllerNotFetching", repair_time(evaluator)),
-        ControllerStatus::Unseen => ("ControllerNotListed", repair_time(evaluator)),
-        ControllerStatus::NotAVoter => ("ControllerNotVoter", MAX_RESTART_TIME),
-        ControllerStatus::Wedged => ("ControllerWedged", Duration::ZERO),
-        ControllerStatus::LostIdentity => ("ControllerDirectoryIdMismatch", MAX_RESTART_TIME),
+    let after = match controller.status {
+        ControllerStatus::Wedged => Duration::ZERO,
+        ControllerStatus::NotAVoter | ControllerStatus::LostIdentity => MAX_RESTART_TIME,
+        _ => repair_time(evaluator),
     };
-    Some(condition(reason, &controller.message, controller.since, after, DOCTOR))
+    Some(condition(controller.status.reason()?, &controller.message, controller.since, after, DOCTOR))
 }
 
 fn broker_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let broker = evaluator.broker.as_ref()?;
     let reason = match broker.status {
         BrokerStatus::Unknown | BrokerStatus::Starting | BrokerStatus::Unfenced => return None,
-        BrokerStatus::Fenced => "BrokerFenced",
-        BrokerStatus::Stale => "BrokerMetadataStale",
-        BrokerStatus::Frozen => "BrokerFrozen",
+        BrokerStatus::Fenced => Reason::BrokerFenced,
+        BrokerStatus::Stale => Reason::BrokerMetadataStale,
+        BrokerStatus::Frozen => Reason::BrokerFrozen,
     };
     Some(condition(reason, &broker.message, broker.since, Duration::ZERO, DOCTOR))
 }
@@ -131,11 +122,11 @@ fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<QuorumCondition> {
     let Some(isr) = evaluator.partitions.as_ref().filter(is_current) else { return Vec::new() };
     let below = evaluator.under_min_isr_since.map(|since| {
         let message = format!("{}: fewer replicas in sync than min.insync.replicas", isr.under_min_isr);
-        condition("PartitionsUnderMinIsr", message, since, Duration::ZERO, PODS)
+        condition(Reason::PartitionsUnderMinIsr, message, since, Duration::ZERO, PODS)
     });
     let sole = evaluator.sole_in_sync_since.map(|since| {
         let message = format!("{}: only the replica on this broker is in sync", isr.sole_in_sync);
-        condition("OtherReplicasNotInSync", message, since, MAX_RESTART_TIME, PODS)
+        condition(Reason::OtherReplicasNotInSync, message, since, MAX_RESTART_TIME, PODS)
     });
     below.into_iter().chain(sole).collect()
 }
@@ -144,7 +135,7 @@ fn metadata_lost(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let QuorumHistory { timeline, metadata_loss, .. } = &evaluator.history;
     // A loss is permanent. It is reported for a day, so that it is still visible the next morning.
     let (since, message) = metadata_loss.as_ref().filter(|(since, _)| timeline.age(*since) < DAY)?;
-    Some(condition("MetadataLost", message, timeline.timestamp(*since), Duration::ZERO, DOCTOR))
+    Some(condition(Reason::MetadataLost, message, timeline.timestamp(*since), Duration::ZERO, DOCTOR))
 }
 
 fn two_leaders(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
@@ -152,7 +143,7 @@ fn two_leaders(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let (rival, report) = (history.rival_leader?, history.current_report()?);
     let message =
         format!("nodes {} and {rival} both lead in epoch {}: there are two quorums", report.leader, report.epoch);
-    Some(condition("LeaderDuplicate", message, history.timeline.observed_at?, Duration::ZERO, DOCTOR))
+    Some(condition(Reason::LeaderDuplicate, message, history.timeline.observed_at?, Duration::ZERO, DOCTOR))
 }
 
 fn voters_differ(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
@@ -161,14 +152,14 @@ fn voters_differ(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let (listed, settings) = (last_report.as_ref()?.describe_voters(), join_ids(&evaluator.config.controllers));
     let message =
         format!("{listed}, but the settings have controllers {settings}; a voter without a node counts as failed");
-    Some(condition("VotersMismatch", message, timeline.timestamp(since), DAY, STATUS))
+    Some(condition(Reason::VotersMismatch, message, timeline.timestamp(since), DAY, STATUS))
 }
 
 fn nodes_disagree(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     let timeline = &evaluator.history.timeline;
     let (since, message) =
         evaluator.disagreement.as_ref().filter(|(since, _)| timeline.age(*since) >= MAX_REPORT_DIFFERENCE_TIME)?;
-    Some(condition("QuorumReportsMismatch", message, timeline.timestamp(*since), Duration::ZERO, STATUS))
+    Some(condition(Reason::QuorumReportsMismatch, message, timeline.timestamp(*since), Duration::ZERO, STATUS))
 }
 
 fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = QuorumCondition> {
@@ -180,13 +171,13 @@ fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = Qu
     let lasting = history.rejections.iter().filter(move |one| history.timeline.age(one.since) >= grace);
     lasting.map(move |one| {
         let message = format!("controller {} rejects this agent: {}", one.name, one.message);
-        condition("ControllerRequestRejected", message, history.timeline.timestamp(one.since), after, DOCTOR)
+        condition(Reason::ControllerRequestRejected, message, history.timeline.timestamp(one.since), after, DOCTOR)
     })
 }
 
 /// A condition that does harm `after` so much time.
 pub fn condition(
-    reason: &'static str,
+    reason: Reason,
     message: impl Into<String>,
     since: SystemTime,
     after: Duration,
@@ -227,7 +218,7 @@ mod tests {
             evaluator.record_controllers(&QuorumObservation { at: at(second), controllers });
         }
         let deadline = |condition: &QuorumCondition| condition.deadline.duration_since(at(0)).unwrap().as_secs();
-        conditions(&evaluator).iter().map(|condition| (condition.reason, deadline(condition))).collect()
+        conditions(&evaluator).iter().map(|condition| (condition.reason.name(), deadline(condition))).collect()
     }
 
     #[test]
@@ -318,7 +309,7 @@ mod tests {
             assert_eq!(conditions(&here).len(), usize::from(second == 30), "{second}");
         }
         let reported = conditions(&here);
-        assert_eq!((reported[0].reason, reported[0].since), ("QuorumReportsMismatch", at(0)));
+        assert_eq!((reported[0].reason.name(), reported[0].since), ("QuorumReportsMismatch", at(0)));
         here.record_peers(&[]);
         assert_eq!(conditions(&here), []);
     }
@@ -342,7 +333,7 @@ mod tests {
         };
         assert_eq!(reported_at(1, &[101, 102]).len(), 1);
         let reported = reported_at(2, &[101]);
-        let reasons: Vec<_> = reported.iter().map(|one| (one.reason, one.since)).collect();
+        let reasons: Vec<_> = reported.iter().map(|one| (one.reason.name(), one.since)).collect();
         let want = [("BrokerFenced", at(1)), ("PartitionsUnderMinIsr", at(2)), ("OtherReplicasNotInSync", at(2))];
         assert_eq!(reasons, want);
         assert_eq!(reported[1].message, "1 partition (orders-7): fewer replicas in sync than min.insync.replicas");
@@ -353,7 +344,7 @@ mod tests {
         for (second, want) in [(125, true), (126, false)] {
             let controllers = leads(info(1, 7, 100, ALL_FETCH));
             evaluator.record_controllers(&QuorumObservation { at: at(second), controllers });
-            let is_reported = conditions(&evaluator).iter().any(|one| one.reason == "PartitionsUnderMinIsr");
+            let is_reported = conditions(&evaluator).iter().any(|one| one.reason == Reason::PartitionsUnderMinIsr);
             assert_eq!(is_reported, want, "{second}");
         }
     }

@@ -36,7 +36,7 @@ pub struct QuorumHistory {
     pub reachability: ControllerReachability,
     /// Evidence that committed records are lost, as a message.
     pub metadata_loss: Option<(TimelineMark, String)>,
-    pub rejections: Vec<ControllerRejection>,
+    pub rejections: Vec<RejectingController>,
     /// Another leader of the same epoch. In one quorum that is impossible.
     pub rival_leader: Option<NodeId>,
     /// Since when the leader's voters have differed from the controllers in the settings, not counting this node.
@@ -45,7 +45,7 @@ pub struct QuorumHistory {
 
 /// A controller that rejects this agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ControllerRejection {
+pub struct RejectingController {
     /// Its node id, or its address.
     pub name: String,
     pub message: String,
@@ -154,7 +154,7 @@ impl QuorumHistory {
             let name = one.name();
             let since = before.iter().find(|one| one.name == name).map_or(self.timeline.now, |one| one.since);
             let message = message.get(..message.floor_char_boundary(MAX_MESSAGE_BYTES)).unwrap_or_default().to_owned();
-            Some(ControllerRejection { name, message, since })
+            Some(RejectingController { name, message, since })
         };
         self.rejections = observation.controllers.iter().filter_map(rejection).take(MAX_REJECTIONS).collect();
     }

@@ -12,6 +12,7 @@ use std::time::SystemTime;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::topics::{TopicDescription, TopicPage, TopicPartitionInfo};
 use crate::quorum::status::StopFinding;
+use crate::reason::Reason;
 
 /// The partitions with a replica on one broker, by how a stop would affect them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,9 +110,9 @@ impl BrokerPartitions {
         let under = format!("fewer replicas in sync than min.insync.replicas, one of them on broker {broker}");
         let would_fall = format!("without broker {broker} fewer replicas in sync than min.insync.replicas");
         let findings = [
-            self.sole_in_sync.finding("OtherReplicasNotInSync", &sole),
-            self.recoverable_under_min_isr.finding("PartitionsUnderMinIsr", &under),
-            self.would_fall_under_min_isr.finding("PartitionsAtMinIsr", &would_fall),
+            self.sole_in_sync.finding(Reason::OtherReplicasNotInSync, &sole),
+            self.recoverable_under_min_isr.finding(Reason::PartitionsUnderMinIsr, &under),
+            self.would_fall_under_min_isr.finding(Reason::PartitionsAtMinIsr, &would_fall),
         ];
         findings.into_iter().flatten().collect()
     }
@@ -124,9 +125,9 @@ impl BrokerPartitions {
             format!("no more replicas than min.insync.replicas: no writes with acks=all until broker {broker} is back");
         let out_of_sync = format!("the replica on broker {broker} is not in sync, so its stop has no effect");
         let findings = [
-            self.single_replica.finding("PartitionsNotReplicated", &single),
-            self.no_spare_replica.finding("ReplicationFactorTooLow", &tight),
-            self.out_of_sync.finding("ReplicaNotInSync", &out_of_sync),
+            self.single_replica.finding(Reason::PartitionsNotReplicated, &single),
+            self.no_spare_replica.finding(Reason::ReplicationFactorTooLow, &tight),
+            self.out_of_sync.finding(Reason::ReplicaNotInSync, &out_of_sync),
         ];
         findings.into_iter().flatten().collect()
     }
@@ -142,7 +143,7 @@ impl PartitionSample {
     }
 
     /// `None` if there are no such partitions.
-    fn finding(&self, reason: &str, effect: &str) -> Option<StopFinding> {
+    fn finding(&self, reason: Reason, effect: &str) -> Option<StopFinding> {
         (self.count > 0).then(|| StopFinding::new(reason, format!("{self}: {effect}")))
     }
 }
@@ -169,8 +170,8 @@ mod tests {
         for (replicas, in_sync, min_insync) in partitions {
             isr.add("orders", &partition(0, replicas, in_sync), *min_insync);
         }
-        let blockers = isr.blockers().into_iter().map(|blocker| blocker.reason).collect();
-        (blockers, isr.notes().into_iter().map(|note| note.reason).collect())
+        let blockers = isr.blockers().into_iter().map(|blocker| blocker.reason.to_string()).collect();
+        (blockers, isr.notes().into_iter().map(|note| note.reason.to_string()).collect())
     }
 
     #[test]

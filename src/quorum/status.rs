@@ -11,6 +11,8 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
 use crate::named_enum::named_enum;
 use crate::quorum::json_format;
+use crate::quorum::text::ReasonText;
+use crate::reason::Reason;
 
 /// The quorum as this node observes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,15 +202,44 @@ pub struct StopDecision {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StopFinding {
-    #[serde(with = "json_format")]
-    pub reason: String,
+    pub reason: ReasonText,
     #[serde(with = "json_format")]
     pub message: String,
 }
 
 impl StopFinding {
-    pub fn new(reason: &str, message: impl Into<String>) -> Self {
-        Self { reason: reason.to_owned(), message: message.into() }
+    pub fn new(reason: Reason, message: impl Into<String>) -> Self {
+        Self { reason: reason.into(), message: message.into() }
+    }
+}
+
+impl QuorumState {
+    pub fn reason(self) -> Reason {
+        match self {
+            Self::Unknown => Reason::QuorumUnknown,
+            Self::Forming => Reason::QuorumForming,
+            Self::Healthy => Reason::QuorumHealthy,
+            Self::Degraded => Reason::QuorumDegraded,
+            Self::MajorityLost => Reason::QuorumMajorityLost,
+            Self::Leaderless => Reason::QuorumLeaderless,
+            Self::Unstable => Reason::QuorumUnstable,
+            Self::Wedged => Reason::QuorumWedged,
+        }
+    }
+}
+
+impl ControllerStatus {
+    /// `None` if the status is good or unknown. A missing leader is a condition of the quorum.
+    pub fn reason(self) -> Option<Reason> {
+        match self {
+            Self::Unknown | Self::Leader | Self::CaughtUp | Self::Observer => None,
+            Self::Behind => Some(Reason::ControllerBehind),
+            Self::Silent => Some(Reason::ControllerNotFetching),
+            Self::Unseen => Some(Reason::ControllerNotListed),
+            Self::NotAVoter => Some(Reason::ControllerNotVoter),
+            Self::Wedged => Some(Reason::ControllerWedged),
+            Self::LostIdentity => Some(Reason::ControllerDirectoryIdMismatch),
+        }
     }
 }
 

@@ -28,6 +28,7 @@ use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
 use crate::quorum::status::{BrokerStatus, QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
 use crate::quorum::timeline::format_seconds;
 use crate::quorum::voters::{count_caught_up, majority};
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Copy)]
 pub struct StopInputs<'a> {
@@ -97,17 +98,17 @@ impl StopInputs<'_> {
         let votes = self.own_voter().is_some_and(|voter| voter.status != VoterStatus::Silent);
         Some(match self.quorum_state() {
             QuorumState::Unknown if self.evaluator.history.timeline.observed_at.is_none() => {
-                StopFinding::new("QuorumNotObserved", "the quorum has not been observed yet")
+                StopFinding::new(Reason::QuorumNotObserved, "the quorum has not been observed yet")
             }
             QuorumState::Unknown => {
                 let message = self.evaluator.quorum.as_ref().map_or("", |quorum| quorum.message.as_str());
-                StopFinding::new("QuorumUnknown", format!("the state of the quorum is unknown: {message}"))
+                StopFinding::new(Reason::QuorumUnknown, format!("the state of the quorum is unknown: {message}"))
             }
             QuorumState::Leaderless => {
-                StopFinding::new("QuorumLeaderless", "no leader responds; an election may be in progress")
+                StopFinding::new(Reason::QuorumLeaderless, "no leader responds; an election may be in progress")
             }
             QuorumState::Unstable if votes => {
-                StopFinding::new("QuorumUnstable", "the leader of the quorum changes again and again")
+                StopFinding::new(Reason::QuorumUnstable, "the leader of the quorum changes again and again")
             }
             QuorumState::Healthy | QuorumState::Degraded if votes => return self.needed_by_quorum(),
             QuorumState::Forming
@@ -128,7 +129,7 @@ impl StopInputs<'_> {
         }
         let (node_id, lagging) = (self.evaluator.config.node_id, describe_lagging_voters(&others));
         let found = format!("without node {node_id} only {count} of {voters} voters are caught up");
-        Some(StopFinding::new("QuorumMajorityAtRisk", format!("{found}, and {majority} are needed{lagging}")))
+        Some(StopFinding::new(Reason::QuorumMajorityAtRisk, format!("{found}, and {majority} are needed{lagging}")))
     }
 
     fn voters(&self) -> &[QuorumVoter] {
@@ -168,16 +169,17 @@ impl StopInputs<'_> {
         if self.has_broken_quorum() && isr.is_none_or(|isr| isr.count > 0) {
             let message =
                 format!("the quorum cannot elect new leaders for the partitions of broker {id}, nor register it again");
-            return vec![StopFinding::new("LeaderElectionUnavailable", message)];
+            return vec![StopFinding::new(Reason::LeaderElectionUnavailable, message)];
         }
         if let Some(isr) = isr {
             let message = format!("{} replicas of broker {id} are left to move to others", isr.count);
-            let draining = (config.is_draining && isr.count > 0).then(|| StopFinding::new("ReplicasNotMoved", message));
+            let draining =
+                (config.is_draining && isr.count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message));
             return isr.blockers().into_iter().chain(draining).collect();
         }
         let longest = format_seconds(MAX_OBSERVATION_AGE);
         let message = format!("no broker has reported the in-sync replicas in the last {longest}");
-        vec![StopFinding::new("IsrNotObserved", message)]
+        vec![StopFinding::new(Reason::IsrNotObserved, message)]
     }
 
     fn peer_blocker(&self) -> Option<StopFinding> {
@@ -191,17 +193,17 @@ impl StopInputs<'_> {
         peers.sort_by_key(|peer| peer.node_id);
         if let Some(peer) = peers.iter().find(|peer| peer.released_at.is_some()) {
             let message = format!("node {} is stopping; this node waits until it is back", peer.node_id);
-            return Some(StopFinding::new("PeerStopping", message));
+            return Some(StopFinding::new(Reason::PeerStopping, message));
         }
         let goes_first = |peer: &PeerShutdown| peer.node_id < own_id || self.announced_at.is_none();
         if let Some(peer) = peers.iter().find(|peer| peer.announced_at.is_some() && goes_first(peer)) {
             let message = format!("node {} is about to stop and goes first", peer.node_id);
-            return Some(StopFinding::new("PeerStopAnnounced", message));
+            return Some(StopFinding::new(Reason::PeerStopAnnounced, message));
         }
         let settled_at = self.announced_at?.checked_add(ANNOUNCEMENT_DELAY)?;
         let peer = peers.iter().find(|peer| peer.queried_at < settled_at)?;
         let message = format!("node {} has not been queried yet whether it is about to stop too", peer.node_id);
-        Some(StopFinding::new("PeerNotQueried", message))
+        Some(StopFinding::new(Reason::PeerNotQueried, message))
     }
 
     /// Whether the peer's report is recent, and both nodes have a role in common.
@@ -219,10 +221,13 @@ impl StopInputs<'_> {
         if self.other_voters().len() < majority(voters) {
             let voters = format_voter_count(voters);
             let effect = format!("after the stop it has no leader until node {node_id} is back");
-            return Some(StopFinding::new("QuorumNotRedundant", format!("the quorum has only {voters}: {effect}")));
+            return Some(StopFinding::new(
+                Reason::QuorumNotRedundant,
+                format!("the quorum has only {voters}: {effect}"),
+            ));
         }
         let message = format!("node {node_id} is the leader; if the order of the stops is free, stop it last");
-        (voter.status == VoterStatus::Leader).then(|| StopFinding::new("NodeIsLeader", message))
+        (voter.status == VoterStatus::Leader).then(|| StopFinding::new(Reason::NodeIsLeader, message))
     }
 
     /// Zero for a time in the future, which is possible after the clock was set back.
@@ -301,8 +306,8 @@ mod tests {
 
     fn reasons(inputs: &StopInputs<'_>) -> (Vec<String>, Vec<String>) {
         let stop = inputs.evaluate();
-        let blockers = stop.blockers.into_iter().map(|blocker| blocker.reason).collect();
-        (blockers, stop.notes.into_iter().map(|note| note.reason).collect())
+        let blockers = stop.blockers.into_iter().map(|blocker| blocker.reason.to_string()).collect();
+        (blockers, stop.notes.into_iter().map(|note| note.reason.to_string()).collect())
     }
 
     #[test]
@@ -404,7 +409,7 @@ mod tests {
         let stop_at = |second| StopInputs { now: at(second), ..stop_inputs(&complete) }.evaluate();
         assert_eq!(stop_at(NOW).observed_at, Some(at(NOW - 2)));
         assert_eq!(stop_at(NOW + 28).blockers, []);
-        let old: Vec<_> = stop_at(NOW + 31).blockers.into_iter().map(|blocker| blocker.reason).collect();
+        let old: Vec<_> = stop_at(NOW + 31).blockers.into_iter().map(|blocker| blocker.reason.to_string()).collect();
         assert_eq!(old, ["QuorumUnknown", "IsrNotObserved"]);
         // The clock was set back.
         assert_eq!(stop_at(0).blockers, []);

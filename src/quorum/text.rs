@@ -3,7 +3,6 @@
 //! The snapshot contains error messages, certificate subjects and data from peers. They end up in terminals, metrics
 //! and other agents. A [`BoundedText`] is safe there, whatever its origin.
 
-use std::borrow::Cow;
 use std::convert::Infallible;
 use std::fmt;
 use std::str::FromStr;
@@ -11,13 +10,20 @@ use std::time::SystemTime;
 
 use jiff::Timestamp;
 
+use crate::named_enum::NamedEnum;
+use crate::reason::Reason;
+
 /// One line of printable text, truncated to [`BoundedText::MAX_CHARS`].
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BoundedText(String);
 
-/// The UpperCamelCase name of a reason or a stage, such as `SourceNotRenewed`.
+/// A reason in the status of an agent, which may have another release.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ReasonText(Cow<'static, str>);
+pub enum ReasonText {
+    Known(Reason),
+    /// An UpperCamelCase name that this release does not have.
+    Unknown(Box<str>),
+}
 
 impl BoundedText {
     /// Chained error messages have up to about 300 characters; this leaves room for twice as many.
@@ -100,19 +106,27 @@ impl ReasonText {
     /// The longest reason of kraftlet has 34 characters. Kubernetes allows 128 (events.k8s.io/v1).
     pub const MAX_CHARS: usize = 64;
 
-    /// For names that are part of this program, such as the results of `reason()`.
-    pub const fn of(word: &'static str) -> Self {
-        Self(Cow::Borrowed(word))
+    pub fn known(&self) -> Option<Reason> {
+        if let Self::Known(reason) = self { Some(*reason) } else { None }
     }
 
     pub fn as_str(&self) -> &str {
-        &self.0
+        match self {
+            Self::Known(reason) => reason.name(),
+            Self::Unknown(name) => name,
+        }
     }
 }
 
-impl From<&'static str> for ReasonText {
-    fn from(word: &'static str) -> Self {
-        Self::of(word)
+impl From<Reason> for ReasonText {
+    fn from(reason: Reason) -> Self {
+        Self::Known(reason)
+    }
+}
+
+impl PartialEq<Reason> for ReasonText {
+    fn eq(&self, other: &Reason) -> bool {
+        self.known() == Some(*other)
     }
 }
 
@@ -124,7 +138,7 @@ impl FromStr for ReasonText {
             && text.len() <= Self::MAX_CHARS
             && text.bytes().all(|byte| byte.is_ascii_alphanumeric());
         if is_word {
-            return Ok(Self(Cow::Owned(text.to_owned())));
+            return Ok(Reason::from_name(text).map_or_else(|| Self::Unknown(text.into()), Self::Known));
         }
         let (found, max) = (BoundedText::new(text), Self::MAX_CHARS);
         Err(format!("{found:?} is not a valid name; want UpperCamelCase, at most {max} letters and digits"))
@@ -133,7 +147,7 @@ impl FromStr for ReasonText {
 
 impl fmt::Display for ReasonText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
+        f.pad(self.as_str())
     }
 }
 
@@ -164,16 +178,8 @@ mod tests {
 
     #[test]
     fn reason_must_be_upper_camel_case() {
-        for word in ["LeafRenewed", "SourceNotRenewed", "E2"] {
-            assert_eq!(
-                word.parse(),
-                Ok(ReasonText::of(match word {
-                    "LeafRenewed" => "LeafRenewed",
-                    "E2" => "E2",
-                    _ => "SourceNotRenewed",
-                }))
-            );
-        }
+        assert_eq!("LeafRenewed".parse(), Ok(ReasonText::Known(Reason::LeafRenewed)));
+        assert_eq!("E2".parse(), Ok(ReasonText::Unknown("E2".into())));
         for text in ["", "renewed", "Re newed", "LeafRenewed\n", "Ré", &"A".repeat(65)] {
             let error = text.parse::<ReasonText>().unwrap_err().to_string();
             assert!(

@@ -13,6 +13,7 @@ use crate::certificates::preflight::host_names;
 use crate::pki::certificate::Certificate;
 use crate::pki::chain;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::NodeProperties;
 
@@ -46,11 +47,14 @@ pub fn refusals<'a>(
         // KAFKA-14770: the names are compared as text, so another encoding is no change.
         if !old_subject.eq_ignore_ascii_case(new_subject) && !allowed("ssl.allow.dn.changes") {
             let change = format!("the subject would change from {old_subject:?} to {new_subject:?}");
-            refuse("LeafSubjectChanged", format!("{change}, and ssl.allow.dn.changes is not true"));
+            refuse(Reason::LeafSubjectChanged, format!("{change}, and ssl.allow.dn.changes is not true"));
         }
         if !missing.is_empty() && !allowed("ssl.allow.san.changes") {
             let missing = missing.join(", ");
-            refuse("LeafNamesMissing", format!("the new leaf lacks {missing}, and ssl.allow.san.changes is not true"));
+            refuse(
+                Reason::LeafNamesMissing,
+                format!("the new leaf lacks {missing}, and ssl.allow.san.changes is not true"),
+            );
         }
         // SslFactory.SslEngineValidator, which runs for the inter-broker listener only.
         if listener.purpose != ListenerPurpose::Brokers {
@@ -59,13 +63,13 @@ pub fn refusals<'a>(
         if !is_trusted(new, old.anchors()) {
             let leaf = new.leaf().fingerprint().short();
             let cause = format!("the installed trust anchors do not verify the new leaf {leaf}");
-            refuse("NewLeafNotTrusted", format!("{cause}; install trust anchors with both CAs first"));
+            refuse(Reason::NewLeafNotTrusted, format!("{cause}; install trust anchors with both CAs first"));
         }
         if !is_trusted(old, new.anchors()) {
             // The old leaf must be replaced before its CA is removed from the trust anchors.
             let leaf = old.leaf().fingerprint().short();
             let cause = format!("the new trust anchors do not verify leaf {leaf}, which is in use");
-            refuse("CurrentLeafNotTrusted", cause);
+            refuse(Reason::CurrentLeafNotTrusted, cause);
         }
     }
     refusals
@@ -103,7 +107,7 @@ mod tests {
         };
         let found: Vec<String> = refusals(&properties, &listeners, old, new, testing::now())
             .iter()
-            .map(|refusal| masked(format!("{}: {refusal}", refusal.reason())))
+            .map(|refusal| masked(format!("{}: {refusal}", refusal.reason().name())))
             .collect();
         assert_eq!(found, want, "{more}");
     }

@@ -18,6 +18,7 @@ use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
+use crate::reason::Reason;
 use crate::reload::channel::{ChannelStore, ChannelStoreFormat, ChannelStores, FileStore};
 use crate::reload::node_properties::{ListenerName, PropertySecret};
 
@@ -59,7 +60,7 @@ pub fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut ReadFile
                 "listener {listener}: the certificate is inline PEM in the properties, which Kafka cannot reload; a \
                  new one needs a restart"
             );
-            reader.add_finding(ReportedError::new("InlinePemNotReloadable", message));
+            reader.add_finding(ReportedError::new(Reason::InlinePemNotReloadable, message));
             let location = listener.key("ssl.keystore");
             inline_pem(text).map(|pem| reader.parse_keystore(&location, pem)).unwrap_or_default()
         }
@@ -79,7 +80,7 @@ pub fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut ReadFile
         let message = format!(
             "listener {listener}: no trust anchors can be read; want a truststore, or ca.crt beside the keystore"
         );
-        reader.add_finding(ReportedError::new("TrustAnchorsMissing", message));
+        reader.add_finding(ReportedError::new(Reason::TrustAnchorsMissing, message));
     }
     let StoreReader { files, findings, .. } = reader;
     let (name, listeners) = (listener.as_str().to_lowercase(), vec![listener.clone()]);
@@ -129,7 +130,7 @@ impl StoreReader<'_, '_> {
                 "the key in {store_path} cannot be read; want tls.crt and tls.key with the same leaf beside it, or \
                  the store as PEM or PKCS12 with AES"
             );
-            self.add_finding(ReportedError::new("StoreKeyUnreadable", message));
+            self.add_finding(ReportedError::new(Reason::StoreKeyUnreadable, message));
             return (None, in_store.unwrap_or_default());
         };
         let pem_chain = self.value_at(&crt_path, chain::parse_pem(&crt)).unwrap_or_default();
@@ -138,14 +139,14 @@ impl StoreReader<'_, '_> {
                 let [beside, leaf] = [&pem_chain, &in_store]
                     .map(|chain| chain.first().map_or("none".to_owned(), |leaf| leaf.fingerprint().short()));
                 let message = format!("{crt_path} holds leaf {beside}, and {store_path} holds leaf {leaf}");
-                self.add_finding(ReportedError::new("AdjacentPemMismatch", message));
+                self.add_finding(ReportedError::new(Reason::AdjacentPemMismatch, message));
                 return (None, in_store);
             }
             Some(in_store) => in_store,
             None => {
                 // Only a handshake can show whether the PEM files hold the leaf of the store.
                 let message = format!("{crt_path} is assumed to hold the leaf of {store_path}, which cannot be opened");
-                self.add_finding(ReportedError::new("AdjacentPemNotVerified", message));
+                self.add_finding(ReportedError::new(Reason::AdjacentPemNotVerified, message));
                 pem_chain
             }
         };
@@ -192,7 +193,7 @@ impl StoreReader<'_, '_> {
             format => {
                 let message =
                     format!("store {path} is neither PEM nor PKCS12 nor JKS; its type in the properties is {format}");
-                self.value_or_finding(Err(ReportedError::new("StoreTypeUnknown", message)))
+                self.value_or_finding(Err(ReportedError::new(Reason::StoreTypeUnknown, message)))
             }
         }
     }
@@ -234,13 +235,13 @@ fn open_pkcs12<T>(
         ReportedError::new(reason, format!("PKCS12 store {path} cannot be opened: {cause}"))
     };
     let Some(password) = &store.password else {
-        return Err(not_opened("StorePasswordMissing", &"the properties have no password for it"));
+        return Err(not_opened(Reason::StorePasswordMissing, &"the properties have no password for it"));
     };
     // kraftlet does not support all lengths and characters of passwords.
     let password = StorePassword::new(Zeroizing::new(password.expose().to_owned()))
         .map_err(|error| not_opened(error.reason(), &error))?;
     open(bytes, &password).ok_or_else(|| {
         let cause = "it is damaged, the password is wrong, or it is encrypted with RC2 or triple DES";
-        not_opened("StoreNotOpened", &cause)
+        not_opened(Reason::StoreNotOpened, &cause)
     })
 }

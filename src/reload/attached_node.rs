@@ -15,6 +15,7 @@ use crate::kafka::version::KafkaVersion;
 use crate::pki::certificate::Certificate;
 use crate::pki::hostname::Host;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::attached_certificate::AttachedCertificate;
 use crate::reload::channel::{ChannelName, ChannelStores, NodeChannels, TlsChannel};
 use crate::reload::listener::{ListenerPurpose, NodeListener};
@@ -53,7 +54,7 @@ impl AttachedNode {
         for channel in node.channels.iter().filter(|channel| channel.stores.keystore.is_none()) {
             if let ChannelName::Listener(listener) = &channel.name {
                 let message = format!("listener {listener} uses TLS, but the properties name no keystore for it");
-                findings.push(ReportedError::new("StoreNotConfigured", message));
+                findings.push(ReportedError::new(Reason::StoreNotConfigured, message));
             }
         }
         Ok(Self { properties, node, certificates, findings })
@@ -160,7 +161,7 @@ mod tests {
             let method = match &channel.leaf_reload {
                 ReloadMethod::Engine => "engine",
                 ReloadMethod::AdminApi => "admin",
-                ReloadMethod::NotReloadable(reason) => reason.reason(),
+                ReloadMethod::NotReloadable(reason) => reason.reason().name(),
             };
             let presents = if channel.presents_leaf { "Yes" } else { "No" };
             found.push(format!("{} {presents} {method}", channel.name));
@@ -177,7 +178,7 @@ mod tests {
             ));
         }
         let all = attached.certificates.iter().flat_map(|one| &one.findings).chain(&attached.findings);
-        found.extend(all.map(|finding| format!("{}: {finding}", finding.reason())));
+        found.extend(all.map(|finding| format!("{}: {finding}", finding.reason().name())));
         assert_eq!(found, want, "{name}");
     }
 
@@ -388,7 +389,7 @@ mod tests {
             let found: Vec<String> = attached.certificates[0]
                 .findings
                 .iter()
-                .map(|finding| format!("{}: {finding}", finding.reason()))
+                .map(|finding| format!("{}: {finding}", finding.reason().name()))
                 .collect();
             assert_eq!(found, want, "{files:?}");
         };
@@ -419,7 +420,7 @@ mod tests {
             let mut read = |_: &Path| Err(SmallFileError::Missing);
             let error = AttachedNode::new(Path::new("/s"), bytes, None, &mut read).unwrap_err();
             let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
-            format!("{}: {error}{cause}", error.reason())
+            format!("{}: {error}{cause}", error.reason().name())
         };
         assert_eq!(
             refused(b"broker.id=1"),
@@ -457,7 +458,7 @@ mod tests {
             let certificate = &node.certificates[0];
             let needed = node.requirements(certificate, Some(&in_use.certificate));
             let findings = preflight::preflight(&certificate.bundle().unwrap(), &needed, testing::now());
-            let shown = |finding: &PreflightFinding| format!("{}: {finding}", finding.reason());
+            let shown = |finding: &PreflightFinding| format!("{}: {finding}", finding.reason().name());
             let short = leaf.certificate.fingerprint().short();
             let found: Vec<String> = findings.iter().map(|finding| shown(finding).replace(&short, "<leaf>")).collect();
             assert_eq!(found, want);

@@ -15,6 +15,7 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::version::KafkaVersion;
 use crate::named_enum::{NamedEnum, named_enum};
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::listener;
 use crate::reload::listener::NodeListener;
 use crate::reload::node_properties::{
@@ -187,13 +188,13 @@ impl NodeChannels {
 }
 
 impl NotReloadableCondition {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::RaftClient => "RaftClientNotReloadable",
-            Self::DedicatedController => "DedicatedControllerNotReloadable",
-            Self::ReleaseUnknown => "KafkaVersionUnknown",
-            Self::InlinePem => "InlinePemNotReloadable",
-            Self::ForeignEngine(_) => "EngineUnknown",
+            Self::RaftClient => Reason::RaftClientNotReloadable,
+            Self::DedicatedController => Reason::DedicatedControllerNotReloadable,
+            Self::ReleaseUnknown => Reason::KafkaVersionUnknown,
+            Self::InlinePem => Reason::InlinePemNotReloadable,
+            Self::ForeignEngine(_) => Reason::EngineUnknown,
         }
     }
 }
@@ -314,7 +315,7 @@ mod tests {
         let method = |method: &ReloadMethod| match method {
             ReloadMethod::Engine => "engine".to_owned(),
             ReloadMethod::AdminApi => "admin".to_owned(),
-            ReloadMethod::NotReloadable(reason) => reason.reason().to_owned(),
+            ReloadMethod::NotReloadable(reason) => reason.reason().to_string(),
         };
         let shown = |one: &TlsChannel| {
             let methods = if one.leaf_reload == one.trust_reload {

@@ -12,6 +12,7 @@ use std::time::SystemTime;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::validity::timestamp;
+use crate::reason::Reason;
 use crate::reload::channel::{ChannelName, NodeChannels, NotReloadableCondition, ReloadMethod, TlsChannel};
 use crate::reload::observations::ChannelObservations;
 use crate::reload::start_note::{KafkaStart, StoreFingerprint};
@@ -85,7 +86,8 @@ impl<'a> TlsChannelEvaluator<'a> {
 
     fn listener_status(&self) -> TlsChannelStatus<'a> {
         let Some(served) = self.observed.served.get(&self.channel.listener).copied() else {
-            return self.unknown_status("ListenerNotVerified", "no handshakes have verified it since Kafka started");
+            return self
+                .unknown_status(Reason::ListenerNotVerified, "no handshakes have verified it since Kafka started");
         };
         let ReloadMethod::NotReloadable(reason) = &self.channel.leaf_reload else {
             return self.status(LeafStatus::Served, Some(served), self.behind_condition(served.fingerprint));
@@ -99,7 +101,7 @@ impl<'a> TlsChannelEvaluator<'a> {
             ReloadMethod::Engine => {
                 let Some(loaded) = self.observed.loaded.get(&self.channel.name) else {
                     let message = "the engine has reported nothing since Kafka started";
-                    return self.unknown_status("EngineReportMissing", message);
+                    return self.unknown_status(Reason::EngineReportMissing, message);
                 };
                 let condition = loaded.leaf.and_then(|leaf| self.behind_condition(leaf));
                 let not_after = loaded.leaf.and_then(|leaf| self.observed.expiry_dates.get(&leaf).copied());
@@ -109,7 +111,7 @@ impl<'a> TlsChannelEvaluator<'a> {
                 self.status(LeafStatus::InUseUntilReconnect, self.observed.installed_leaf(&self.channel.listener), None)
             }
             ReloadMethod::AdminApi => {
-                self.unknown_status("ListenersOutdated", "the listeners do not present the installed leaf yet")
+                self.unknown_status(Reason::ListenersOutdated, "the listeners do not present the installed leaf yet")
             }
             ReloadMethod::NotReloadable(reason) => self.status_since_start(reason),
         }
@@ -121,7 +123,7 @@ impl<'a> TlsChannelEvaluator<'a> {
         let start_note = &self.observed.start_note;
         if start_note.start == KafkaStart::Pending {
             let message = "Kafka is not running; it loads the installed stores when it starts";
-            return self.unknown_status("KafkaNotRunning", message);
+            return self.unknown_status(Reason::KafkaNotRunning, message);
         }
         let presented = self.leaf_of_its_listener();
         let leaf = presented.or_else(|| start_note.leaves.get(&self.channel.listener)?.first().copied());
@@ -129,7 +131,7 @@ impl<'a> TlsChannelEvaluator<'a> {
             self.status(LeafStatus::InUseUntilRestart, leaf, Some(ReportedError::new(reason.reason(), reason)))
         } else {
             let message = format!("Kafka was already running when this agent started, and {reason}");
-            self.unknown_status("KafkaStartNotObserved", &message)
+            self.unknown_status(Reason::KafkaStartNotObserved, &message)
         };
         let restart_needed_by = leaf.filter(|_| self.channel.presents_leaf).map(|leaf| leaf.not_after);
         TlsChannelStatus { restart_needed_by, ..status }
@@ -185,10 +187,11 @@ impl<'a> TlsChannelEvaluator<'a> {
 
     fn behind_condition(&self, leaf: Fingerprint) -> Option<ReportedError> {
         let installed = self.observed.installed_leaf(&self.channel.listener)?.fingerprint;
-        (installed != leaf).then(|| ReportedError::new("LeafOutdated", "it has not loaded the installed leaf yet"))
+        (installed != leaf)
+            .then(|| ReportedError::new(Reason::LeafOutdated, "it has not loaded the installed leaf yet"))
     }
 
-    fn unknown_status(&self, reason: &'static str, message: &str) -> TlsChannelStatus<'a> {
+    fn unknown_status(&self, reason: Reason, message: &str) -> TlsChannelStatus<'a> {
         self.status(LeafStatus::Unknown, None, Some(ReportedError::new(reason, message)))
     }
 
@@ -336,7 +339,10 @@ mod tests {
                 .fold(message, |message, name| message.replace(&Fingerprint::of(name.as_bytes()).short(), name))
         };
         let shown = |one: &TlsChannelStatus<'_>| {
-            masked(format!("{}: {one}", one.condition.as_ref().map_or(name(one.leaf_status), ReportedError::reason)))
+            masked(format!(
+                "{}: {one}",
+                one.condition.as_ref().map_or(name(one.leaf_status), |error| error.reason().name())
+            ))
         };
         channel_statuses(node, observed).iter().map(shown).collect()
     }

@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 use crate::certificates::sources::small_file::ReadFile;
 use crate::kafka::properties;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::node_properties::NodeProperties;
 
 /// Twenty listeners with six properties each.
@@ -86,7 +87,7 @@ impl ReferenceResolver<'_, '_> {
     fn resolve_reference(&mut self, class: &str, place: &str) -> Result<Zeroizing<String>, ReportedError> {
         let Some(remaining) = self.remaining.checked_sub(1) else {
             let message = format!("beyond the limit of {MAX_REFERENCES} references");
-            return Err(ReportedError::new("ConfigProviderLimitExceeded", message));
+            return Err(ReportedError::new(Reason::ConfigProviderLimitExceeded, message));
         };
         self.remaining = remaining;
         let (path, name) = place.split_once(':').unwrap_or(("", place));
@@ -95,7 +96,10 @@ impl ReferenceResolver<'_, '_> {
             Some("DirectoryConfigProvider") => (Path::new(path).join(name), false),
             _ => {
                 let wanted = "only FileConfigProvider and DirectoryConfigProvider are supported";
-                return Err(ReportedError::new("ConfigProviderUnsupported", format!("which is {class}; {wanted}")));
+                return Err(ReportedError::new(
+                    Reason::ConfigProviderUnsupported,
+                    format!("which is {class}; {wanted}"),
+                ));
             }
         };
         let file = format!("whose file {}", path.display());
@@ -110,7 +114,7 @@ impl ReferenceResolver<'_, '_> {
         let value = pairs.rev().find(|(key, _)| key == name).map(|(_, value)| value);
         value.ok_or_else(|| {
             let name: String = name.chars().take(80).collect();
-            ReportedError::new("ConfigProviderKeyMissing", format!("{file} has no key {name:?}"))
+            ReportedError::new(Reason::ConfigProviderKeyMissing, format!("{file} has no key {name:?}"))
         })
     }
 }
@@ -133,7 +137,7 @@ mod tests {
             _ => Err(SmallFileError::Missing),
         };
         let (properties, unresolved) = resolve(properties, &mut read);
-        (properties, unresolved.iter().map(|one| format!("{}: {one}", one.reason())).collect())
+        (properties, unresolved.iter().map(|one| format!("{}: {one}", one.reason().name())).collect())
     }
 
     fn check(value: &str, want: &str) {

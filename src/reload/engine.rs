@@ -13,6 +13,7 @@ use serde::Deserialize;
 use crate::certificates::bundle::CertificateBundle;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::start_note::StoreFingerprint;
 
 /// The state of one or more instances of the engine.
@@ -82,7 +83,7 @@ impl EngineState {
 pub fn parse(bytes: &[u8]) -> Result<Vec<EngineState>, ReportedError> {
     if bytes.len() > MAX_BYTES {
         let message = format!("the engine's report has more than {MAX_BYTES} bytes");
-        return Err(ReportedError::new("EngineReportTooLarge", message));
+        return Err(ReportedError::new(Reason::EngineReportTooLarge, message));
     }
     let bytes = bytes.strip_suffix(b"\n").unwrap_or(bytes);
     let mut lines = bytes.split(|byte| *byte == b'\n').zip(1..);
@@ -100,14 +101,14 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<EngineState>, ReportedError> {
         // Without all states, the report does not describe the whole node.
         let (found, wanted) = (states.len(), head.lines);
         let message = format!("the engine's report has {found} states; want the {wanted} that it counts");
-        return Err(ReportedError::new("EngineReportIncomplete", message));
+        return Err(ReportedError::new(Reason::EngineReportIncomplete, message));
     }
     Ok(states)
 }
 
 fn malformed(line: usize, what: impl ToString) -> ReportedError {
     let what = sanitize(&what.to_string());
-    ReportedError::new("EngineReportInvalid", format!("line {line} of the engine's report: {what}"))
+    ReportedError::new(Reason::EngineReportInvalid, format!("line {line} of the engine's report: {what}"))
 }
 
 fn state(line: EngineReportLine) -> Result<EngineState, &'static str> {

@@ -22,6 +22,7 @@ use crate::kafka::requests::{ErrorCode, ResponseError};
 use crate::kafka::version::KafkaVersion;
 use crate::pki::handshake::PresentedCertificates;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::attached_node::AttachedNode;
 use crate::reload::engine;
 use crate::reload::engine::EngineState;
@@ -197,7 +198,7 @@ pub async fn reload_controller(
     }
     errors.sort();
     let message = format!("no active controller responded: {}", errors.join("; "));
-    Err(ReportedError::new("ActiveControllerNotResponding", message))
+    Err(ReportedError::new(Reason::ActiveControllerNotResponding, message))
 }
 
 pub fn reload_error(error: &ConnectionError) -> ReportedError {
@@ -214,14 +215,14 @@ fn controller_error(error: &ConnectionError, node_id: NodeId, release: Option<Ka
         return reload_error(error);
     }
     let message = "is a controller of a dynamic quorum; Kafka reloads it only from release 4.3 on";
-    ReportedError::new("RestartNeeded", format!("node {node_id} {message}")).with_source(error)
+    ReportedError::new(Reason::RestartNeeded, format!("node {node_id} {message}")).with_source(error)
 }
 
 /// The report of the engines in Kafka. `None` if there is none: Kafka has not started yet, or cannot write there.
 pub fn read_engine_report(path: &Path) -> Result<Option<Vec<EngineState>>, ReportedError> {
     let name = path.display();
     let unreadable = |error: io::Error| {
-        ReportedError::new("EngineReportUnreadable", format!("cannot read {name}")).with_source(&error)
+        ReportedError::new(Reason::EngineReportUnreadable, format!("cannot read {name}")).with_source(&error)
     };
     let file = match disk::io::open_regular(path, disk::io::SymlinkHandling::Refuse) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -242,7 +243,7 @@ pub fn read_node(path: &Path, release: Option<KafkaVersion>) -> Result<AttachedN
     read.unwrap_or_else(|| {
         let name = path.display();
         let message = format!("the files that {name} names changed {MAX_READS} times while they were read");
-        Err(ReportedError::new("StoresChanging", message))
+        Err(ReportedError::new(Reason::StoresChanging, message))
     })
 }
 
@@ -272,7 +273,7 @@ mod tests {
             (ErrorCode::NOT_CONTROLLER, old, "PeerRequestRejected"),
         ] {
             let error = controller_error(&rejection(code), node_id, release);
-            assert_eq!(error.reason(), want, "{code} {release:?}");
+            assert_eq!(error.reason().name(), want, "{code} {release:?}");
         }
         let error = controller_error(&rejection(ErrorCode::BROKER_ID_NOT_REGISTERED), node_id, old);
         assert_eq!(
@@ -296,14 +297,17 @@ mod tests {
         };
         assert!(read_engine_report(&root.path().join("none")).unwrap().is_none());
         assert_eq!(read_bytes("good", b"{\"process\":\"p\",\"lines\":0}\n").unwrap().unwrap(), []);
-        assert_eq!(read_bytes("torn", b"{\"pro").unwrap_err().reason(), "EngineReportInvalid");
-        assert_eq!(read_bytes("large", &[0; engine::MAX_BYTES * 2]).unwrap_err().reason(), "EngineReportTooLarge");
-        assert_eq!(read_engine_report(root.path()).unwrap_err().reason(), "EngineReportUnreadable");
+        assert_eq!(read_bytes("torn", b"{\"pro").unwrap_err().reason().name(), "EngineReportInvalid");
+        assert_eq!(
+            read_bytes("large", &[0; engine::MAX_BYTES * 2]).unwrap_err().reason().name(),
+            "EngineReportTooLarge"
+        );
+        assert_eq!(read_engine_report(root.path()).unwrap_err().reason().name(), "EngineReportUnreadable");
     }
 
     fn reasons(attached: &AttachedNode) -> Vec<String> {
         let all = attached.certificates.iter().flat_map(|one| &one.findings);
-        all.map(|finding| format!("{}: {finding}", finding.reason())).collect()
+        all.map(|finding| format!("{}: {finding}", finding.reason().name())).collect()
     }
 
     #[test]
@@ -341,7 +345,7 @@ mod tests {
     fn missing_properties_are_an_error() {
         let error = read_node(Path::new("/nowhere/server.properties"), None).unwrap_err();
         assert_eq!(
-            (error.reason(), error.to_string().as_str()),
+            (error.reason().name(), error.to_string().as_str()),
             ("FileMissing", "/nowhere/server.properties is missing")
         );
     }

@@ -11,6 +11,7 @@ use crate::kafka::node_id::NodeId;
 use crate::named_enum::NamedEnum;
 use crate::pki::hostname::Host;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::node_properties::{ListenerName, NodeProperties, invalid_property, missing_property};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -154,7 +155,7 @@ pub fn security_protocol(
             return Ok(SecurityProtocol::Plaintext);
         }
     }
-    Err(ReportedError::new("ListenerProtocolUnknown", format!("listener {listener} has no entry in {KEY}")))
+    Err(ReportedError::new(Reason::ListenerProtocolUnknown, format!("listener {listener} has no entry in {KEY}")))
 }
 
 /// The elements `name://host:port` of a list. The host may be empty.
@@ -230,7 +231,7 @@ mod tests {
                 one.network_threads
             )
         };
-        let listeners = listeners(&properties).map_err(|error| format!("{}: {error}", error.reason()))?;
+        let listeners = listeners(&properties).map_err(|error| format!("{}: {error}", error.reason().name()))?;
         Ok(listeners.into_iter().map(shown).collect())
     }
 

@@ -8,6 +8,7 @@ use zeroize::Zeroizing;
 
 use crate::kafka::properties;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// The properties of one file. Some hold passwords, so values are never printed.
 #[derive(Clone, PartialEq, Eq)]
@@ -58,13 +59,13 @@ impl NodeProperties {
 
 pub(crate) fn missing_property(key: &str) -> ReportedError {
     let message = format!("{key} is missing; want the server.properties of a node in KRaft mode");
-    ReportedError::new("NodePropertyMissing", message)
+    ReportedError::new(Reason::NodePropertyMissing, message)
 }
 
 /// For a value that Kafka rejects too. It is cut to 80 characters, because it is untrusted input.
 pub(crate) fn invalid_property(key: &str, value: &str, wanted: &str) -> ReportedError {
     let value: String = value.chars().take(80).collect();
-    ReportedError::new("NodePropertyInvalid", format!("{key} is {value:?}; want {wanted}"))
+    ReportedError::new(Reason::NodePropertyInvalid, format!("{key} is {value:?}; want {wanted}"))
 }
 
 impl ListenerName {

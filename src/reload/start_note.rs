@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use crate::certificates::bundle::CertificateBundle;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::node_properties::ListenerName;
 
 /// Identifies a leaf or a set of trust anchors.
@@ -140,9 +141,9 @@ impl StartNote {
     pub fn decode(bytes: &[u8]) -> Result<Self, ReportedError> {
         if bytes.len() > MAX_BYTES {
             let message = format!("the start note has {} bytes; want at most {MAX_BYTES}", bytes.len());
-            return Err(ReportedError::new("StartNoteTooLarge", message));
+            return Err(ReportedError::new(Reason::StartNoteTooLarge, message));
         }
-        let invalid = |message: String| ReportedError::new("StartNoteInvalid", message);
+        let invalid = |message: String| ReportedError::new(Reason::StartNoteInvalid, message);
         let invalid_line = |number: i32| invalid(format!("line {number} of the start note cannot be parsed"));
         let mut lines = std::str::from_utf8(bytes).unwrap_or_default().lines().zip(1..);
         if lines.next().is_none_or(|(line, _)| line != HEADER) {
@@ -260,7 +261,7 @@ mod tests {
 
     #[test]
     fn malformed_start_notes_are_refused_and_size_is_bounded() {
-        let check = |bytes: &[u8], want| assert_eq!(StartNote::decode(bytes).unwrap_err().reason(), want);
+        let check = |bytes: &[u8], want| assert_eq!(StartNote::decode(bytes).unwrap_err().reason().name(), want);
         check(b"", "StartNoteInvalid");
         check(b"kraftlet start note 2\naway\n", "StartNoteInvalid");
         check(b"\xff", "StartNoteInvalid");

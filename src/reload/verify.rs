@@ -14,6 +14,7 @@ use crate::kafka::connection_error::ConnectionError;
 use crate::network::dial_error::DialError;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::handshake::PresentedCertificates;
+use crate::reason::Reason;
 
 /// The result of one handshake. A listener may present a leaf although the handshake fails, because the leaf has
 /// expired or because the listener rejects the agent's own leaf.
@@ -155,21 +156,21 @@ fn combine(a: ListenerVerdict, b: ListenerVerdict) -> ListenerVerdict {
 }
 
 impl ListenerVerdict {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         self.severity_and_reason().1
     }
 
     /// The worst handshake decides.
-    fn severity_and_reason(&self) -> (u8, &'static str) {
+    fn severity_and_reason(&self) -> (u8, Reason) {
         match self {
-            Self::Served => (0, "NewLeafPresented"),
-            Self::TimedOut(_) => (1, "ListenerNotResponding"),
-            Self::ConnectionRefused(_) | Self::Unreachable(_) => (2, "ListenerUnreachable"),
-            Self::OtherChain => (3, "ChainMismatch"),
-            Self::PreviousLeaf(_) => (4, "LeafOutdated"),
-            Self::UnknownLeaf(_) => (5, "LeafUnexpected"),
-            Self::MixedLeaves(_) => (6, "LeafReloadIncomplete"),
-            Self::NewLeafBroken(_) => (7, "NewLeafHandshakeFailed"),
+            Self::Served => (0, Reason::NewLeafPresented),
+            Self::TimedOut(_) => (1, Reason::ListenerNotResponding),
+            Self::ConnectionRefused(_) | Self::Unreachable(_) => (2, Reason::ListenerUnreachable),
+            Self::OtherChain => (3, Reason::ChainMismatch),
+            Self::PreviousLeaf(_) => (4, Reason::LeafOutdated),
+            Self::UnknownLeaf(_) => (5, Reason::LeafUnexpected),
+            Self::MixedLeaves(_) => (6, Reason::LeafReloadIncomplete),
+            Self::NewLeafBroken(_) => (7, Reason::NewLeafHandshakeFailed),
         }
     }
 }
@@ -243,7 +244,7 @@ mod tests {
             ("", HandshakeOutcome::Unreachable(error()), "ListenerUnreachable"),
         ] {
             let verdict = evaluate(&wanted(true), &[handshake(leaf, end.clone())]);
-            assert_eq!(verdict.reason(), want, "{leaf} {end:?}");
+            assert_eq!(verdict.reason().name(), want, "{leaf} {end:?}");
         }
     }
 
@@ -255,7 +256,7 @@ mod tests {
             (HandshakeOutcome::TimedOut(error()), "ListenerNotResponding"),
         ] {
             let verdict = evaluate(&wanted(false), &[handshake("new ca", end.clone())]);
-            assert_eq!(verdict.reason(), want, "{end:?}");
+            assert_eq!(verdict.reason().name(), want, "{end:?}");
         }
     }
 
@@ -281,7 +282,7 @@ mod tests {
             (vec![], "ListenerNotResponding"),
         ] {
             let verdict = evaluate(&wanted(true), &observations);
-            assert_eq!(verdict.reason(), want, "{observations:?}");
+            assert_eq!(verdict.reason().name(), want, "{observations:?}");
         }
     }
 

@@ -17,6 +17,7 @@ use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::membership::broker_removal::{DrainPlan, DrainPlanner, StoppedBrokers};
+use crate::reason::Reason;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::drain_throttle::DrainThrottle;
@@ -126,20 +127,20 @@ impl BrokerDrain {
         if self.remaining == Some(0) {
             if previous != Some(0) {
                 let message = format!("broker {broker} has no replicas left; its pod can be stopped");
-                publisher.publish_info("BrokerDrained", &message);
+                publisher.publish_info(Reason::BrokerDrained, &message);
             }
             return None;
         }
         let remaining = self.remaining.map_or_else(|| "its".to_owned(), |count| count.to_string());
         let message = format!("broker {broker} is not in the settings; {remaining} replicas are left to move");
         let Some(failure) = failure.filter(|_| self.failures >= MAX_FAILURES) else {
-            return Some(HealthCondition::new("BrokerDraining", &message, since, since + DAY));
+            return Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + DAY));
         };
         let message = format!("{message}: {failure}");
         if self.failures == MAX_FAILURES {
-            publisher.publish_warning("BrokerDrainBlocked", &message);
+            publisher.publish_warning(Reason::BrokerDrainBlocked, &message);
         }
-        Some(HealthCondition::new("BrokerDrainBlocked", &message, now, now))
+        Some(HealthCondition::new(Reason::BrokerDrainBlocked, &message, now, now))
     }
 }
 
@@ -213,14 +214,14 @@ async fn unregister_stopped(
         if has_stopped(context, &one.address).await {
             connection.unregister_broker(broker).await?;
             let message = format!("broker {broker} has stopped and is not in the settings; removed its registration");
-            context.publisher.publish_info("BrokerUnregistered", &message);
+            context.publisher.publish_info(Reason::BrokerUnregistered, &message);
         }
         stopped.postpone(broker, Instant::now());
     }
     connection.close().await;
     let (names, now) = (with_replicas.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "), SystemTime::now());
     let message = format!("brokers that are not in the settings are down, but still have replicas: {names}");
-    Ok((!with_replicas.is_empty()).then(|| HealthCondition::new("StoppedBrokerHasReplicas", &message, now, now)))
+    Ok((!with_replicas.is_empty()).then(|| HealthCondition::new(Reason::StoppedBrokerHasReplicas, &message, now, now)))
 }
 
 fn deadline() -> tokio::time::Instant {

@@ -12,7 +12,7 @@ use std::time::SystemTime;
 
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::install::InstalledStores;
-use crate::certificates::renewal_task::{LeafIssuance, RenewalReason, StoreRole};
+use crate::certificates::renewal_task::{LeafIssuance, RenewalError, StoreRole};
 use crate::certificates::requirements::PreflightFinding;
 use crate::certificates::schedule::RenewalSchedule;
 use crate::certificates::{install, preflight};
@@ -26,6 +26,7 @@ use crate::kafka::version::KafkaVersion;
 use crate::pki::certificate::Certificate;
 use crate::program::command_error::error_chain;
 use crate::program::inputs::NodeInputs;
+use crate::reason::Reason;
 use crate::reload::allowed_change::refusals;
 use crate::reload::attached_certificate::AttachedCertificate;
 use crate::reload::attached_node::AttachedNode;
@@ -36,10 +37,10 @@ use crate::reload::node_properties::{ListenerName, NodeProperties};
 use crate::reload::start_note::StoreFingerprint;
 
 /// Fetches a certificate from its source. Runs on a thread that may block.
-pub type FetchTask = Box<dyn FnOnce() -> Result<CertificateBundle, RenewalReason> + Send>;
+pub type FetchTask = Box<dyn FnOnce() -> Result<CertificateBundle, RenewalError> + Send>;
 
 /// Fetches only the trust anchors of the source; `None` if it gives them only with a new certificate.
-pub type FetchAnchorsTask = Box<dyn FnOnce() -> Result<Option<Vec<Certificate>>, RenewalReason> + Send>;
+pub type FetchAnchorsTask = Box<dyn FnOnce() -> Result<Option<Vec<Certificate>>, RenewalError> + Send>;
 
 /// What never changes while the agent runs.
 pub struct CertificateProfile {
@@ -61,7 +62,7 @@ pub trait CertificateStores {
     fn source_files(&self) -> Vec<PathBuf>;
 
     /// The installed bundle; `None` if it is missing or cannot be read.
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalReason>;
+    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError>;
 
     /// The backup of the last verified leaf; `None` if it is missing or cannot be read.
     fn last_good(&self) -> Option<CertificateBundle> {
@@ -73,21 +74,21 @@ pub trait CertificateStores {
         self.last_good().iter().map(|bundle| StoreFingerprint::of_leaf(bundle.leaf())).collect()
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalReason>;
+    fn fetch_task(&self) -> Result<FetchTask, RenewalError>;
 
     /// A task that fetches the trust anchors of the source; `None` if kraftlet does not write the truststore.
-    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalReason> {
+    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
         Ok(None)
     }
 
     /// Refuses a certificate that would not work now. `in_use` is the one that it would replace.
-    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalReason>;
+    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalError>;
 
     /// Writes one store. With `keep`, its former content becomes the backup.
-    fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalReason>;
+    fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalError>;
 
-    fn roll_back(&self, _part: StoreRole) -> Result<(), RenewalReason> {
-        Err(RenewalReason::new("StoreNotManaged", "kraftlet does not write these stores: the node is attached"))
+    fn roll_back(&self, _part: StoreRole) -> Result<(), RenewalError> {
+        Err(RenewalError::new(Reason::StoreNotManaged, "kraftlet does not write these stores: the node is attached"))
     }
 }
 
@@ -147,17 +148,17 @@ impl ManagedStores {
     }
 
     /// Created each time, because the files that the settings name may have changed.
-    fn provisioner(&self) -> Result<CertificateProvisioner, RenewalReason> {
+    fn provisioner(&self) -> Result<CertificateProvisioner, RenewalError> {
         CertificateProvisioner::new(&self.inputs, &self.certificate)
-            .map_err(|failure| RenewalReason::new(failure.reason(), failure.message()))
+            .map_err(|failure| RenewalError::new(failure.reason(), failure.message()))
     }
 
     /// Refuses to create a local CA: nodes that trust the former CA would reject leaves of a new one.
-    fn provisioner_with_ca(&self) -> Result<CertificateProvisioner, RenewalReason> {
+    fn provisioner_with_ca(&self) -> Result<CertificateProvisioner, RenewalError> {
         let provisioner = self.provisioner()?;
         if provisioner.source.would_create_ca() {
             let source = provisioner.source.describe();
-            return Err(RenewalReason::new("CaMissing", format!("the CA is missing: {source}")));
+            return Err(RenewalError::new(Reason::CaMissing, format!("the CA is missing: {source}")));
         }
         Ok(provisioner)
     }
@@ -173,7 +174,7 @@ impl CertificateStores for ManagedStores {
         [of_source, self.certificate.trust_anchor_files.clone()].concat()
     }
 
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalReason> {
+    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError> {
         let provisioner = self.provisioner()?;
         let files = provisioner.installed();
         let mut last_read = self.last_read.borrow_mut();
@@ -190,17 +191,17 @@ impl CertificateStores for ManagedStores {
         install::read_installed(&kept, &provisioner.store_kind)
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalReason> {
+    fn fetch_task(&self) -> Result<FetchTask, RenewalError> {
         let provisioner = self.provisioner_with_ca()?;
         Ok(Box::new(move || Ok(provisioner.fetch(SystemTime::now())?)))
     }
 
-    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalReason> {
+    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
         let provisioner = self.provisioner_with_ca()?;
         Ok(Some(Box::new(move || Ok(provisioner.fetch_trust_anchors(SystemTime::now())?))))
     }
 
-    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalReason> {
+    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalError> {
         let now = SystemTime::now();
         check_refusals(&self.provisioner()?.preflight(candidate, now))?;
         let in_use = in_use.filter(|_| self.inputs.cluster.settings.reload == ReloadSetting::AdminApi);
@@ -208,7 +209,7 @@ impl CertificateStores for ManagedStores {
         refuse(refusals(&self.properties, &self.node_listeners, in_use, candidate, now))
     }
 
-    fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalReason> {
+    fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalError> {
         let provisioner = self.provisioner()?;
         let installed = provisioner.installed();
         let mut steps = Vec::new();
@@ -225,12 +226,12 @@ impl CertificateStores for ManagedStores {
         apply(&steps)
     }
 
-    fn roll_back(&self, part: StoreRole) -> Result<(), RenewalReason> {
+    fn roll_back(&self, part: StoreRole) -> Result<(), RenewalError> {
         let provisioner = self.provisioner()?;
         let (folder, kind) = (&provisioner.folder, &provisioner.store_kind);
         let step = install::copy_step(part, &provisioner.last_good(), folder.join(kind.file_name(part)));
         let message = format!("{} is missing", folder.join(kind.backup_name(part)).display());
-        apply(&[step.ok_or_else(|| RenewalReason::new("StoreBackupMissing", message))?])
+        apply(&[step.ok_or_else(|| RenewalError::new(Reason::StoreBackupMissing, message))?])
     }
 }
 
@@ -271,24 +272,24 @@ impl AttachedStores {
     }
 
     /// Reads the node again, with the present state of this certificate.
-    fn read(&self) -> Result<(AttachedNode, AttachedCertificate), RenewalReason> {
+    fn read(&self) -> Result<(AttachedNode, AttachedCertificate), RenewalError> {
         let mut attached = read_node(&self.properties, self.kafka_version)?;
         let index = attached.certificates.iter().position(|one| one.name == self.profile.name).ok_or_else(|| {
             let message = format!("{} configures no stores for {}", self.properties.display(), self.profile.name);
-            RenewalReason::new("StoreNotConfigured", message)
+            RenewalError::new(Reason::StoreNotConfigured, message)
         })?;
         let certificate = attached.certificates.swap_remove(index);
         Ok((attached, certificate))
     }
 
     /// Key, chain and trust anchors, or the first finding that prevents reading them.
-    fn read_bundle(&self) -> Result<CertificateBundle, RenewalReason> {
+    fn read_bundle(&self) -> Result<CertificateBundle, RenewalError> {
         let (_, certificate) = self.read()?;
         certificate.bundle().ok_or_else(|| match certificate.findings.into_iter().next() {
             Some(finding) => finding.into(),
             None => {
                 let message = format!("the key of {} cannot be read", self.profile.name);
-                RenewalReason::new("StoreKeyUnreadable", message)
+                RenewalError::new(Reason::StoreKeyUnreadable, message)
             }
         })
     }
@@ -304,7 +305,7 @@ impl CertificateStores for AttachedStores {
         std::iter::once(self.properties.clone()).chain(of_certificate).collect()
     }
 
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalReason> {
+    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError> {
         Ok(self.loaded.borrow().clone())
     }
 
@@ -312,12 +313,12 @@ impl CertificateStores for AttachedStores {
         self.former_leaves.borrow().clone()
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalReason> {
+    fn fetch_task(&self) -> Result<FetchTask, RenewalError> {
         let found = self.read_bundle();
         Ok(Box::new(move || found))
     }
 
-    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalReason> {
+    fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalError> {
         let now = SystemTime::now();
         let (attached, certificate) = self.read()?;
         let requirements = attached.requirements(&certificate, in_use.map(CertificateBundle::leaf));
@@ -327,11 +328,11 @@ impl CertificateStores for AttachedStores {
         refuse(refusals(&attached.properties, listeners, in_use, candidate, now))
     }
 
-    fn install(&self, _part: StoreRole, wanted: &CertificateBundle, _keep: bool) -> Result<(), RenewalReason> {
+    fn install(&self, _part: StoreRole, wanted: &CertificateBundle, _keep: bool) -> Result<(), RenewalError> {
         let present = self.read_bundle()?;
         if !present.has_same_key_and_chain(wanted) || present.anchors() != wanted.anchors() {
             let message = format!("the stores of {} have changed since they were checked", self.profile.name);
-            return Err(RenewalReason::new("StoresChanging", message));
+            return Err(RenewalError::new(Reason::StoresChanging, message));
         }
         self.remember_leaf(&present);
         self.loaded.replace(Some(present));
@@ -339,19 +340,19 @@ impl CertificateStores for AttachedStores {
     }
 }
 
-fn apply(steps: &[DiskStep]) -> Result<(), RenewalReason> {
-    disk_io::apply(steps).map_err(|error| RenewalReason::new(error.reason(), error_chain(&error)))
+fn apply(steps: &[DiskStep]) -> Result<(), RenewalError> {
+    disk_io::apply(steps).map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
 }
 
-fn check_refusals(findings: &[PreflightFinding]) -> Result<(), RenewalReason> {
+fn check_refusals(findings: &[PreflightFinding]) -> Result<(), RenewalError> {
     let refusals = findings.iter().filter(|finding| finding.is_refusal);
-    refuse(refusals.map(|finding| RenewalReason::new(finding.reason(), error_chain(finding))))
+    refuse(refusals.map(|finding| RenewalError::new(finding.reason(), error_chain(finding))))
 }
 
 /// Fails if there are refusals: with the messages of all, and the reason of the first.
-fn refuse(refusals: impl IntoIterator<Item = impl Into<RenewalReason>>) -> Result<(), RenewalReason> {
-    let joined = refusals.into_iter().map(Into::into).reduce(|first: RenewalReason, next: RenewalReason| {
-        RenewalReason::new(first.name, format!("{}; {}", first.message, next.message))
+fn refuse(refusals: impl IntoIterator<Item = impl Into<RenewalError>>) -> Result<(), RenewalError> {
+    let joined = refusals.into_iter().map(Into::into).reduce(|first: RenewalError, next: RenewalError| {
+        RenewalError::new(first.reason, format!("{}; {}", first.message, next.message))
     });
     joined.map_or(Ok(()), Err)
 }

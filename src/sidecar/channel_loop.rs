@@ -15,6 +15,7 @@ use crate::health::snapshot::{ChannelSnapshot, HealthCondition, LeafInUse, Renew
 use crate::health::text::BoundedText;
 use crate::kafka::io::KafkaConnection;
 use crate::pki::certificate::{Certificate, Fingerprint};
+use crate::reason::Reason;
 use crate::reload::channel::{ChannelName, ReloadMethod};
 use crate::reload::channel_status::{LeafStatus, TlsChannelStatus, TrustStatus, channel_statuses};
 use crate::reload::engine::{EngineState, EngineUsage};
@@ -252,7 +253,7 @@ fn restart_condition(status: &TlsChannelStatus<'_>, now: SystemTime) -> Option<H
     let deadline = status.restart_needed_by?;
     let cause = status.condition.as_ref();
     let suffix = cause.map(|cause| format!(" ({cause})")).unwrap_or_default();
-    let reason = cause.map_or("RestartNeeded", |cause| cause.reason());
+    let reason = cause.map_or(Reason::RestartNeeded, |cause| cause.reason());
     Some(HealthCondition::new(reason, &format!("{status}{suffix}"), now, deadline))
 }
 

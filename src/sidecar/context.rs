@@ -11,7 +11,7 @@ use rustls::ServerConfig;
 use tokio::sync::{Notify, watch};
 
 use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::renewal_task::RenewalReason;
+use crate::certificates::renewal_task::RenewalError;
 use crate::cluster::io as cluster_io;
 use crate::cluster::settings::{ClientAuth, ReloadSetting};
 use crate::health::watchdog::Watchdog;
@@ -23,6 +23,7 @@ use crate::pki::hostname::Host;
 use crate::program::inputs::NodeInputs;
 use crate::quorum::shutdown::ShutdownTimeouts;
 use crate::quorum::startup::tracker::OwnListenerObservation;
+use crate::reason::Reason;
 use crate::reload::channel::{NodeChannels, TlsChannel};
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::ListenerName;
@@ -90,10 +91,10 @@ impl SidecarContext {
         self.channels.channels.iter().filter(|channel| prefixes.contains(&channel.listener))
     }
 
-    pub fn installed_bundle(&self, listener: &ListenerName) -> Result<CertificateBundle, RenewalReason> {
+    pub fn installed_bundle(&self, listener: &ListenerName) -> Result<CertificateBundle, RenewalError> {
         let installed = self.stores_of(listener).map(|one| one.installed()).transpose()?.flatten();
         let message = || format!("the keystore of listener {listener} is missing or cannot be read");
-        installed.ok_or_else(|| RenewalReason::new("StoreMissing", message()))
+        installed.ok_or_else(|| RenewalError::new(Reason::StoreMissing, message()))
     }
 
     /// Former leaves that a listener may still present, with their `not_after`: from its stores, and from the note

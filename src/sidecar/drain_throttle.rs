@@ -13,6 +13,7 @@ use crate::kafka::reassignments::ReplicaAssignment;
 use crate::kafka::topics::TopicDescription;
 use crate::membership::throttled_replicas;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
 use crate::sidecar::context::SidecarContext;
 
@@ -62,7 +63,7 @@ impl DrainThrottle {
     ) -> Result<(), ConnectionError> {
         let (drained, leader) = (context.channels.node_id, context.publisher.leader());
         let leader = endpoints.controllers.iter().find(|one| leader.is_some() && one.node_id == leader);
-        let unknown = ReportedError::new("QuorumUnknown", "the leader of the quorum is unknown");
+        let unknown = ReportedError::new(Reason::QuorumUnknown, "the leader of the quorum is unknown");
         let leader = leader.ok_or(ConnectionError::Other(unknown))?;
         let mut moving = MovingReplicas::new();
         let mut add = |topic: &str, partition: i32, replicas: &[NodeId]| {

@@ -15,6 +15,7 @@ use crate::events::io as events;
 use crate::health::pod_events::{MAX_EVENTS, PodEvent, new_events};
 use crate::health::snapshot::Snapshot;
 use crate::kubernetes::io::ApiClient;
+use crate::reason::Reason;
 use crate::sidecar::context::SidecarContext;
 
 /// Room for the Events of two snapshots. While the API server does not respond, further Events are dropped; the log
@@ -24,11 +25,13 @@ const EVENT_QUEUE_LENGTH: usize = 2 * MAX_EVENTS;
 /// Never returns. Without `agent.events` no client of the API server is created.
 pub async fn run(context: Rc<SidecarContext>, snapshots: watch::Receiver<Arc<Snapshot>>) {
     if context.inputs.as_ref().is_some_and(|inputs| inputs.cluster.settings.agent.events) {
-        let log = |reason: &str, cause: &str| tracing::info!(reason, "cannot create Events of this pod: {cause}");
+        let log = |reason: Reason, cause: &str| {
+            tracing::info!(reason = reason.name(), "cannot create Events of this pod: {cause}")
+        };
         match (ApiClient::in_cluster(), std::env::var("POD_UID")) {
             (Ok(api), Ok(uid)) => publish_events(api, &context.pod, &uid, snapshots).await,
             (Err(error), _) => log(error.reason(), &error_chain(&error)),
-            (Ok(_), Err(_)) => log("PodMetadataInvalid", "POD_UID is not set"),
+            (Ok(_), Err(_)) => log(Reason::PodMetadataInvalid, "POD_UID is not set"),
         }
     }
     pending().await

@@ -20,12 +20,13 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::{ErrorCode, NodeFeatures, ResponseError};
 use crate::kafka::version::{KafkaVersion, MetadataVersion};
 use crate::program::run_concurrently;
+use crate::reason::Reason;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::removed_nodes::release_controllers;
 
 /// The state of the order, with its reason and its message.
-pub type OrderResult = (OrderState, &'static str, String);
+pub type OrderResult = (OrderState, Reason, String);
 
 /// For the requests of one step. Kafka responds within tens of milliseconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,7 +50,7 @@ pub async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> OrderRe
     endpoints.refresh(context);
     let nodes = endpoints.by_node(context.channels.node_id);
     let Some(leader) = context.publisher.leader().and_then(|leader| nodes.get(&leader)) else {
-        return (OrderState::Failed, "QuorumUnknown", "the leader of the quorum is unknown".to_owned());
+        return (OrderState::Failed, Reason::QuorumUnknown, "the leader of the quorum is unknown".to_owned());
     };
     let result = match order {
         FeatureUpgrade::Check => upgrade(context, &nodes, leader, false).await,
@@ -112,9 +113,9 @@ async fn unblock(context: &SidecarContext, leader: &Endpoint) -> Result<OrderRes
         blocked(message)
     } else if message.is_empty() {
         let message = "every registered controller is in the settings, has a vote, or has run in the last ten seconds";
-        (OrderState::Done, "RegistrationsUnchanged", message.to_owned())
+        (OrderState::Done, Reason::RegistrationsUnchanged, message.to_owned())
     } else {
-        (OrderState::Done, "RegistrationsReleased", message)
+        (OrderState::Done, Reason::RegistrationsReleased, message)
     })
 }
 
@@ -136,7 +137,7 @@ async fn make_quorum_dynamic(
         }
         if Instant::now() >= deadline {
             let message = "kraft.version is 1, but the leader does not list the directory ids of all voters";
-            return response.map(|()| (OrderState::Failed, "QuorumUnknown", message.to_owned()));
+            return response.map(|()| (OrderState::Failed, Reason::QuorumUnknown, message.to_owned()));
         }
         // Rejected until every voter has reported its directory id to the leader. A repetition changes nothing.
         response = raise_levels(&mut connection, &[("kraft.version", 1)], true).await;
@@ -155,7 +156,7 @@ async fn raise_levels(
 }
 
 fn blocked(message: String) -> OrderResult {
-    (OrderState::Refused, "FeatureUpgradeBlocked", message)
+    (OrderState::Refused, Reason::FeatureUpgradeBlocked, message)
 }
 
 fn is_unsupported(error: &ConnectionError) -> bool {
@@ -204,12 +205,12 @@ fn evaluate(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, Orde
     levels.retain(|(name, level)| finalized(nodes, name) < *level);
     if levels.is_empty() {
         let message = format!("{present}, the newest that all nodes support");
-        return (levels, (OrderState::Done, "FeaturesFinalized", message));
+        return (levels, (OrderState::Done, Reason::FeaturesFinalized, message));
     }
     let names: Vec<&str> = levels.iter().map(|(name, _)| *name).collect();
     let next = format!("to finalize {}: kubectl kraftlet upgrade --finalize", names.join(", "));
     let message = format!("{present}; all nodes support {newest}; {next}");
-    (levels, (OrderState::Done, "FeaturesNotFinalized", message))
+    (levels, (OrderState::Done, Reason::FeaturesNotFinalized, message))
 }
 
 /// The result if the quorum is dynamic or cannot be; `None` if `kraft.version` must be raised.
@@ -218,7 +219,7 @@ fn evaluate_quorum(nodes: &[(String, NodeFeatures)], voters: &[ReplicaState]) ->
     if !voters.is_empty() && voters.iter().all(|voter| voter.directory_id.is_some()) {
         let message = "the quorum is dynamic; the settings need quorum: {type: dynamic} and formed: true; after this \
                        change, run kubectl kraftlet restart --only-pending";
-        return Some((OrderState::Done, "QuorumDynamic", message.to_owned()));
+        return Some((OrderState::Done, Reason::QuorumDynamic, message.to_owned()));
     }
     // Kafka does not check this. Releases before 3.9 could not read the metadata any more.
     let is_old = MetadataVersion::from_level(finalized(nodes, "metadata.version")) < KRAFT_VERSION_SINCE;
@@ -293,7 +294,7 @@ mod tests {
             (&of_dynamic, [21, 21], Some((OrderState::Done, "QuorumDynamic"))),
         ] {
             let result = evaluate_quorum(&features(&supported.map(|level| (level, 21))), voters);
-            assert_eq!(result.map(|(state, reason, _)| (state, reason)), want, "{supported:?}");
+            assert_eq!(result.map(|(state, reason, _)| (state, reason.name())), want, "{supported:?}");
         }
     }
 

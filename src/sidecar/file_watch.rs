@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use crate::certificates::sources::small_file::ContentHash;
+use crate::reason::Reason;
 
 pub const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -41,7 +42,10 @@ impl FileWatch {
         let hint = Arc::new(Notify::new());
         let watcher = start_watcher(&files, Arc::clone(&hint));
         if let Err(error) = &watcher {
-            tracing::warn!(reason = "FileWatchFailed", "cannot watch files, so they are read every 30 s: {error}");
+            tracing::warn!(
+                reason = Reason::FileWatchFailed.name(),
+                "cannot watch files, so they are read every 30 s: {error}"
+            );
         }
         let (content, next_read_at) = (ContentHash::of(&files), Instant::now() + POLL_INTERVAL);
         Self { files, content, hint, next_read_at, _watcher: watcher.ok() }

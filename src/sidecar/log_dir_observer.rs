@@ -16,6 +16,7 @@ use crate::disk::io as disk_io;
 use crate::health::log_dir_condition::{FreeSpaceHistory, is_read_only};
 use crate::health::snapshot::{HealthCondition, LogDirSnapshot};
 use crate::health::text::BoundedText;
+use crate::reason::Reason;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
@@ -25,7 +26,7 @@ type ObservedLogDirs = Vec<(PathBuf, io::Result<LogDirSnapshot>)>;
 pub struct LogDirObserver {
     task: BackgroundTask<ObservedLogDirs>,
     /// Each with the reason that was logged last.
-    histories: BTreeMap<PathBuf, (FreeSpaceHistory, Option<&'static str>)>,
+    histories: BTreeMap<PathBuf, (FreeSpaceHistory, Option<Reason>)>,
 }
 
 /// Prometheus reads the metrics about as often.

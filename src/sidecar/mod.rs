@@ -48,6 +48,7 @@ use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{https_server, log};
+use crate::reason::Reason;
 use crate::sidecar::setup::{AttachArgs, SidecarSetup};
 
 /// Renew this pod's certificates while Kafka runs, and serve status and metrics.
@@ -98,13 +99,13 @@ pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
         .thread_keep_alive(THREAD_KEEP_ALIVE)
         .build()
         .map_err(|error| format!("cannot start the event loop: {error}"))
-        .map_err(|message| CommandError::new(Exit::Retryable, "RuntimeFailed", message))?;
+        .map_err(|message| CommandError::new(Exit::Retryable, Reason::RuntimeFailed, message))?;
     LocalSet::new().block_on(&runtime, async {
         match setup {
             Ok(setup) => run_loops(setup, args.inputs.clone()).await,
             Err(error) => {
                 let seconds = ATTACH_RETRY_DELAY.as_secs();
-                tracing::warn!(reason = error.reason(), "{}; ends in {seconds} s to try again", error.message());
+                tracing::warn!(reason = error.reason().name(), "{}; ends in {seconds} s to try again", error.message());
                 sleep(ATTACH_RETRY_DELAY).await;
                 Err(error)
             }
@@ -117,7 +118,7 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
     let SidecarSetup { context, listen_addresses: bound, host_names, snapshots, lock: _lock } = setup;
     let sockets = health_io::listen(&bound).map_err(|error| {
         let ports = format!("{} and {}", bound.read_port, bound.orders);
-        CommandError::new(Exit::Retryable, "PortInUse", format!("cannot listen on ports {ports}: {error}"))
+        CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on ports {ports}: {error}"))
     })?;
     let context = Rc::new(context);
     let mut loops = JoinSet::new();
@@ -151,8 +152,11 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
     loops.spawn_local(settings_loop::run(Rc::clone(&context), inputs));
     loops.spawn_local(events_loop::run(Rc::clone(&context), snapshots));
     let node_id = context.channels.node_id;
-    context.publisher.publish_info("AgentStarted", &format!("kraftlet sidecar of {} (node {node_id})", context.pod));
-    let loop_ended = CommandError::new(Exit::Retryable, "LoopEnded", "one of the agent's loops has ended unexpectedly");
+    context
+        .publisher
+        .publish_info(Reason::AgentStarted, &format!("kraftlet sidecar of {} (node {node_id})", context.pod));
+    let loop_ended =
+        CommandError::new(Exit::Retryable, Reason::LoopEnded, "one of the agent's loops has ended unexpectedly");
     let signal = https_server::termination_signal()?;
     tokio::select! {
         () = signal => {}

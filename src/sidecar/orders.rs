@@ -11,8 +11,9 @@ use crate::certificates::ca_rotation::AnchorFingerprints;
 use crate::certificates::renewal::RenewalState;
 use crate::certificates::renewal_task::{LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult};
 use crate::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus};
-use crate::health::text::{BoundedText, ReasonText};
+use crate::health::text::BoundedText;
 use crate::program::log;
+use crate::reason::Reason;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::feature_upgrade;
 use crate::sidecar::publish_renewal;
@@ -60,7 +61,7 @@ pub async fn dispatch(
         if let OrderKind::SetLogLevel(level) = order.kind {
             log::set_level(level);
             let message = format!("the log level is {level} until the agent restarts");
-            progress.report(OrderState::Done, "LogLevelChanged", &message);
+            progress.report(OrderState::Done, Reason::LogLevelChanged, &message);
             continue;
         }
         let wanted = order.kind.certificate().map(BoundedText::as_str);
@@ -80,7 +81,7 @@ impl OrderProgress {
             number,
             accepted_at: SystemTime::now(),
             state: OrderState::Running,
-            reason: ReasonText::of("OrderAccepted"),
+            reason: Reason::OrderAccepted.into(),
             message: BoundedText::new("in progress"),
         };
         publisher.update(|snapshot| snapshot.report_order(status.clone()));
@@ -89,7 +90,7 @@ impl OrderProgress {
 
     /// Reports the state for one certificate. An order is done when it is done for every certificate, and fails if it
     /// fails for one.
-    fn report(&self, state: OrderState, reason: &'static str, message: &str) {
+    fn report(&self, state: OrderState, reason: Reason, message: &str) {
         if self.result.get() == Some(OrderState::Failed) && state != OrderState::Failed {
             return;
         }
@@ -97,14 +98,14 @@ impl OrderProgress {
             self.result.set(Some(state));
         }
         let mut status = self.status.borrow_mut();
-        status.reason = ReasonText::of(reason);
+        status.reason = reason.into();
         status.message = BoundedText::new(message);
         self.publisher.update(|snapshot| snapshot.report_order(status.clone()));
     }
 
     fn report_limit_exceeded(&self) {
         let message = "too many orders for this certificate are open; try again later";
-        self.report(OrderState::Failed, "OrderLimitExceeded", message);
+        self.report(OrderState::Failed, Reason::OrderLimitExceeded, message);
     }
 }
 
@@ -135,7 +136,7 @@ impl OpenOrders {
             }
             OrderKind::ForgetOldTrust { .. } => {
                 let message = "kraftlet does not write this truststore: the node is attached";
-                order.progress.report(OrderState::Failed, "StoreNotManaged", message);
+                order.progress.report(OrderState::Failed, Reason::StoreNotManaged, message);
             }
             // `dispatch` has executed it.
             OrderKind::UpgradeFeatures(_) | OrderKind::SetLogLevel(_) => {}
@@ -163,7 +164,7 @@ impl OpenOrders {
         }
         if executor.forgotten_anchors.borrow().is_none() {
             let message = "the truststore has no CA left that the order removes";
-            self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Done, "OldCaRemoved", message));
+            self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Done, Reason::OldCaRemoved, message));
         }
     }
 }

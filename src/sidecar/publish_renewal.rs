@@ -7,25 +7,23 @@ use crate::certificates::ca_rotation;
 use crate::certificates::renewal::RenewalState;
 use crate::certificates::renewal_task::{LastRenewal, RenewalPolicy, RenewalResult, RenewalTask};
 use crate::health::pod_events;
-use crate::health::snapshot::{
-    AnchorSnapshot, HealthCondition, InstalledLeaf, RenewalOutcome, RenewalPhase, RenewalSuccess,
-};
-use crate::health::text::{BoundedText, ReasonText};
-use crate::named_enum::NamedEnum;
+use crate::health::snapshot::{AnchorSnapshot, HealthCondition, InstalledLeaf, RenewalOutcome, RenewalPhase};
+use crate::health::text::BoundedText;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::program::log::LoggedReasons;
+use crate::reason::Reason;
 use crate::sidecar::renewal_executor::RenewalExecutor;
 
 /// The failures since the last successful renewal.
 #[derive(Default)]
-pub struct FailureLog {
+pub struct RenewalErrorLog {
     since: Option<SystemTime>,
     logged: LoggedReasons,
 }
 
-impl FailureLog {
+impl RenewalErrorLog {
     /// Whether to log a failure. The status has the number of attempts.
-    fn add(&mut self, reason: &'static str, at: SystemTime) -> bool {
+    fn add(&mut self, reason: Reason, at: SystemTime) -> bool {
         let since = *self.since.get_or_insert(at);
         let failing_for = at.duration_since(since).unwrap_or_default();
         !pod_events::may_be_kafka_restart(reason, failing_for) && self.logged.add(reason)
@@ -38,7 +36,7 @@ pub fn publish(
     policy: &RenewalPolicy,
     state: &RenewalState,
     outcome: Option<&LastRenewal>,
-    failures: &mut FailureLog,
+    failures: &mut RenewalErrorLog,
 ) {
     let (publisher, name) = (&executor.context.publisher, executor.name());
     let installed = executor.installed().ok();
@@ -87,17 +85,15 @@ fn renewal_phase(state: &RenewalState) -> RenewalPhase {
 ///
 /// The reason `LeafRenewed` means that every channel uses the new leaf. Channels that cannot reload keep the leaf that
 /// Kafka was started with: they are named in the message, and their deadline is shown with the channels.
-pub fn reason_and_message(executor: &RenewalExecutor, ending: &RenewalResult) -> (&'static str, String) {
+pub fn reason_and_message(executor: &RenewalExecutor, ending: &RenewalResult) -> (Reason, String) {
     let unreloadable = executor.unreloadable_channels().join(", ");
     let subject = if unreloadable.is_empty() { "every channel" } else { "every listener" };
     let renewed = format!("{subject} uses the new leaf");
     match ending {
-        RenewalResult::Renewed if unreloadable.is_empty() => (RenewalSuccess::Renewed.name(), renewed),
-        RenewalResult::Renewed => {
-            (RenewalSuccess::ListenersRenewed.name(), format!("{renewed}; after a restart also {unreloadable}"))
-        }
-        RenewalResult::Verified => (RenewalSuccess::Verified.name(), format!("{subject} uses the installed leaf")),
-        RenewalResult::Failed(reason) | RenewalResult::Waiting(reason) => (reason.name, reason.message.clone()),
+        RenewalResult::Renewed if unreloadable.is_empty() => (Reason::LeafRenewed, renewed),
+        RenewalResult::Renewed => (Reason::ListenersRenewed, format!("{renewed}; after a restart also {unreloadable}")),
+        RenewalResult::Verified => (Reason::LeafVerified, format!("{subject} uses the installed leaf")),
+        RenewalResult::Failed(error) | RenewalResult::Waiting(error) => (error.reason, error.message.clone()),
     }
 }
 
@@ -106,13 +102,13 @@ fn report_outcome(
     executor: &RenewalExecutor,
     installed: Option<&CertificateBundle>,
     outcome: &LastRenewal,
-    failures: &mut FailureLog,
+    failures: &mut RenewalErrorLog,
 ) -> RenewalOutcome {
     let (publisher, name) = (&executor.context.publisher, executor.name());
     let (reason, message) = reason_and_message(executor, &outcome.result);
     match &outcome.result {
         RenewalResult::Renewed | RenewalResult::Verified => {
-            *failures = FailureLog::default();
+            *failures = RenewalErrorLog::default();
             let leaf = installed.map(|bundle| bundle.leaf().fingerprint().short()).unwrap_or_default();
             let duration = outcome.duration.as_millis();
             let duration = if duration > 0 { format!(", {duration} ms after the fetch began") } else { String::new() };
@@ -125,7 +121,7 @@ fn report_outcome(
         }
     }
     RenewalOutcome {
-        reason: ReasonText::of(reason),
+        reason: reason.into(),
         message: BoundedText::new(message),
         ended_at: outcome.at,
         duration: outcome.duration,
@@ -134,12 +130,12 @@ fn report_outcome(
 }
 
 fn condition(name: &str, last: &LastRenewal, state: &RenewalState) -> Option<HealthCondition> {
-    let (RenewalResult::Failed(reason) | RenewalResult::Waiting(reason)) = &last.result else { return None };
+    let (RenewalResult::Failed(error) | RenewalResult::Waiting(error)) = &last.result else { return None };
     let attempts = if state.failures > 1 { format!(" ({} attempts)", state.failures) } else { String::new() };
-    let message = format!("certificate {name}: {}{attempts}", reason.message);
+    let message = format!("certificate {name}: {}{attempts}", error.message);
     // Without an installed leaf the deadline has passed already.
     let deadline = state.installed.map_or(last.at, |leaf| leaf.validity.not_after);
-    Some(HealthCondition::new(reason.name, &message, last.at, deadline))
+    Some(HealthCondition::new(error.reason, &message, last.at, deadline))
 }
 
 #[cfg(test)]
@@ -151,11 +147,11 @@ mod tests {
 
     #[test]
     fn alternating_failures_are_logged_once() {
-        let mut log = FailureLog::default();
+        let mut log = RenewalErrorLog::default();
         let mut is_logged = |reason, seconds| log.add(reason, now() + Duration::from_secs(seconds));
-        assert!(!is_logged("ListenerUnreachable", 0), "Kafka may be starting");
-        assert!(is_logged("NewCaNotTrusted", 1) && is_logged("ListenerUnreachable", 60));
-        assert!(!is_logged("NewCaNotTrusted", 61) && !is_logged("ListenerUnreachable", 62));
+        assert!(!is_logged(Reason::ListenerUnreachable, 0), "Kafka may be starting");
+        assert!(is_logged(Reason::NewCaNotTrusted, 1) && is_logged(Reason::ListenerUnreachable, 60));
+        assert!(!is_logged(Reason::NewCaNotTrusted, 61) && !is_logged(Reason::ListenerUnreachable, 62));
     }
 
     #[test]

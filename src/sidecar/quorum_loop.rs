@@ -26,6 +26,7 @@ use crate::quorum::shutdown::{DualClockTime, ShutdownPhase};
 use crate::quorum::startup::tracker::OwnListenerObservation;
 use crate::quorum::status::{BrokerStatus, QuorumEvaluation, QuorumState, StopDecision, StopFinding};
 use crate::quorum::stop::{PeerShutdown, StopInputs};
+use crate::reason::Reason;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, query_peer_agents, read_isr};
 use crate::sidecar::context::SidecarContext;
@@ -74,7 +75,7 @@ struct QuorumLoop {
 }
 
 #[derive(Default)]
-struct LoggedConditions(BTreeSet<&'static str>);
+struct LoggedConditions(BTreeSet<Reason>);
 
 impl LoggedConditions {
     /// The conditions whose deadline has passed and that are not logged yet. One that ends and returns is logged again.
@@ -237,19 +238,19 @@ impl QuorumLoop {
             (ShutdownPhase::NotAnnounced, ShutdownPhase::Waiting { .. }) => {
                 let message =
                     "a shutdown of this node was announced; it waits until the cluster can run without this node";
-                publisher.publish_info("StopAnnounced", message);
+                publisher.publish_info(Reason::StopAnnounced, message);
             }
             (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) if blockers.is_empty() => {
-                publisher.publish_info("StopAllowed", "this node may shut down");
+                publisher.publish_info(Reason::StopAllowed, "this node may shut down");
             }
             (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) => {
                 let reasons = blockers.iter().map(|one| one.message.as_str()).collect::<Vec<_>>().join("; ");
                 let message = format!("this node shuts down although the cluster still needs it: {reasons}");
-                publisher.publish_warning("StopForced", &message);
+                publisher.publish_warning(Reason::StopForced, &message);
             }
             (ShutdownPhase::Released { .. }, ShutdownPhase::NotAnnounced) => {
                 let message = "the shutdown of this node is over: Kafka has restarted, or was not stopped";
-                publisher.publish_info("StopEnded", message);
+                publisher.publish_info(Reason::StopEnded, message);
             }
             (ShutdownPhase::NotAnnounced | ShutdownPhase::Waiting { .. } | ShutdownPhase::Released { .. }, _) => {}
         }
@@ -301,9 +302,9 @@ fn log_quorum_change(publisher: &SnapshotPublisher, previous: Option<&QuorumEval
     let previous_state = previous.map_or(QuorumState::Unknown, |previous| previous.state);
     if previous_state != current.state {
         match current.state {
-            QuorumState::Healthy => publisher.publish_info("QuorumHealthy", &current.message),
-            QuorumState::Forming => publisher.publish_info("QuorumForming", &current.message),
-            QuorumState::Degraded => publisher.publish_warning("QuorumDegraded", &current.message),
+            QuorumState::Healthy => publisher.publish_info(Reason::QuorumHealthy, &current.message),
+            QuorumState::Forming => publisher.publish_info(Reason::QuorumForming, &current.message),
+            QuorumState::Degraded => publisher.publish_warning(Reason::QuorumDegraded, &current.message),
             QuorumState::Unknown
             | QuorumState::MajorityLost
             | QuorumState::Leaderless
@@ -314,7 +315,7 @@ fn log_quorum_change(publisher: &SnapshotPublisher, previous: Option<&QuorumEval
         && previous != leader
     {
         let message = format!("the quorum leader changed from node {previous} to node {leader}");
-        publisher.publish_info("LeaderChanged", &message);
+        publisher.publish_info(Reason::LeaderChanged, &message);
     }
 }
 
@@ -332,10 +333,10 @@ mod tests {
             deadline: at(second),
             remedy: "",
         };
-        let both = [condition("BrokerFenced", 0), condition("OtherReplicasNotInSync", 600)];
+        let both = [condition(Reason::BrokerFenced, 0), condition(Reason::OtherReplicasNotInSync, 600)];
         let mut log = LoggedConditions::default();
         let mut reasons = |conditions: &[QuorumCondition], second| -> Vec<&str> {
-            log.add_due(conditions, at(second)).into_iter().map(|one| one.reason).collect()
+            log.add_due(conditions, at(second)).into_iter().map(|one| one.reason.name()).collect()
         };
         assert_eq!(reasons(&both, 1), ["BrokerFenced"]);
         assert_eq!(reasons(&both, 2), [""; 0]);

@@ -11,13 +11,14 @@ use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep};
 
 use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::renewal_task::{RenewalReason, TaskResult};
+use crate::certificates::renewal_task::{RenewalError, TaskResult};
 use crate::cluster::settings::ReloadSetting;
 use crate::kafka::endpoint::Endpoint;
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
 use crate::pki::handshake::TlsClient;
 use crate::pki::{chain as pki_chain, io as pki_io};
 use crate::program::command_error::error_chain;
+use crate::reason::Reason;
 use crate::reload::channel::ReloadMethod;
 use crate::reload::engine::EngineState;
 use crate::reload::io as reload_io;
@@ -44,7 +45,7 @@ const ENGINE_LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RenewalExecutor {
     /// Has Kafka reload its stores. The engine does so by itself; without it Kafka needs a request.
-    pub(crate) async fn reload(&self) -> Result<TaskResult, RenewalReason> {
+    pub(crate) async fn reload(&self) -> Result<TaskResult, RenewalError> {
         match self.context.reload {
             ReloadSetting::Engine => {}
             ReloadSetting::AdminApi if self.context.channels.roles.is_broker() => self.request_from_broker().await?,
@@ -53,7 +54,7 @@ impl RenewalExecutor {
         Ok(TaskResult::Reloaded)
     }
 
-    async fn request_from_broker(&self) -> Result<(), RenewalReason> {
+    async fn request_from_broker(&self) -> Result<(), RenewalError> {
         let channels = &self.context.channels;
         let listeners = channels.listeners.iter().filter(|one| one.purpose != ListenerPurpose::Controllers);
         // The inter-broker listener first: certificates of client listeners may have other names.
@@ -71,7 +72,7 @@ impl RenewalExecutor {
         Err(reload_io::reload_error(&error).into())
     }
 
-    async fn request_from_controller(&self) -> Result<(), RenewalReason> {
+    async fn request_from_controller(&self) -> Result<(), RenewalError> {
         let context = &self.context;
         let controllers = context.controllers();
         let name = controllers.listener().ok_or_else(no_reload_listener)?;
@@ -82,7 +83,7 @@ impl RenewalExecutor {
     }
 
     /// Waits until every listener presents the installed leaf and every engine has loaded it, or until the timeout.
-    pub(crate) async fn verify(&self) -> Result<TaskResult, RenewalReason> {
+    pub(crate) async fn verify(&self) -> Result<TaskResult, RenewalError> {
         let bundle = self.installed()?;
         let checks = listener_checks(&self.context, self.stores.profile(), &bundle, self.previous_leaf.get())?;
         let deadline = Instant::now() + VERIFY_TIMEOUT;
@@ -98,16 +99,16 @@ impl RenewalExecutor {
         let unverified = reports.iter().find(|report| report.verdict != ListenerVerdict::Served);
         if let Some(report) = rejected.or(unverified) {
             // An old leaf may be rejected during a CA rotation. Only a new one is rolled back.
-            let unverified_reason = || RenewalReason::new(report.verdict.reason(), report.to_string());
-            let reason = self.restart_reason(report).unwrap_or_else(unverified_reason);
-            return if rejected.is_some() { Ok(TaskResult::Broken(reason)) } else { Err(reason) };
+            let unverified_error = || RenewalError::new(report.verdict.reason(), report.to_string());
+            let error = self.restart_error(report).unwrap_or_else(unverified_error);
+            return if rejected.is_some() { Ok(TaskResult::Broken(error)) } else { Err(error) };
         }
         self.wait_until_loaded(&bundle, deadline).await?;
         Ok(TaskResult::Verified)
     }
 
-    /// The reason why a listener that presents a former leaf cannot reload before Kafka restarts, if that is so.
-    fn restart_reason(&self, report: &ListenerReport) -> Option<RenewalReason> {
+    /// The error for a listener that presents a former leaf, if it cannot reload before Kafka restarts.
+    fn restart_error(&self, report: &ListenerReport) -> Option<RenewalError> {
         let (ListenerVerdict::PreviousLeaf(leaf) | ListenerVerdict::UnknownLeaf(leaf)) = &report.verdict else {
             return None;
         };
@@ -118,11 +119,11 @@ impl RenewalExecutor {
         let (name, leaf) = (&listener.name, leaf.short());
         let message = format!("listener {name} presents the expired leaf {leaf}; only a restart of Kafka renews it");
         let needs_restart = self.context.reload == ReloadSetting::AdminApi && !can_reload;
-        needs_restart.then(|| RenewalReason::new("RestartNeeded", message))
+        needs_restart.then(|| RenewalError::new(Reason::RestartNeeded, message))
     }
 
     /// Waits until all engines have loaded the bundle, if there are any. Fails if one has not by the deadline.
-    async fn wait_until_loaded(&self, bundle: &CertificateBundle, deadline: Instant) -> Result<(), RenewalReason> {
+    async fn wait_until_loaded(&self, bundle: &CertificateBundle, deadline: Instant) -> Result<(), RenewalError> {
         let channels = self.context.channels_of(&self.stores.profile().listeners);
         let prefixes: Vec<String> = channels
             .filter(|channel| channel.leaf_reload == ReloadMethod::Engine)
@@ -132,9 +133,9 @@ impl RenewalExecutor {
         let Some(report_path) = report_path else { return Ok(()) };
         loop {
             let states = reload_io::read_engine_report(report_path)?.unwrap_or_default();
-            let Some(reason) = outdated_engine(&states, &prefixes, bundle) else { return Ok(()) };
+            let Some(error) = outdated_engine(&states, &prefixes, bundle) else { return Ok(()) };
             if deadline <= Instant::now() {
-                return Err(reason);
+                return Err(error);
             }
             sleep(REPORT_POLL_INTERVAL).await;
         }
@@ -142,13 +143,13 @@ impl RenewalExecutor {
 }
 
 /// A client that presents the installed leaf and also accepts the listener's former leaves.
-fn reload_client(context: &SidecarContext, listener: &ListenerName) -> Result<TlsClient, RenewalReason> {
+fn reload_client(context: &SidecarContext, listener: &ListenerName) -> Result<TlsClient, RenewalError> {
     let former = context.former_leaves(listener).into_keys().collect();
     Ok(tls_client(&context.installed_bundle(listener)?)?.with_pinned_leaves(former))
 }
 
-fn no_reload_listener() -> RenewalReason {
-    RenewalReason::new("ReloadListenerMissing", "the node has no listener that accepts the reload request")
+fn no_reload_listener() -> RenewalError {
+    RenewalError::new(Reason::ReloadListenerMissing, "the node has no listener that accepts the reload request")
 }
 
 /// The handshakes that verify the bundle on all listeners that use it. `previous` is the former leaf, if it is known.
@@ -157,7 +158,7 @@ pub(crate) fn listener_checks(
     profile: &CertificateProfile,
     bundle: &CertificateBundle,
     previous: Option<Fingerprint>,
-) -> Result<Vec<ListenerCheck>, RenewalReason> {
+) -> Result<Vec<ListenerCheck>, RenewalError> {
     let client = tls_client(bundle)?;
     let (leaf, intermediates, usage) = (bundle.leaf(), bundle.intermediates(), Some(ExtendedKeyUsage::ClientAuth));
     let is_trusted = pki_chain::verify(leaf, intermediates, bundle.anchors(), SystemTime::now(), usage).is_ok();
@@ -180,33 +181,35 @@ pub(crate) fn listener_checks(
 }
 
 /// Why not every engine uses the bundle; `None` if all do.
-fn outdated_engine(states: &[EngineState], prefixes: &[String], bundle: &CertificateBundle) -> Option<RenewalReason> {
+fn outdated_engine(states: &[EngineState], prefixes: &[String], bundle: &CertificateBundle) -> Option<RenewalError> {
     let is_unreported = |prefix: &String| states.iter().all(|state| state.listener != *prefix);
     if let Some(prefix) = prefixes.iter().find(|prefix| is_unreported(prefix)) {
         let message = format!("the engine has not reported for listener {}", prefix.to_uppercase());
-        return Some(RenewalReason::new("EngineReportMissing", message));
+        return Some(RenewalError::new(Reason::EngineReportMissing, message));
     }
     let is_outdated = |one: &&EngineState| prefixes.contains(&one.listener) && !one.has_loaded(bundle);
     let state = states.iter().find(is_outdated)?;
     let (listener, leaf) = (state.listener.to_uppercase(), bundle.leaf().fingerprint().short());
     let (reason, found) = match &state.error {
-        Some(error) => ("EngineStoresRejected", format!("rejects the installed files and keeps its old ones: {error}")),
-        None => ("EngineStoresOutdated", format!("has not loaded leaf {leaf} yet")),
+        Some(error) => {
+            (Reason::EngineStoresRejected, format!("rejects the installed files and keeps its old ones: {error}"))
+        }
+        None => (Reason::EngineStoresOutdated, format!("has not loaded leaf {leaf} yet")),
     };
-    Some(RenewalReason::new(reason, format!("the engine of listener {listener} {found}")))
+    Some(RenewalError::new(reason, format!("the engine of listener {listener} {found}")))
 }
 
 /// The agent's TLS client for listeners of its own node. A leaf for clients may come from a public CA that is not among
 /// the node's trust anchors. So the last certificate of its chain is an anchor as well.
-pub(crate) fn tls_client(bundle: &CertificateBundle) -> Result<TlsClient, RenewalReason> {
+pub(crate) fn tls_client(bundle: &CertificateBundle) -> Result<TlsClient, RenewalError> {
     let mut anchors = bundle.anchors().to_vec();
     anchors.extend(bundle.intermediates().last().cloned());
     pki_io::tls_client(bundle.key(), bundle.chain(), &anchors)
-        .map_err(|error| RenewalReason::new(error.reason(), error_chain(&error)))
+        .map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
 }
 
 /// The TLS client for agents of other nodes; `None` if the controller listener has no TLS.
-pub(crate) fn agent_tls_client(context: &SidecarContext) -> Result<Option<TlsClient>, RenewalReason> {
+pub(crate) fn agent_tls_client(context: &SidecarContext) -> Result<Option<TlsClient>, RenewalError> {
     let controllers = context.controllers();
     controllers.tls_listener().map(|listener| tls_client(&context.installed_bundle(listener)?)).transpose()
 }

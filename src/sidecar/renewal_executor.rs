@@ -9,9 +9,10 @@ use tokio::time::Instant;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::ca_rotation::AnchorFingerprints;
 use crate::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, RenewalReason, RenewalTask, StoreRole, TaskResult,
+    FetchedContent, LeafIdentity, RenewalError, RenewalTask, StoreRole, TaskResult,
 };
 use crate::pki::certificate::{Certificate, Fingerprint};
+use crate::reason::Reason;
 use crate::reload::channel::ReloadMethod;
 use crate::sidecar::certificate_stores::CertificateStores;
 use crate::sidecar::context::SidecarContext;
@@ -76,9 +77,9 @@ impl RenewalExecutor {
         result.unwrap_or_else(TaskResult::Failed)
     }
 
-    pub fn installed(&self) -> Result<CertificateBundle, RenewalReason> {
+    pub fn installed(&self) -> Result<CertificateBundle, RenewalError> {
         let installed = self.stores.installed()?;
-        installed.ok_or_else(|| RenewalReason::new("StoreMissing", "the keystore is missing or cannot be read"))
+        installed.ok_or_else(|| RenewalError::new(Reason::StoreMissing, "the keystore is missing or cannot be read"))
     }
 
     /// The channels that use this certificate and cannot load another one before Kafka restarts.
@@ -89,7 +90,7 @@ impl RenewalExecutor {
         unreloadable.map(|channel| channel.name.to_string()).collect()
     }
 
-    async fn fetch(&self) -> Result<TaskResult, RenewalReason> {
+    async fn fetch(&self) -> Result<TaskResult, RenewalError> {
         let bundle = read_source(self.stores.fetch_task()?).await?;
         let installed = if self.stores.profile().is_managed {
             self.stores.installed()?
@@ -105,9 +106,12 @@ impl RenewalExecutor {
     }
 
     /// The fetched bundle with the trust anchors that will be installed.
-    fn candidate(&self) -> Result<CertificateBundle, RenewalReason> {
+    fn candidate(&self) -> Result<CertificateBundle, RenewalError> {
         let Some(fetched) = self.fetched.borrow().clone() else {
-            return Err(RenewalReason::new("FetchedCertificateMissing", "there is no fetched certificate to check"));
+            return Err(RenewalError::new(
+                Reason::FetchedCertificateMissing,
+                "there is no fetched certificate to check",
+            ));
         };
         if !self.stores.profile().is_managed {
             return Ok(fetched);
@@ -117,12 +121,12 @@ impl RenewalExecutor {
         Ok(fetched.with_anchors(fetched.anchors().iter().chain(installed_anchors).cloned()))
     }
 
-    fn preflight(&self) -> Result<TaskResult, RenewalReason> {
+    fn preflight(&self) -> Result<TaskResult, RenewalError> {
         self.stores.check(&self.candidate()?, self.in_use.borrow().as_ref())?;
         Ok(TaskResult::Passed)
     }
 
-    fn install_leaf(&self) -> Result<TaskResult, RenewalReason> {
+    fn install_leaf(&self) -> Result<TaskResult, RenewalError> {
         let installed = self.stores.installed().ok().flatten().map(|bundle| bundle.leaf().fingerprint());
         // A leaf that was never verified is not worth a rollback.
         let keep = installed.is_some() && installed == self.verified_leaf.get();
@@ -134,7 +138,7 @@ impl RenewalExecutor {
         Ok(TaskResult::Installed)
     }
 
-    fn install_anchors(&self) -> Result<TaskResult, RenewalReason> {
+    fn install_anchors(&self) -> Result<TaskResult, RenewalError> {
         if self.planned_anchors.borrow().is_empty() {
             return Ok(TaskResult::NothingToInstall);
         }
@@ -148,10 +152,10 @@ impl RenewalExecutor {
 /// Runs a task on a blocking thread: a source may wait for a lock or for a response, and generating an RSA key takes
 /// seconds.
 pub(crate) async fn read_source<T: Send + 'static>(
-    task: impl FnOnce() -> Result<T, RenewalReason> + Send + 'static,
-) -> Result<T, RenewalReason> {
+    task: impl FnOnce() -> Result<T, RenewalError> + Send + 'static,
+) -> Result<T, RenewalError> {
     let message = "the task that reads the source ended unexpectedly";
-    tokio::task::spawn_blocking(task).await.map_err(|_| RenewalReason::new("FetchFailed", message))?
+    tokio::task::spawn_blocking(task).await.map_err(|_| RenewalError::new(Reason::FetchFailed, message))?
 }
 
 pub fn renewal_leaf(leaf: &Certificate) -> LeafIdentity {

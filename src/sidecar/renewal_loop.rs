@@ -21,7 +21,7 @@ use crate::sidecar::context::SidecarContext;
 use crate::sidecar::file_watch::FileWatch;
 use crate::sidecar::orders::{CertificateOrder, OpenOrders};
 use crate::sidecar::publish_renewal;
-use crate::sidecar::publish_renewal::FailureLog;
+use crate::sidecar::publish_renewal::RenewalErrorLog;
 use crate::sidecar::renewal_executor::{RenewalExecutor, renewal_leaf};
 use crate::sidecar::rotation_planner::RotationPlanner;
 
@@ -60,7 +60,7 @@ pub async fn run(
     let mut state = initial_state(&executor);
     let mut trust = RotationPlanner::start();
     let mut open_orders = OpenOrders::default();
-    let mut failures = FailureLog::default();
+    let mut failures = RenewalErrorLog::default();
     let mut working: RunningTask<'_> = Box::pin(pending());
     let mut files = FileWatch::new(executor.stores.source_files());
     let mut event = RenewalEvent::Tick;
@@ -106,7 +106,7 @@ pub async fn run(
                 files = FileWatch::new(executor.stores.source_files());
                 trust.plan_now();
                 // A failure with the new files is logged even if it has the same reason as one before.
-                failures = FailureLog::default();
+                failures = RenewalErrorLog::default();
                 RenewalEvent::SourceChanged
             }
             Some(order) = orders.recv() => {
@@ -152,7 +152,7 @@ mod tests {
     use tokio::time::{Instant, advance, timeout};
 
     use super::*;
-    use crate::certificates::renewal_task::{RenewalReason, StoreRole};
+    use crate::certificates::renewal_task::{RenewalError, StoreRole};
     use crate::health::order::{OrderKind, OrderState, OrderStatus};
     use crate::health::snapshot::CertificateSnapshot as Shown;
     use crate::health::snapshot::RenewalPhase::Verifying;
@@ -160,6 +160,7 @@ mod tests {
     use crate::health::testing::full_snapshot;
     use crate::health::text::{BoundedText, ReasonText};
     use crate::pki::testing::now;
+    use crate::reason::Reason;
     use crate::sidecar::orders::OrderProgress;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;
     use crate::sidecar::testing;
@@ -191,7 +192,7 @@ mod tests {
             match next {
                 None | Some(FakeVerification::InstalledLeaf) => executor.execute(work).await,
                 Some(FakeVerification::Broken) => {
-                    TaskResult::Broken(RenewalReason::new("NewLeafHandshakeFailed", "no client can connect"))
+                    TaskResult::Broken(RenewalError::new(Reason::NewLeafHandshakeFailed, "no client can connect"))
                 }
                 Some(FakeVerification::Hangs) => pending().await,
             }
@@ -209,7 +210,7 @@ mod tests {
 
     impl TestLoop {
         fn start(stores: &Rc<MemoryStores>, shows: impl IntoIterator<Item = FakeVerification>) -> Self {
-            let mut certificate = Shown::new(BoundedText::new("node"), ReasonText::of("TrustAnchorsCurrent"), now());
+            let mut certificate = Shown::new(BoundedText::new("node"), now());
             certificate.trust.needed_anchors = Some(Vec::new());
             let (publisher, shown) =
                 SnapshotPublisher::new(Snapshot { certificates: vec![certificate], ..full_snapshot() });
@@ -226,8 +227,9 @@ mod tests {
 
         /// Waits until `count` renewals have ended with `reason`.
         async fn wait_for_outcome(&mut self, reason: &'static str, count: u64) {
-            let turns =
-                |shown: &Arc<Snapshot>| shown.certificates[0].renewals_by_reason.get(&ReasonText::of(reason)).copied();
+            let turns = |shown: &Arc<Snapshot>| {
+                shown.certificates[0].renewals_by_reason.get(&reason.parse::<ReasonText>().unwrap()).copied()
+            };
             let reached = self.snapshots.wait_for(|shown| turns(shown) >= Some(count));
             assert!(timeout(HOUR, reached).await.is_ok(), "{reason}, after {:?}", self.stores.operation_names());
         }
@@ -272,7 +274,7 @@ mod tests {
             let mut bench = TestLoop::start(&stores, []);
             bench.wait_for_outcome("LeafVerified", 1).await;
             let first = bench.order(1001).await;
-            assert_eq!((first.state, first.reason.as_str()), (OrderState::Failed, "SourceAway"));
+            assert_eq!((first.state, first.reason.as_str()), (OrderState::Failed, "SignerUnreachable"));
             let second = bench.order(1002).await;
             assert_eq!((second.state, second.reason.as_str()), (OrderState::Done, "LeafRenewed"));
             assert_eq!(stores.operation_names(), ["fetch", "fetch", "install"]);

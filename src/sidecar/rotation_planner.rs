@@ -10,17 +10,18 @@ use crate::certificates::ca_rotation;
 use crate::certificates::ca_rotation::{
     AnchorFingerprints, CaRotationObservation, CaRotationPeer, CaRotationStep, PeerTrustReport,
 };
-use crate::certificates::renewal_task::{RenewalEvent, RenewalReason};
+use crate::certificates::renewal_task::{RenewalError, RenewalEvent};
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
 use crate::health::snapshot::{HealthCondition, Snapshot};
-use crate::health::text::{BoundedText, ReasonText};
+use crate::health::text::BoundedText;
 use crate::kafka::endpoint::{Endpoint, EndpointTls};
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
 use crate::program::run_concurrently;
+use crate::reason::Reason;
 use crate::reload::io as reload_io;
 use crate::reload::io::PeerProbe;
 use crate::sidecar::context::SidecarContext;
@@ -36,12 +37,9 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the files are read while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How often the renewal is told that the leaf has to be replaced. It fetches within ten minutes and retries by itself,
+/// How often the renewal loop is notified that the leaf has to be replaced. It fetches within ten minutes and retries by itself,
 /// and each further event may cause another fetch at once.
 const LEAF_REQUEST_INTERVAL: Duration = Duration::from_secs(15 * 60);
-
-/// The stage of a truststore that needs no change.
-pub const SETTLED: &str = "TrustAnchorsCurrent";
 
 pub struct RotationPlanner {
     next_at: Instant,
@@ -83,7 +81,7 @@ impl RotationPlanner {
 
 impl RenewalExecutor {
     /// Plans the next step, publishes it, and stores the trust anchors that it needs.
-    pub(crate) async fn plan_rotation_step(&self) -> Result<CaRotationStep, RenewalReason> {
+    pub(crate) async fn plan_rotation_step(&self) -> Result<CaRotationStep, RenewalError> {
         let Some(task) = self.stores.fetch_anchors_task()? else { return Ok(CaRotationStep::Settled) };
         let Some(source) = read_source(task).await? else { return Ok(CaRotationStep::Settled) };
         let now = SystemTime::now();
@@ -135,7 +133,7 @@ impl RenewalExecutor {
     /// the leaves that their listeners present, and whether these accept the fetched leaf.
     ///
     /// `known` is the installed bundle with all trust anchors of the node and of its source.
-    async fn observe_peers(&self, known: &CertificateBundle) -> Result<Vec<CaRotationPeer>, RenewalReason> {
+    async fn observe_peers(&self, known: &CertificateBundle) -> Result<Vec<CaRotationPeer>, RenewalError> {
         let (context, name) = (&self.context, self.name());
         let Some(inputs) = &context.inputs else { return Ok(Vec::new()) };
         let fetched = self.fetched.borrow().clone();
@@ -191,17 +189,17 @@ impl RenewalExecutor {
     /// Publishes the stage, logs a new one, and publishes a condition if a wait takes too long.
     fn publish_stage(&self, planned: &CaRotationStep, now: SystemTime) {
         let (stage, wait) = match planned {
-            CaRotationStep::Settled => (SETTLED, None),
-            CaRotationStep::InstallTrust(_) => ("NewCaInstalling", None),
-            CaRotationStep::FetchLeaf | CaRotationStep::InstallLeaf => ("LeafReplacing", None),
-            CaRotationStep::RemoveAnchors(_) => ("OldCaRemoving", None),
-            CaRotationStep::Wait(wait) => (wait.reason().name, Some(wait)),
+            CaRotationStep::Settled => (Reason::TrustAnchorsCurrent, None),
+            CaRotationStep::InstallTrust(_) => (Reason::NewCaInstalling, None),
+            CaRotationStep::FetchLeaf | CaRotationStep::InstallLeaf => (Reason::LeafReplacing, None),
+            CaRotationStep::RemoveAnchors(_) => (Reason::OldCaRemoving, None),
+            CaRotationStep::Wait(wait) => (wait.error().reason, Some(wait)),
         };
         let (publisher, name) = (&self.context.publisher, self.name());
         let (mut is_new, mut waited) = (false, Duration::ZERO);
         publisher.update_certificate(name, |status| {
-            if status.trust.stage.as_str() != stage {
-                status.trust.stage = ReasonText::of(stage);
+            if status.trust.stage != stage {
+                status.trust.stage = stage.into();
                 status.trust.since = now;
                 is_new = true;
             }
@@ -209,7 +207,7 @@ impl RenewalExecutor {
             status.trust.waits_for = peers.map(BoundedText::new).collect();
             waited = now.duration_since(status.trust.since).unwrap_or_default();
         });
-        let state = wait.map_or_else(|| format!("CA rotation: {stage}"), |wait| wait.reason().message);
+        let state = wait.map_or_else(|| format!("CA rotation: {stage}"), |wait| wait.error().message);
         let message = format!("certificate {name}: {state}");
         if is_new {
             publisher.publish_info(stage, &message);

@@ -24,6 +24,7 @@ use crate::kafka::properties;
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::status::QuorumVoter;
+use crate::reason::Reason;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 
@@ -124,11 +125,11 @@ fn publish(context: &SidecarContext, comparison: Result<ChangedKeys, String>) {
     if let Some(keys) = changed_keys.as_ref().filter(|keys| !keys.is_empty()) {
         let keys: Vec<&str> = keys.iter().map(BoundedText::as_str).collect();
         let message = format!("a restart of Kafka applies changes to {}", keys.join(", "));
-        context.publisher.publish_info("RestartPending", &message);
+        context.publisher.publish_info(Reason::RestartPending, &message);
     }
     let now = SystemTime::now();
     let message = refusal.map(|cause| format!("this pod cannot start again with its present settings: {cause}"));
-    let condition = message.map(|message| HealthCondition::new(HealthCondition::SETTINGS_REFUSED, &message, now, now));
+    let condition = message.map(|message| HealthCondition::new(Reason::SettingsRefused, &message, now, now));
     context.publisher.set_conditions("settings", condition);
     context.publisher.update(|snapshot| snapshot.set_changed_keys(changed_keys));
 }

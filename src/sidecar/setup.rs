@@ -19,7 +19,7 @@ use crate::cluster::{server_properties, ssl_engine};
 use crate::health::address::AgentListenAddresses;
 use crate::health::routes::HostNames;
 use crate::health::snapshot::{AgentInfo, AgentMode, CertificateSnapshot, NodeInfo, Snapshot};
-use crate::health::text::{BoundedText, ReasonText};
+use crate::health::text::BoundedText;
 use crate::health::{address, prestop};
 use crate::init;
 use crate::kafka::node_id::NodeId;
@@ -31,13 +31,13 @@ use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::shutdown::ShutdownTimeouts;
+use crate::reason::Reason;
 use crate::reload::channel::NodeChannels;
 use crate::reload::io::read_node;
 use crate::reload::node_properties::NodeProperties;
 use crate::sidecar::certificate_stores::{AttachedStores, CertificateStores, ManagedStores};
 use crate::sidecar::context::{NodeState, SidecarContext};
 use crate::sidecar::controllers::Controllers;
-use crate::sidecar::rotation_planner;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Debug, Args)]
@@ -190,16 +190,15 @@ fn new_publisher(
     };
     let agent = AgentInfo { version: BoundedText::new(env!("CARGO_PKG_VERSION")), started_at: now, mode, reload };
     let mut snapshot = Snapshot::new(node, agent);
-    let settled = ReasonText::of(rotation_planner::SETTLED);
     let names = certificate_stores.iter().map(|one| BoundedText::new(&one.profile().name));
-    snapshot.certificates = names.map(|name| CertificateSnapshot::new(name, settled.clone(), now)).collect();
+    snapshot.certificates = names.map(|name| CertificateSnapshot::new(name, now)).collect();
     SnapshotPublisher::new(snapshot)
 }
 
 pub fn node_channels(inputs: &NodeInputs) -> Result<(NodeProperties, NodeChannels), CommandError> {
     let text = server_properties::render("", &inputs.server_properties.lines);
     let properties = NodeProperties::parse(text.as_bytes())
-        .map_err(|error| CommandError::from_error(Exit::Usage, "PropertiesInvalid", &error))?;
+        .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PropertiesInvalid, &error))?;
     let channels =
         NodeChannels::of(&properties, Some(inputs.cluster.kafka_version)).map_err(CommandError::invalid_input)?;
     Ok((properties, channels))

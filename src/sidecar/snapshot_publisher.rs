@@ -9,8 +9,9 @@ use std::time::SystemTime;
 use tokio::sync::watch;
 
 use crate::health::snapshot::{AgentEvent, CertificateSnapshot, HealthCondition, Snapshot};
-use crate::health::text::{BoundedText, ReasonText};
+use crate::health::text::BoundedText;
 use crate::kafka::node_id::NodeId;
+use crate::reason::Reason;
 
 /// The snapshot's only writer; each loop has a clone.
 #[derive(Clone)]
@@ -54,20 +55,20 @@ impl SnapshotPublisher {
     }
 
     /// Logs an expected event. Logged events are also in the snapshot.
-    pub fn publish_info(&self, reason: &'static str, sentence: &str) {
+    pub fn publish_info(&self, reason: Reason, sentence: &str) {
         let sentence = BoundedText::new(sentence);
-        tracing::info!(reason, "{sentence}");
+        tracing::info!(reason = reason.name(), "{sentence}");
         self.add_event(reason, sentence);
     }
 
-    pub fn publish_warning(&self, reason: &'static str, sentence: &str) {
+    pub fn publish_warning(&self, reason: Reason, sentence: &str) {
         let sentence = BoundedText::new(sentence);
-        tracing::warn!(reason, "{sentence}");
+        tracing::warn!(reason = reason.name(), "{sentence}");
         self.add_event(reason, sentence);
     }
 
-    fn add_event(&self, reason: &'static str, sentence: BoundedText) {
-        let event = AgentEvent { at: SystemTime::now(), reason: ReasonText::of(reason), message: sentence };
+    fn add_event(&self, reason: Reason, sentence: BoundedText) {
+        let event = AgentEvent { at: SystemTime::now(), reason: reason.into(), message: sentence };
         self.update(|snapshot| snapshot.events.push(event));
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::renewal_task::{LeafIssuance, RenewalReason, StoreRole};
+use crate::certificates::renewal_task::{LeafIssuance, RenewalError, StoreRole};
 use crate::certificates::schedule::RenewalSchedule;
 use crate::cluster::settings::ReloadSetting;
 use crate::inject::image_profile::ImageProfile;
@@ -20,6 +20,7 @@ use crate::pki::validity::RenewPoint;
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::shutdown::ShutdownTimeouts;
+use crate::reason::Reason;
 use crate::reload::channel::NodeChannels;
 use crate::reload::node_properties::NodeProperties;
 use crate::sidecar::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};
@@ -68,7 +69,7 @@ impl CertificateStores for MemoryStores {
         Vec::new()
     }
 
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalReason> {
+    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError> {
         Ok(Some(self.installed.borrow().clone()))
     }
 
@@ -77,29 +78,29 @@ impl CertificateStores for MemoryStores {
         self.backup.borrow().as_ref().map(|backup| backup.with_anchors(anchors))
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalReason> {
+    fn fetch_task(&self) -> Result<FetchTask, RenewalError> {
         self.record("fetch");
         let next = self.fetches.borrow_mut().pop_front().unwrap_or(FakeFetch::Fails);
         Ok(Box::new(move || match next {
             FakeFetch::Succeeds(bundle) => Ok(bundle),
-            FakeFetch::Fails => Err(RenewalReason::new("SourceAway", "the source is unavailable")),
+            FakeFetch::Fails => Err(RenewalError::new(Reason::SignerUnreachable, "the source is unavailable")),
             FakeFetch::Hangs(released) => {
                 let _ = released.recv();
-                Err(RenewalReason::new("SourceAway", "the source timed out"))
+                Err(RenewalError::new(Reason::SignerUnreachable, "the source timed out"))
             }
         }))
     }
 
-    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalReason> {
+    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
         let task = |anchors| Box::new(move || Ok(Some(anchors))) as FetchAnchorsTask;
         Ok(self.source_anchors.borrow().clone().map(task))
     }
 
-    fn check(&self, _: &CertificateBundle, _: Option<&CertificateBundle>) -> Result<(), RenewalReason> {
+    fn check(&self, _: &CertificateBundle, _: Option<&CertificateBundle>) -> Result<(), RenewalError> {
         Ok(())
     }
 
-    fn install(&self, _part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalReason> {
+    fn install(&self, _part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalError> {
         self.record("install");
         let before = self.installed.replace(wanted.clone());
         if keep {
@@ -108,7 +109,7 @@ impl CertificateStores for MemoryStores {
         Ok(())
     }
 
-    fn roll_back(&self, _part: StoreRole) -> Result<(), RenewalReason> {
+    fn roll_back(&self, _part: StoreRole) -> Result<(), RenewalError> {
         self.record("roll back");
         self.installed.replace(self.backup.borrow().clone().unwrap());
         Ok(())

@@ -19,6 +19,7 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
 use crate::quorum::conditions::{QuorumCondition, STATUS, condition};
+use crate::reason::Reason;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -83,7 +84,7 @@ impl VoterChanges {
         let is_blocked = now.duration_since(*since).is_ok_and(|waited| waited >= MAX_WAIT);
         let messages: Vec<&str> = once(message).chain(self.last_failures.values()).map(String::as_str).collect();
         let message = messages.join("; last failure: ");
-        is_blocked.then(|| condition("VoterChangeBlocked", message, *since, MAX_WAIT, STATUS))
+        is_blocked.then(|| condition(Reason::VoterChangeBlocked, message, *since, MAX_WAIT, STATUS))
     }
 
     fn end_wait(&mut self) {
@@ -94,9 +95,11 @@ impl VoterChanges {
     fn log(&mut self, publisher: &SnapshotPublisher, change: &VoterChange, result: Result<(), ConnectionError>) {
         let (reason, done, node_id, directory_id) = match change {
             VoterChange::Add { controller, directory_id } => {
-                ("VoterAdded", "added to", controller.node_id, directory_id)
+                (Reason::VoterAdded, "added to", controller.node_id, directory_id)
             }
-            VoterChange::Remove { node_id, directory_id } => ("VoterRemoved", "removed from", *node_id, directory_id),
+            VoterChange::Remove { node_id, directory_id } => {
+                (Reason::VoterRemoved, "removed from", *node_id, directory_id)
+            }
         };
         let controller = format!("controller {node_id} with directory id {directory_id}");
         match result {
@@ -111,7 +114,7 @@ impl VoterChanges {
                 if self.last_failures.get(&node_id) == Some(&message) {
                     self.planner.change_sent(change, Instant::now() + RETRY_PAUSE);
                 } else {
-                    publisher.publish_warning("VoterChangeFailed", &message);
+                    publisher.publish_warning(Reason::VoterChangeFailed, &message);
                     self.last_failures.insert(node_id, message);
                 }
             }

@@ -22,6 +22,7 @@ use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::CertificateAuthority;
 use crate::pki::{chain, stores};
+use crate::reason::Reason;
 use crate::signer::ca_replacement::{CaReplacementState, NextCa};
 use crate::signer::objects::{CaSecret, SecretBytes};
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};
@@ -60,9 +61,9 @@ pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
     if labels.get(COMPONENT).is_none_or(|value| value != COMPONENT_CA) {
         let message =
             format!("Secret {name} does not have the label {COMPONENT}: {COMPONENT_CA}, which marks it as a CA");
-        return Err(ReportedError::new("CaSecretNotLabeled", message));
+        return Err(ReportedError::new(Reason::CaSecretNotLabeled, message));
     }
-    let missing = |key| ReportedError::new("CaSecretIncomplete", format!("Secret {name} has no {key}"));
+    let missing = |key| ReportedError::new(Reason::CaSecretIncomplete, format!("Secret {name} has no {key}"));
     let key = parse_value(secret, "tls.key", "private key", PrivateKey::from_pem)?.ok_or_else(|| missing("tls.key"))?;
     let mut chain = certificates(secret, "tls.crt")?.into_iter();
     let certificate = chain.next().ok_or_else(|| missing("tls.crt"))?;
@@ -89,7 +90,7 @@ pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
             "Secret {name} is a copy of {original}, which the signer created for another cluster; to use it as your \
              own CA, remove the annotation {CA_ANNOTATION}"
         );
-        return Err(ReportedError::new("CaSecretCopied", message));
+        return Err(ReportedError::new(Reason::CaSecretCopied, message));
     }
     let next = next_certificate(secret);
     let old = certificates(secret, "old.crt")?;
@@ -225,7 +226,7 @@ mod tests {
     fn a_copied_ca_is_refused() {
         let mut copy = new_ca_secret("kraftlet-ca", "prod.events", &ca(1));
         copy.metadata.name = "mine.events".to_owned();
-        assert_eq!(parse(&copy).unwrap_err().reason(), "CaSecretCopied");
+        assert_eq!(parse(&copy).unwrap_err().reason().name(), "CaSecretCopied");
         copy.metadata.annotations.clear();
         assert_eq!(parse(&copy).unwrap().origin(), CaOrigin::Brought);
     }
@@ -266,7 +267,7 @@ mod tests {
         let unmarked = parse(&secret).unwrap_err();
         let want = "Secret prod.events does not have the label kraftlet.dev/component: signer-ca, which marks it \
                     as a CA";
-        assert_eq!((unmarked.reason(), unmarked.to_string().as_str()), ("CaSecretNotLabeled", want));
+        assert_eq!((unmarked.reason().name(), unmarked.to_string().as_str()), ("CaSecretNotLabeled", want));
         secret.metadata.labels.insert(COMPONENT.to_owned(), COMPONENT_CA.to_owned());
         let mut put = |key: &str, pem: String| secret.data.insert(key.to_owned(), SecretBytes::new(pem));
         let pem = |one: &testing::TestCertificate| stores::certificate_pem(&one.certificate);
@@ -285,7 +286,7 @@ mod tests {
             let mut secret = new_ca_secret("s", "prod.events", &ca(1));
             change(&mut secret);
             let error = parse(&secret).unwrap_err();
-            assert_eq!((error.reason(), error.to_string().as_str()), (reason, message));
+            assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
         let other = new_ca_secret("s", "other", &ca(2));
         check(&|s| drop(s.data.remove("tls.key")), "CaSecretIncomplete", "Secret prod.events has no tls.key");

@@ -7,6 +7,7 @@ use crate::pki::csr::KeyOnlyRequest;
 use crate::pki::validity::RenewPoint;
 use crate::pod::metadata::PodMetadata;
 use crate::pod::name::PodName;
+use crate::reason::Reason;
 use crate::signer::objects::{CaOwner, SignerPod};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 
@@ -39,7 +40,8 @@ pub fn configured_certificate(
 ) -> Result<ConfiguredCertificate, SignerRefusal> {
     let refused = |reason, message: String| SignerRefusal::new(RefusalKind::Misconfigured, reason, message);
     let shown_name: String = certificate.chars().take(63).collect();
-    let unknown = || refused("CertificateUnknown", format!("the settings have no certificate called {shown_name:?}"));
+    let unknown =
+        || refused(Reason::CertificateUnknown, format!("the settings have no certificate called {shown_name:?}"));
     let found = cluster.certificates.get(certificate).ok_or_else(unknown)?;
     let (is_expected, want) = match origin {
         CertificateRequestOrigin::Pod => (matches!(found.source, ConfiguredSource::Signer(_)), "signer"),
@@ -50,7 +52,7 @@ pub fn configured_certificate(
     };
     if !is_expected {
         let message = format!("certificate {shown_name:?} has another source in the settings; want {want}");
-        return Err(refused("CertificateSourceMismatch", message));
+        return Err(refused(Reason::CertificateSourceMismatch, message));
     }
     let namespace = pod.metadata.namespace.clone();
     let facts = PodMetadata {
@@ -75,7 +77,7 @@ pub fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyRequest)
         return Ok(());
     }
     let message = format!("the key is {}; the settings want {want}", csr.kind());
-    Err(SignerRefusal::new(RefusalKind::Misconfigured, "KeyAlgorithmMismatch", message))
+    Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::KeyAlgorithmMismatch, message))
 }
 
 #[cfg(test)]
@@ -117,7 +119,7 @@ mod tests {
         let check = |pod_name: &str, ip: &str, certificate: &str, way, want: &str| {
             let (pod, name) = pod(pod_name, ip);
             let refusal = configured_certificate(&cluster(), pod, name, certificate, way).unwrap_err();
-            assert_eq!(refusal.reason(), want, "{refusal}");
+            assert_eq!(refusal.reason().name(), want, "{refusal}");
         };
         let kubelet = CertificateRequestOrigin::Kubelet("kraftlet.dev/kafka-node");
         check("kafka-0", "", "node", CertificateRequestOrigin::Pod, "TemplateInvalid");

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
-use crate::certificates::signer_api::{NOT_LEADING, SignerApiResponse, TOKEN_AUDIENCE};
+use crate::certificates::signer_api::{SignerApiResponse, TOKEN_AUDIENCE};
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
 use crate::error_chain::error_chain;
@@ -24,6 +24,7 @@ use crate::pki::csr::KeyOnlyRequest;
 use crate::pki::io::random_serial;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY};
+use crate::reason::Reason;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_store::io::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
@@ -174,10 +175,10 @@ impl SigningService {
         self.check_leader()?;
         let refused = |reason, message: String| SignerRefusal::new(RefusalKind::NotAuthenticated, reason, message);
         let want = "want Authorization: Bearer and a token for the audience kraftlet-signer";
-        let token = token.ok_or_else(|| refused("TokenMissing", format!("the request has no token; {want}")))?;
+        let token = token.ok_or_else(|| refused(Reason::TokenMissing, format!("the request has no token; {want}")))?;
         let now = SystemTime::now();
         pod_claim::check_claims(token, now)
-            .map_err(|cause| refused("TokenInvalid", format!("the token is not valid: {cause}")))?;
+            .map_err(|cause| refused(Reason::TokenInvalid, format!("the token is not valid: {cause}")))?;
         let fingerprint = Fingerprint::of(token.as_bytes()).to_string();
         {
             let mut limits = lock(&self.limits);
@@ -196,7 +197,8 @@ impl SigningService {
     }
 
     fn check_leader(&self) -> Result<(), SignerRefusal> {
-        let refusal = || SignerRefusal::new(RefusalKind::NotLeader, NOT_LEADING, "this replica is not the leader");
+        let refusal =
+            || SignerRefusal::new(RefusalKind::NotLeader, Reason::SignerNotLeader, "this replica is not the leader");
         self.is_leader().then_some(()).ok_or_else(refusal)
     }
 
@@ -220,7 +222,7 @@ impl SigningService {
             // Refused like a pod that does not exist. Otherwise the request would be tried again without end.
             Err(error @ ApiError::TooLarge { .. }) => {
                 let message = "the pod cannot be read";
-                Err(SignerRefusal::new(RefusalKind::PodNotFound, "ObjectTooLarge", message).with_source(error))
+                Err(SignerRefusal::new(RefusalKind::PodNotFound, Reason::ObjectTooLarge, message).with_source(error))
             }
             found => found.map_err(SignerRefusal::api_error("the pod"))?.ok_or_else(|| claim.pod_not_found()),
         }
@@ -230,7 +232,7 @@ impl SigningService {
         let refused = |reason, message: String| SignerRefusal::new(RefusalKind::Misconfigured, reason, message);
         let missing = || {
             let message = format!("there is no ConfigMap {config_map} with a key cluster.yaml in the pod's namespace");
-            refused("SettingsMissing", message)
+            refused(Reason::SettingsMissing, message)
         };
         let place = Resource::CONFIG_MAPS.named(namespace, config_map).map_err(|_| missing())?;
         let found = self.ca_store.api.find::<SettingsConfigMap>(&place).await;
@@ -244,7 +246,10 @@ impl SigningService {
         let cluster = parse::parse(annotations::SETTINGS_KEY, text.as_bytes()).map_err(|problems| {
             let first = problems.findings.first();
             let problem: String = first.map(|one| one.message.chars().take(300).collect()).unwrap_or_default();
-            refused("SettingsInvalid", format!("the settings in ConfigMap {config_map} cannot be used: {problem}"))
+            refused(
+                Reason::SettingsInvalid,
+                format!("the settings in ConfigMap {config_map} cannot be used: {problem}"),
+            )
         })?;
         let cluster = Arc::new(cluster);
         lock(&self.settings_cache).insert(key, version, parse::max_memory_bytes(&text), Arc::clone(&cluster));
@@ -275,7 +280,7 @@ impl SigningService {
         configured_certificate::check_key_algorithm(wanted, csr)?;
         let too_short = || {
             let message = "the certificate would be valid for less than 1 h, the minimum for a pod certificate";
-            SignerRefusal::new(RefusalKind::Unavailable, "CertificateLifetimeTooShort", message)
+            SignerRefusal::new(RefusalKind::Unavailable, Reason::CertificateLifetimeTooShort, message)
         };
         let configured = spec.lifetime();
         let (lifetime, backdated_by, min_lifetime) = match max_lifetime {
@@ -299,10 +304,10 @@ impl SigningService {
             return Err(too_short());
         }
         let names = hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-        let reason = "CertificateIssued";
+        let reason = Reason::CertificateIssued;
         let ObjectMeta { namespace, name, uid, .. } = &pod.metadata;
         tracing::info!(
-            reason,
+            reason = reason.name(),
             cluster = %ca,
             namespace,
             pod = name,
@@ -332,7 +337,7 @@ impl SigningService {
         let line = if is_unlimited { self.take_log_permit() } else { Some(0) };
         if let Some(left_out) = line {
             let [namespace, pod, uid, service_account] = [namespace, pod, uid, service_account].map(BoundedText::new);
-            tracing::warn!(reason, %namespace, %pod, %uid, %service_account, left_out, "no certificate issued: {note}");
+            tracing::warn!(reason = reason.name(), %namespace, %pod, %uid, %service_account, left_out, "no certificate issued: {note}");
         }
         let about = match refusal.kind {
             RefusalKind::PodNotFound => request,
@@ -352,7 +357,7 @@ impl SigningService {
         let (reason, note) = (refusal.reason(), BoundedText::new(error_chain(refusal)));
         self.count(reason);
         let Some(left_out) = self.take_log_permit() else { return };
-        tracing::warn!(reason, %from, left_out, "no certificate issued: {note}");
+        tracing::warn!(reason = reason.name(), %from, left_out, "no certificate issued: {note}");
         if refusal.kind.is_final() {
             let note = format!("a request from {from}: {note}");
             let (namespace, lease) = (self.ca_store.api.namespace(), InvolvedObject::SignerLease);
@@ -370,7 +375,7 @@ impl SigningService {
         Some(std::mem::take(&mut limits.suppressed_logs))
     }
 
-    fn count(&self, reason: &'static str) {
+    fn count(&self, reason: Reason) {
         self.metrics.count_response(reason);
     }
 }
@@ -378,7 +383,7 @@ impl SigningService {
 fn rate_limited(wait: Duration) -> SignerRefusal {
     let after_s = wait.as_secs().max(1);
     let message = format!("too many requests; try again in {after_s} s");
-    SignerRefusal::new(RefusalKind::RateLimited { after_s }, "RequestLimitExceeded", message)
+    SignerRefusal::new(RefusalKind::RateLimited { after_s }, Reason::RequestLimitExceeded, message)
 }
 
 fn invalid_csr(error: ReportedError) -> SignerRefusal {
@@ -467,7 +472,7 @@ mod tests {
         let token = format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims));
         let refused = async |from: &str| {
             let answer = service.respond(Some(&token), from.parse().unwrap(), "node", None).await;
-            answer.unwrap_err().reason()
+            answer.unwrap_err().reason().name()
         };
         for _ in 0..12 {
             assert_eq!(refused("10.9.9.9").await, "PodAddressMismatch");

@@ -6,14 +6,16 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
+use crate::reason::Reason;
+
 #[derive(Debug, Default)]
 pub struct SignerMetrics {
     responses: Family<[(&'static str, &'static str); 1], Counter>,
 }
 
 impl SignerMetrics {
-    pub fn count_response(&self, reason: &'static str) {
-        self.responses.get_or_create(&[("reason", reason)]).inc();
+    pub fn count_response(&self, reason: Reason) {
+        self.responses.get_or_create(&[("reason", reason.name())]).inc();
     }
 
     /// In the text format of OpenMetrics 1.0.

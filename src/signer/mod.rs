@@ -46,6 +46,7 @@ use crate::program::command_error::{CommandError, Exit};
 use crate::program::https_server::ServingCertificate;
 use crate::program::log::{LogFormat, LogLevelArgs, LoggedReasons};
 use crate::program::{block_on_server, https_server, log};
+use crate::reason::Reason;
 use crate::signer::ca_replacement::CaReplacementSchedule;
 use crate::signer::ca_store::io::CaStore;
 use crate::signer::election::io::{Leadership, LeaseCandidate};
@@ -148,7 +149,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let reporter = EventReporter { controller: "kraftlet.dev/signer", action: "Sign", instance: args.identity.clone() };
     let port_service = Arc::clone(&service);
     let answer = move |request| server::handle_request(Arc::clone(&port_service), request);
-    tracing::info!(reason = "SignerStarted", "kraftlet signer listens on port {bound}");
+    tracing::info!(reason = Reason::SignerStarted.name(), "kraftlet signer listens on port {bound}");
     https_server::serve(listener, RESPONSE_TIMEOUT, BOUNDS, current, answer, async {
         tokio::select! {
             () = stop => {}
@@ -191,7 +192,7 @@ async fn renew_serving_certificate(
             }
             Err(refusal) => {
                 let (reason, causes) = (refusal.reason(), error_chain(&refusal));
-                tracing::warn!(reason, "the signer's serving certificate is not renewed: {causes}");
+                tracing::warn!(reason = reason.name(), "the signer's serving certificate is not renewed: {causes}");
             }
         }
     }

@@ -12,6 +12,7 @@ use crate::kubernetes::object_meta::ObjectMeta;
 use crate::pki::csr::{KeyOnlyRequest, malformed};
 use crate::pki::reported_error::ReportedError;
 use crate::pki::validity::{RenewPoint, Validity};
+use crate::reason::Reason;
 use crate::signer::objects::relevant_metadata;
 use crate::signer::pod_claim::PodClaim;
 
@@ -130,11 +131,11 @@ pub fn issued_status(chain_pem: &str, leaf: Validity, renew_point: RenewPoint, n
 }
 
 /// The patch of the request's status with a refusal, which is final for this pod.
-pub fn denied_status(reason: &str, message: &str, now: SystemTime) -> Value {
+pub fn denied_status(reason: Reason, message: &str, now: SystemTime) -> Value {
     // The kubelet uses the message as a format string.
     let mut message = message.replace('%', "");
     message.truncate(message.floor_char_boundary(1024));
-    json!({"status": {"conditions": [condition("Denied", reason, &message, now)]}})
+    json!({"status": {"conditions": [condition("Denied", reason.name(), &message, now)]}})
 }
 
 fn condition(kind: &str, reason: &str, message: &str, now: SystemTime) -> Value {
@@ -207,7 +208,7 @@ mod tests {
             ("kafka-0", "u-1", Some("machine-1"))
         );
         assert_eq!((request.certificate_name(), request.max_lifetime().as_secs()), ("web", 3600));
-        assert_eq!(request.public_key().unwrap_err().reason(), "CsrInvalid");
+        assert_eq!(request.public_key().unwrap_err().reason().name(), "CsrInvalid");
     }
 
     #[test]
@@ -225,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_denial_has_no_percent_sign() {
-        let patch = denied_status("PodNotFound", "there is no pod %s%n", testing::now());
+        let patch = denied_status(Reason::PodNotFound, "there is no pod %s%n", testing::now());
         assert!(!patch.to_string().contains('%'), "{patch}");
     }
 

@@ -248,7 +248,10 @@ async fn attempt(service: Arc<SigningService>, request: Arc<PodCertificateReques
         Err(error) if error.is_not_found() || error.is_conflict() => Ok(()),
         Err(error) => {
             let (reason, causes) = (error.reason(), error_chain(&error));
-            tracing::warn!(reason, "cannot write the status of PodCertificateRequest {namespace}/{name}: {causes}");
+            tracing::warn!(
+                reason = reason.name(),
+                "cannot write the status of PodCertificateRequest {namespace}/{name}: {causes}"
+            );
             Err(RefusalKind::Unavailable)
         }
     }

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use crate::certificates::signer_api::TOKEN_AUDIENCE;
 use crate::inject::annotations;
 use crate::pod::name::PodName;
+use crate::reason::Reason;
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 
@@ -92,7 +93,7 @@ impl PodClaim {
             let username: String = username.chars().take(128).collect();
             let want = "want the projected service account token of a pod";
             let message = format!("the token of {username:?} is not bound to a pod; {want}");
-            SignerRefusal::new(RefusalKind::NotPermitted, "TokenNotBoundToPod", message)
+            SignerRefusal::new(RefusalKind::NotPermitted, Reason::TokenNotBoundToPod, message)
         };
         let account = username.strip_prefix(SERVICE_ACCOUNT).and_then(|rest| rest.split_once(':'));
         let (namespace, service_account) = account.ok_or_else(not_bound)?;
@@ -107,7 +108,7 @@ impl PodClaim {
 
     pub fn pod_not_found(&self) -> SignerRefusal {
         let message = format!("there is no pod {}/{} with uid {}", self.namespace, self.pod, self.uid);
-        SignerRefusal::new(RefusalKind::PodNotFound, "PodNotFound", message)
+        SignerRefusal::new(RefusalKind::PodNotFound, Reason::PodNotFound, message)
     }
 }
 
@@ -127,25 +128,25 @@ pub fn check_pod<'a>(claim: &PodClaim, pod: &'a SignerPod) -> Result<(PodName, &
     ] {
         if claimed != found {
             let message = format!("the {what} of the pod is {found:?}; the request has {claimed:?}");
-            return Err(refused("PodMismatch", message));
+            return Err(refused(Reason::PodMismatch, message));
         }
     }
     if metadata.deletion_timestamp.is_some() || matches!(status.phase.as_str(), "Succeeded" | "Failed") {
-        return Err(refused("PodTerminating", "the pod is terminating".to_owned()));
+        return Err(refused(Reason::PodTerminating, "the pod is terminating".to_owned()));
     }
     let owner = metadata.controlling_owner().ok_or_else(|| {
         let want = "want a StatefulSet, or another owner with pods <name>-<ordinal>";
-        refused("PodOwnerMissing", format!("the pod has no controlling owner; {want}"))
+        refused(Reason::PodOwnerMissing, format!("the pod has no controlling owner; {want}"))
     })?;
     let name: Option<PodName> = metadata.name.parse().ok();
     let name = name.filter(|name| name.stateful_set() == owner.name).ok_or_else(|| {
         let (pod, owner) = (&metadata.name, format!("{} {}", owner.kind, owner.name));
         let want = "want <owner's name>-<ordinal>";
-        refused("PodNameMismatch", format!("pod name {pod:?} does not follow from its owner {owner:?}; {want}"))
+        refused(Reason::PodNameMismatch, format!("pod name {pod:?} does not follow from its owner {owner:?}; {want}"))
     })?;
     let not_injected = |annotation| {
         let message = format!("the pod has no annotation {annotation}");
-        SignerRefusal::new(RefusalKind::Misconfigured, "PodNotInjected", message)
+        SignerRefusal::new(RefusalKind::Misconfigured, Reason::PodNotInjected, message)
     };
     if metadata.annotations.get(annotations::INJECT).is_none_or(|value| value != "true") {
         return Err(not_injected("kraftlet.dev/inject: \"true\""));
@@ -166,14 +167,14 @@ pub fn check_source_address(pod: &SignerPod, from: IpAddr) -> Result<(), SignerR
     // The kubelet reports it within the pod's first second.
     if addresses.is_empty() {
         let message = "the pod has no IP address yet; its token is accepted only from there";
-        return Err(SignerRefusal::new(RefusalKind::Unavailable, "PodAddressUnknown", message));
+        return Err(SignerRefusal::new(RefusalKind::Unavailable, Reason::PodAddressUnknown, message));
     }
     let message = format!(
         "the pod's token was sent from {from}, which is not an address of the pod: the token was copied, or the \
          network rewrites source addresses (then start the signer with --any-address)"
     );
     // After its sandbox was recreated, a pod has a new address that the API server does not know yet. It tries again.
-    Err(SignerRefusal::new(RefusalKind::NotAuthenticated, "PodAddressMismatch", message))
+    Err(SignerRefusal::new(RefusalKind::NotAuthenticated, Reason::PodAddressMismatch, message))
 }
 
 #[cfg(test)]
@@ -218,7 +219,7 @@ mod tests {
             let pod: SignerPod = serde_json::from_value(pod).unwrap();
             check_pod(&claim, &pod).map(|(name, config_map)| assert_eq!((name.ordinal(), config_map), (0, "events")))
         };
-        admit().map_or_else(|refusal: SignerRefusal| refusal.reason(), |()| "Admitted")
+        admit().map_or_else(|refusal: SignerRefusal| refusal.reason().name(), |()| "Admitted")
     }
 
     #[test]
@@ -265,7 +266,7 @@ mod tests {
         let check = |spec: Value, status: Value, want: &str| {
             let pod: SignerPod = serde_json::from_value(json!({"spec": spec, "status": status})).unwrap();
             let found = check_source_address(&pod, "10.1.2.3".parse().unwrap());
-            assert_eq!(found.map_or_else(|refusal| refusal.reason(), |()| "Accepted"), want, "{status}");
+            assert_eq!(found.map_or_else(|refusal| refusal.reason().name(), |()| "Accepted"), want, "{status}");
         };
         check(json!({}), json!({"podIP": "10.1.2.3"}), "Accepted");
         check(json!({}), json!({"podIP": "fd00::1", "podIPs": [{"ip": "fd00::1"}, {"ip": "10.1.2.3"}]}), "Accepted");

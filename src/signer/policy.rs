@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::pki::hostname::Host;
+use crate::reason::Reason;
 use crate::signer::configured_certificate::ConfiguredCertificate;
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
@@ -55,27 +56,27 @@ impl ClusterSigningPolicy {
         let (found, most) = (lifetime.as_secs(), self.max_leaf_lifetime_seconds);
         if lifetime > Duration::from_secs(most) {
             let want = format!("want at most {most} s (--max-leaf-lifetime of the signer)");
-            return refused("LifetimeNotPermitted", format!("a lifetime of {found} s is not permitted; {want}"));
+            return refused(Reason::LifetimeNotPermitted, format!("a lifetime of {found} s is not permitted; {want}"));
         }
         let (hosts, common_name) = (wanted.spec.hosts(), wanted.spec.common_name());
         if hosts.len() > MAX_NAMES {
             let found = hosts.len();
             let message = format!("{found} names in one certificate are not permitted; want at most {MAX_NAMES}");
-            return refused("NameLimitExceeded", message);
+            return refused(Reason::NameLimitExceeded, message);
         }
         if self.ca == CaOrigin::Brought && !self.allowed_names.iter().any(|entry| entry == common_name) {
             let message = format!(
                 "the subject CN={common_name} is not permitted with a user-provided CA; want it in the annotation \
                  {ALLOWED_NAMES} of the CA's Secret"
             );
-            return refused("SubjectNotPermitted", message);
+            return refused(Reason::SubjectNotPermitted, message);
         }
         if let Some(name) = hosts.iter().find(|host| !self.is_own_name(host, wanted) && !self.is_allowed_name(host)) {
             let message = format!(
                 "{name} is not a name of the pod's own Service and namespace (with a user-provided CA: a full name, \
                  with .svc); want it in the annotation {ALLOWED_NAMES} of the Secret with the cluster's CA"
             );
-            return refused("NameNotPermitted", message);
+            return refused(Reason::NameNotPermitted, message);
         }
         Ok(())
     }
@@ -191,7 +192,7 @@ mod tests {
     fn a_user_provided_ca_signs_no_ambiguous_name() {
         let check = |service: &str, allowed: &str, name: &str, want: &str| {
             let found = checked_with(CaOrigin::Brought, service, allowed, &[name], DAY);
-            assert_eq!(found.map_or_else(|refusal| refusal.reason(), |()| "Permitted"), want, "{name}");
+            assert_eq!(found.map_or_else(|refusal| refusal.reason().name(), |()| "Permitted"), want, "{name}");
         };
         let full = "kafka-0.events.prod.svc.cluster.local";
         check("events", "", full, "SubjectNotPermitted");
@@ -227,7 +228,7 @@ mod tests {
     fn a_refusal_names_what_is_not_permitted() {
         let check = |names: &[&str], lifetime, reason, message: &str| {
             let refusal = checked("events", "", names, lifetime).unwrap_err();
-            assert_eq!((refusal.reason(), refusal.to_string().as_str()), (reason, message));
+            assert_eq!((refusal.reason().name(), refusal.to_string().as_str()), (reason, message));
         };
         let message = "a lifetime of 315360000 s is not permitted; want at most 7776000 s \
                        (--max-leaf-lifetime of the signer)";

@@ -7,6 +7,7 @@ use http::StatusCode;
 use crate::kubernetes::error::ApiError;
 use crate::pki::io::PkiError;
 use crate::pki::sign::SignError;
+use crate::reason::Reason;
 
 /// A refused request. The message and its causes are sent to the caller and written into Events: they contain no
 /// secret, and nothing that the caller could not know.
@@ -14,7 +15,7 @@ use crate::pki::sign::SignError;
 #[error("{message}")]
 pub struct SignerRefusal {
     pub kind: RefusalKind,
-    reason: &'static str,
+    reason: Reason,
     message: String,
     source: Option<Box<dyn Error + Send + Sync>>,
 }
@@ -40,7 +41,7 @@ pub enum RefusalKind {
 }
 
 impl SignerRefusal {
-    pub fn new(kind: RefusalKind, reason: &'static str, message: impl Into<String>) -> Self {
+    pub fn new(kind: RefusalKind, reason: Reason, message: impl Into<String>) -> Self {
         Self { kind, reason, message: message.into(), source: None }
     }
 
@@ -50,7 +51,11 @@ impl SignerRefusal {
 
     /// A token that a TokenReview did not accept.
     pub fn rejected_token(error: &str) -> Self {
-        Self::new(RefusalKind::NotAuthenticated, "TokenInvalid", format!("the API server rejected the token: {error}"))
+        Self::new(
+            RefusalKind::NotAuthenticated,
+            Reason::TokenInvalid,
+            format!("the API server rejected the token: {error}"),
+        )
     }
 
     /// For errors of the API server; `what` is the object that was accessed.
@@ -61,7 +66,7 @@ impl SignerRefusal {
         }
     }
 
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         self.reason
     }
 

@@ -13,6 +13,7 @@ use crate::error_chain::error_chain;
 use crate::health::metrics;
 use crate::network::http_server::io::{HttpCaller, HttpResponse};
 use crate::program::https_server::{response, text_response};
+use crate::reason::Reason;
 use crate::signer::io::SigningService;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 
@@ -36,10 +37,12 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
             let result = service.respond(token, from, certificate, csr).await;
             result.map_or_else(|refusal| refused(&refusal), |signed| json(StatusCode::OK, &signed))
         }
-        (_, SIGN_PATH | TRUST_PATH) => {
-            render_refusal(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", "want POST /v1/sign or GET /v1/trust")
-        }
-        _ => render_refusal(StatusCode::NOT_FOUND, "PathNotFound", "no such path"),
+        (_, SIGN_PATH | TRUST_PATH) => render_refusal(
+            StatusCode::METHOD_NOT_ALLOWED,
+            Reason::MethodNotAllowed,
+            "want POST /v1/sign or GET /v1/trust",
+        ),
+        _ => render_refusal(StatusCode::NOT_FOUND, Reason::PathNotFound, "no such path"),
     }
 }
 
@@ -56,8 +59,8 @@ fn refused(refusal: &SignerRefusal) -> HttpResponse {
     answer
 }
 
-fn render_refusal(status: StatusCode, reason: &str, message: &str) -> HttpResponse {
-    json(status, &SignerApiRefusal { reason: reason.to_owned(), message: message.to_owned() })
+fn render_refusal(status: StatusCode, reason: Reason, message: &str) -> HttpResponse {
+    json(status, &SignerApiRefusal { reason: reason.to_string(), message: message.to_owned() })
 }
 
 fn json(status: StatusCode, body: &impl Serialize) -> HttpResponse {

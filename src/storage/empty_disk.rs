@@ -43,6 +43,7 @@
 use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::DirectoryId;
+use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::refusal::StorageRefusal;
 
@@ -116,7 +117,7 @@ pub fn evaluate(
     if !desired.has_other_controllers {
         let message =
             format!("{evidence}, and there is no other controller that could hold its records; {ACCEPT_LOSS}");
-        return Err(StorageRefusal::new("EmptyDiskOtherControllersMissing", message));
+        return Err(StorageRefusal::new(Reason::EmptyDiskOtherControllersMissing, message));
     }
     if can_observe {
         let vote = leader.and_then(|(leader, info)| Some((leader, info, unused_vote(desired, info)?)));
@@ -135,7 +136,7 @@ pub fn evaluate(
             "{evidence}, but no leader has confirmed that the others hold all its records ({}); {ACCEPT_LOSS}",
             render_responses(responses)
         );
-        return Err(StorageRefusal::retryable("EmptyDiskLeaderMissing", message));
+        return Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderMissing, message));
     };
     evaluate_formed_cluster(desired, directory_id, leader, info)
 }
@@ -154,7 +155,7 @@ fn evaluate_new_cluster(responses: &[QuorumQueryResponse]) -> Result<EmptyDiskSt
          leader to confirm whether they hold records ({}); {ACCEPT_LOSS}",
         render_responses(responses)
     );
-    Err(StorageRefusal::retryable("EmptyDiskLeaderPending", message))
+    Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderPending, message))
 }
 
 fn render_responses(responses: &[QuorumQueryResponse]) -> String {
@@ -223,7 +224,7 @@ fn evaluate_formed_cluster(
         let voters = voters.join(", ");
         let message =
             format!("leader {leader} reports the voters {voters}; want this node among them, as in its settings");
-        return Err(StorageRefusal::new("EmptyDiskControllerNotVoter", message));
+        return Err(StorageRefusal::new(Reason::EmptyDiskControllerNotVoter, message));
     }
     let epoch = info.leader_epoch;
     let Some(high_watermark) = info.high_watermark else {
@@ -231,7 +232,7 @@ fn evaluate_formed_cluster(
             "leader {leader} in epoch {epoch} does not report yet up to which offset records are committed; want a \
              high watermark"
         );
-        return Err(StorageRefusal::retryable("EmptyDiskHighWatermarkUnknown", message));
+        return Err(StorageRefusal::retryable(Reason::EmptyDiskHighWatermarkUnknown, message));
     };
     // All timestamps are from the leader's clock, and its own is the time of the response.
     let now_ms =
@@ -254,7 +255,7 @@ fn evaluate_formed_cluster(
         voters.saturating_sub(1),
         behind.join("; ")
     );
-    Err(StorageRefusal::retryable("EmptyDiskVotersBehind", message))
+    Err(StorageRefusal::retryable(Reason::EmptyDiskVotersBehind, message))
 }
 
 /// Why a voter does not count as a holder, or `None` if it does.
@@ -353,7 +354,7 @@ mod tests {
         match evaluate(&desired(quorum, true), &evidence, directory_id, responses) {
             Ok(EmptyDiskStart::AsConfigured) => "go",
             Ok(EmptyDiskStart::AsObserver) => "observe",
-            Err(refusal) => refusal.reason(),
+            Err(refusal) => refusal.reason().name(),
         }
     }
 
@@ -510,7 +511,10 @@ mod tests {
                 assert_eq!(decide(FormationEvidence::NoEvidence).unwrap(), EmptyDiskStart::AsConfigured);
                 assert_eq!(decide(FormationEvidence::LossAccepted).unwrap(), EmptyDiskStart::AsConfigured);
                 let refusal = decide(formed()).unwrap_err();
-                assert_eq!((refusal.reason(), refusal.is_retryable()), ("EmptyDiskOtherControllersMissing", false));
+                assert_eq!(
+                    (refusal.reason().name(), refusal.is_retryable()),
+                    ("EmptyDiskOtherControllersMissing", false)
+                );
                 assert_eq!(
                     refusal.to_string(),
                     "the cluster has formed according to the settings, and there is no other controller that could \

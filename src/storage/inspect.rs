@@ -5,13 +5,14 @@ use std::path::Path;
 use crate::kafka::checkpoint;
 use crate::kafka::checkpoint::Checkpoint;
 use crate::kafka::meta_properties::MetaProperties;
+use crate::reason::Reason;
 use crate::storage::desired::DesiredStorage;
 use crate::storage::empty_disk::QuorumQueryResponse;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedLogDir, ObservedStorage,
     WriteAccess,
 };
-use crate::storage::refusal::{StorageNote, StorageRefusal};
+use crate::storage::refusal::{StorageFinding, StorageRefusal};
 
 /// The inputs of a plan, and what has been found in them so far.
 #[derive(Debug)]
@@ -20,7 +21,7 @@ pub struct StorageCheck<'a> {
     pub desired: &'a DesiredStorage,
     pub responses: &'a [QuorumQueryResponse],
     pub refusals: Vec<StorageRefusal>,
-    pub notes: Vec<StorageNote>,
+    pub notes: Vec<StorageFinding>,
 }
 
 /// The status of a directory without refusals.
@@ -56,17 +57,17 @@ impl<'a> StorageCheck<'a> {
         Self { observed, desired, responses, refusals: Vec::new(), notes: Vec::new() }
     }
 
-    pub fn refuse(&mut self, reason: &'static str, message: String) {
+    pub fn refuse(&mut self, reason: Reason, message: String) {
         self.refusals.push(StorageRefusal::new(reason, message));
     }
 
     /// Refuses a log directory. `found` continues a sentence about it.
-    pub fn refuse_dir(&mut self, path: &Path, reason: &'static str, found: &str) {
+    pub fn refuse_dir(&mut self, path: &Path, reason: Reason, found: &str) {
         self.refuse(reason, format!("log directory {} {found}", path.display()));
     }
 
-    pub fn note(&mut self, reason: &'static str, message: String) {
-        self.notes.push(StorageNote::new(reason, message));
+    pub fn note(&mut self, reason: Reason, message: String) {
+        self.notes.push(StorageFinding::new(reason, message));
     }
 
     /// The status of one directory, or `None` if it is refused.
@@ -77,12 +78,15 @@ impl<'a> StorageCheck<'a> {
         match &dir.state {
             LogDirState::NotADirectory(file) => {
                 let (path, file) = (path.display(), file.display());
-                self.refuse("LogDirNotADirectory", format!("log directory {path}: {file} is a file; want a directory"));
+                self.refuse(
+                    Reason::LogDirNotADirectory,
+                    format!("log directory {path}: {file} is a file; want a directory"),
+                );
             }
             // For example a volume that is not mounted, or a copied link.
             LogDirState::DanglingLink(target) => {
                 let found = format!("is a symbolic link to {}, which does not exist", target.display());
-                self.refuse_dir(path, "LogDirLinkBroken", &found);
+                self.refuse_dir(path, Reason::LogDirLinkBroken, &found);
             }
             LogDirState::Unreadable(error) => self.refuse_unreadable(path, error),
             LogDirState::Failing(error) => status = LogDirStatus::Failing(error.clone()),
@@ -103,7 +107,7 @@ impl<'a> StorageCheck<'a> {
 
     pub fn refuse_unreadable(&mut self, path: &Path, error: &str) {
         let uid = self.observed.process.uid;
-        self.refuse_dir(path, "LogDirUnreadable", &format!("cannot be read by uid {uid}: {error}"));
+        self.refuse_dir(path, Reason::LogDirUnreadable, &format!("cannot be read by uid {uid}: {error}"));
     }
 
     /// Checks both checkpoints of a formatted metadata log directory, which Kafka reads at every start. Returns the
@@ -137,7 +141,7 @@ impl<'a> StorageCheck<'a> {
             let (log, wanted) = (checkpoint::METADATA_PARTITION, desired.metadata_log_dir.display());
             let found =
                 format!("holds the metadata log {log}, but storage.metadataLogDir is {wanted}; correct the setting");
-            self.refuse_dir(path, "MetadataLogMisplaced", &found);
+            self.refuse_dir(path, Reason::MetadataLogMisplaced, &found);
         }
         // `LogManager` does not read a controller's directory, so this may be the root of a volume.
         if !desired.is_read_by_log_manager(path) {
@@ -149,12 +153,12 @@ impl<'a> StorageCheck<'a> {
                  new disk: use a sub-directory, for example {}; disk with data: move lost+found out of it",
                 path.join("kafka").display()
             );
-            self.refuse_dir(path, "LogDirIsVolumeRoot", &found);
+            self.refuse_dir(path, Reason::LogDirIsVolumeRoot, &found);
         }
         if !contents.foreign.is_empty() {
             let names = &contents.foreign;
             let found = format!("holds {names}; a broker accepts topic partitions only, named <topic>-<n>");
-            self.refuse_dir(path, "LogDirContentUnexpected", &found);
+            self.refuse_dir(path, Reason::LogDirContentUnexpected, &found);
         }
     }
 
@@ -167,16 +171,16 @@ impl<'a> StorageCheck<'a> {
         if meta.cluster_id != desired.cluster_id.as_str() {
             let (found, wanted): (String, _) = (meta.cluster_id.chars().take(64).collect(), &desired.cluster_id);
             let found = format!("belongs to cluster.id {found}; want {wanted}");
-            self.refuse_dir(path, "LogDirClusterIdMismatch", &found);
+            self.refuse_dir(path, Reason::LogDirClusterIdMismatch, &found);
         }
         if meta.node_id != desired.node_id {
             let found = format!("belongs to node.id {}; want {}", meta.node_id, desired.node_id);
-            self.refuse_dir(path, "LogDirNodeIdMismatch", &found);
+            self.refuse_dir(path, Reason::LogDirNodeIdMismatch, &found);
         }
         // Kafka does not start with such an id.
         if let Some(id) = meta.directory_id.filter(|id| id.is_reserved()) {
             let found = format!("has directory.id {id}, which Kafka reserves; want one of its own");
-            self.refuse_dir(path, "DirectoryIdReserved", &found);
+            self.refuse_dir(path, Reason::DirectoryIdReserved, &found);
         }
         Some(meta)
     }
@@ -192,7 +196,7 @@ impl<'a> StorageCheck<'a> {
             if let Some(names) = names.filter(|names| !names.is_empty()) {
                 let found =
                     format!("has {data} ({names}) but no meta.properties; restore that file, do not format the disk");
-                self.refuse_dir(path, "MetaPropertiesMissing", &found);
+                self.refuse_dir(path, Reason::MetaPropertiesMissing, &found);
             }
         }
         for file in [&contents.bootstrap_checkpoint, contents.first_snapshot()] {
@@ -220,10 +224,10 @@ impl<'a> StorageCheck<'a> {
         let DirectoryAccess { uid, gid, mode, .. } = *access;
         let process = self.observed.process;
         let (reason, found) = match access.write {
-            WriteAccess::ReadOnly => ("DiskReadOnly", "is on a read-only file system".to_owned()),
+            WriteAccess::ReadOnly => (Reason::DiskReadOnly, "is on a read-only file system".to_owned()),
             WriteAccess::Denied => {
                 let wanted = format!("want it writable for this process, {}:{}", process.uid, process.gid);
-                ("LogDirNotWritable", format!("belongs to {uid}:{gid} with mode {mode:04o}; {wanted}"))
+                (Reason::LogDirNotWritable, format!("belongs to {uid}:{gid} with mode {mode:04o}; {wanted}"))
             }
             // Only the owner can read the first snapshot, and write to the directories.
             WriteAccess::Allowed if process.uid == 0 && uid != 0 => {
@@ -231,7 +235,7 @@ impl<'a> StorageCheck<'a> {
                     "belongs to uid {uid}, but this process is root, and Kafka could not use what root writes there; \
                      want this process to run as uid {uid}"
                 );
-                ("LogDirOwnerMismatch", found)
+                (Reason::LogDirOwnerMismatch, found)
             }
             WriteAccess::Allowed => return,
         };

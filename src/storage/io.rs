@@ -16,6 +16,7 @@ use crate::disk::step::{FileContent, parent_dir};
 use crate::kafka::checkpoint;
 use crate::kafka::version::MetadataVersion;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::storage::file_names::SubDirectoryType;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
@@ -122,7 +123,7 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
     let metadata = match fs::symlink_metadata(path) {
         Ok(metadata) if metadata.is_dir() => metadata,
         Ok(metadata) if metadata.is_symlink() => return Err(link_error(path)),
-        Ok(_) => return Err(file_error("StorageFileNotADirectory", path, "is not a directory")),
+        Ok(_) => return Err(file_error(Reason::StorageFileNotADirectory, path, "is not a directory")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(MetadataLog::Absent),
         Err(error) => return Err(unreadable_file(path)(error)),
     };
@@ -190,19 +191,19 @@ fn observe_metadata_version(partition: &Path) -> Option<MetadataVersion> {
     latest
 }
 
-fn file_error(reason: &'static str, path: &Path, found: &str) -> ReportedError {
+fn file_error(reason: Reason, path: &Path, found: &str) -> ReportedError {
     ReportedError::new(reason, format_args!("{} {found}", path.display()))
 }
 
 fn unreadable_file(path: &Path) -> impl Fn(io::Error) -> ReportedError {
-    move |error| file_error("StorageFileUnreadable", path, &format!("cannot be read: {error}"))
+    move |error| file_error(Reason::StorageFileUnreadable, path, &format!("cannot be read: {error}"))
 }
 
 /// Kafka replaces its files by renaming, which would replace the link and not the file.
 fn link_error(path: &Path) -> ReportedError {
     let target = fs::read_link(path).unwrap_or_else(|_| PathBuf::from("?"));
     let found = format!("is a symbolic link to {}; want the file itself", target.display());
-    file_error("StorageFileIsLink", path, &found)
+    file_error(Reason::StorageFileIsLink, path, &found)
 }
 
 fn read_file(path: &Path, limit: u64) -> ObservedFile {
@@ -213,10 +214,10 @@ fn read_file(path: &Path, limit: u64) -> ObservedFile {
     };
     ObservedFile::Unusable(match error.kind() {
         io::ErrorKind::InvalidInput if path.is_symlink() => link_error(path),
-        io::ErrorKind::InvalidInput => file_error("StorageFileNotRegular", path, "is not a regular file"),
+        io::ErrorKind::InvalidInput => file_error(Reason::StorageFileNotRegular, path, "is not a regular file"),
         io::ErrorKind::FileTooLarge => {
             let size = fs::metadata(path).map_or(limit + 1, |file| file.len());
-            file_error("StorageFileTooLarge", path, &format!("has {size} bytes; want at most {limit}"))
+            file_error(Reason::StorageFileTooLarge, path, &format!("has {size} bytes; want at most {limit}"))
         }
         _ => unreadable_file(path)(error),
     })
@@ -233,7 +234,7 @@ fn check_temporary_file(path: &Path) -> Option<ReportedError> {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return None,
         Err(error) => format!("cannot be read: {error}"),
     };
-    Some(file_error("TemporaryFileBlocked", path, &format!("{found}; want nothing there")))
+    Some(file_error(Reason::TemporaryFileBlocked, path, &format!("{found}; want nothing there")))
 }
 
 #[allow(clippy::unnecessary_cast, reason = "the counters have other widths on other systems")]
@@ -289,7 +290,7 @@ mod tests {
         file.set_len(size).unwrap();
         let found = observe([root.path()]);
         let ObservedFile::Unusable(error) = &found.dirs[0].contents().unwrap().bootstrap_checkpoint else { panic!() };
-        assert_eq!(error.reason(), "StorageFileTooLarge");
+        assert_eq!(error.reason().name(), "StorageFileTooLarge");
         let want = format!("has {size} bytes; want at most {CHECKPOINT_LIMIT}");
         assert!(error.to_string().ends_with(&want), "{error}");
     }

@@ -7,6 +7,7 @@ use crate::kafka::meta_properties::MetaProperties;
 use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{DirectoryId, Uuid};
+use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::empty_disk::{EmptyDiskStart, FormationEvidence};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
@@ -57,13 +58,13 @@ pub fn evaluate<'a>(check: &mut StorageCheck<'a>, log_dirs: &[InspectedLogDir<'_
                 "has metadata.version {found}, but Kafka {release} reads {newest} at most; set `kafkaVersion` and the \
                  image back to the newer release"
             );
-            check.refuse_dir(path, "MetadataVersionTooNew", &found);
+            check.refuse_dir(path, Reason::MetadataVersionTooNew, &found);
         } else if has_bootstrap_records(first_snapshot.as_ref()) && !layout::has_bootstrap_in_snapshot(desired) {
             let message = format!(
                 "{} was formatted by Kafka 4.4 or newer, whose layout Kafka {release} does not read; want 4.4 at least",
                 path.display()
             );
-            check.refuse("LogDirFromNewerKafka", message);
+            check.refuse(Reason::LogDirFromNewerKafka, message);
         }
         if desired.roles.is_controller() && has_log {
             add_notes_after_first_start(check, path, meta, contents);
@@ -108,7 +109,7 @@ fn evaluate_empty_disk<'a>(
                     "{log_dir} starts with an empty log without a check of the other voters, as the settings accept; \
                      committed records may be lost"
                 );
-                check.note("EmptyDiskLossAccepted", message);
+                check.note(Reason::EmptyDiskLossAccepted, message);
             }
             return desired.initial_voters.as_ref();
         }
@@ -117,7 +118,7 @@ fn evaluate_empty_disk<'a>(
                 "{log_dir} is formatted without voters: the cluster has formed, and this node has to be added to its \
                  voters"
             );
-            check.note("ControllerIsObserver", message);
+            check.note(Reason::ControllerIsObserver, message);
         }
         Err(refusal) => {
             let message = format!("{log_dir} of node.id {} holds no metadata log", desired.node_id);
@@ -174,7 +175,7 @@ fn check_before_first_start(
     // Kafka would silently start with its newest metadata version and without SCRAM users.
     if !has_records {
         let message = format!("{log_dir} is formatted, but has neither metadata records nor bootstrap.checkpoint");
-        check.refuse("BootstrapRecordsMissing", message);
+        check.refuse(Reason::BootstrapRecordsMissing, message);
     }
     let voters = match &check.desired.initial_voters {
         None | Some(InitialVoters::Unknown) => return,
@@ -188,7 +189,7 @@ fn check_before_first_start(
         let found = render_directory_id(meta.directory_id);
         let found =
             format!("has directory.id {found}; want {wanted}, the id of initial voter {node_id} in the settings");
-        check.refuse_dir(path, "VoterDirectoryIdMismatch", &found);
+        check.refuse_dir(path, Reason::VoterDirectoryIdMismatch, &found);
     }
     let found = first_snapshot.and_then(|snapshot| snapshot.voters.as_deref());
     let found = found.map(voter_ids).unwrap_or_default();
@@ -198,7 +199,7 @@ fn check_before_first_start(
         let snapshot = path.join(METADATA_PARTITION).join(FIRST_SNAPSHOT);
         let (found, wanted) = (render_voters(&found), render_voters(&voters));
         let message = format!("{} contains the voters {found}; want {wanted} as in the settings", snapshot.display());
-        check.refuse("InitialVotersMismatch", message);
+        check.refuse(Reason::InitialVotersMismatch, message);
     }
 }
 
@@ -216,7 +217,7 @@ fn add_notes_after_first_start(
             "metadata log directory {path} has a metadata log but no quorum-state: this voter may vote twice in one \
              epoch"
         );
-        check.note("QuorumStateFileMissing", message);
+        check.note(Reason::QuorumStateFileMissing, message);
     }
     if desired.formation == ClusterFormation::NeverFormed
         && let Some(InitialVoters::Voters(voters)) = &desired.initial_voters
@@ -228,7 +229,7 @@ fn add_notes_after_first_start(
             "log directory {path} has directory.id {found}, but the settings have {wanted} for this node as an initial \
              voter; want `formed: true` in the settings once the cluster has formed"
         );
-        check.note("VoterDirectoryIdMismatch", message);
+        check.note(Reason::VoterDirectoryIdMismatch, message);
     }
 }
 

@@ -14,11 +14,12 @@ use crate::disk::step::DiskStep;
 use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::uuid::{DirectoryId, Uuid};
 use crate::named_enum::named_enum;
+use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::empty_disk::QuorumQueryResponse;
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
 use crate::storage::observed::{DirectoryAccess, ObservedFile, ObservedLogDir, ObservedStorage};
-use crate::storage::refusal::{StorageNote, StorageRefusal};
+use crate::storage::refusal::{StorageFinding, StorageRefusal};
 use crate::storage::{empty_disk, layout, metadata_dir};
 
 #[derive(Debug, Clone)]
@@ -27,7 +28,7 @@ pub struct StoragePlan {
     pub steps: Vec<DiskStep>,
     /// All directories, the metadata log directory first.
     pub directories: Vec<PlannedLogDir>,
-    pub notes: Vec<StorageNote>,
+    pub notes: Vec<StorageFinding>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -173,7 +174,7 @@ fn check_cluster_id(check: &mut StorageCheck<'_>) {
             "cluster id {id} is the example of {source}, so other clusters may have it, and Kafka does not detect a \
              connection to one of them; the id of an existing cluster cannot be changed"
         );
-        check.note("ClusterIdNotUnique", message);
+        check.note(Reason::ClusterIdNotUnique, message);
     }
 }
 
@@ -186,7 +187,7 @@ fn check_paths(check: &mut StorageCheck<'_>) {
                 let both = format!("log directories {} and {}", first.path.display(), second.path.display());
                 let message =
                     format!("{both} are the same directory; Kafka compares paths as text and would use it twice");
-                check.refuse("LogDirDuplicate", message);
+                check.refuse(Reason::LogDirDuplicate, message);
                 continue;
             }
             for (outer, inner) in [(&first.path, &second.path), (&second.path, &first.path)] {
@@ -194,7 +195,7 @@ fn check_paths(check: &mut StorageCheck<'_>) {
                     let outer = outer.display();
                     let found =
                         format!("is inside log directory {outer}, where a broker accepts topic partitions only");
-                    check.refuse_dir(inner, "LogDirNested", &found);
+                    check.refuse_dir(inner, Reason::LogDirNested, &found);
                 }
             }
         }
@@ -215,7 +216,7 @@ fn check_failing_disks(check: &mut StorageCheck<'_>, log_dirs: &[InspectedLogDir
         if has_other && !check.desired.is_metadata_log_dir(&dir.path) {
             let path = dir.path.display();
             let message = format!("log directory {path} is skipped, and Kafka continues without it: {error}");
-            check.note("LogDirFailing", message);
+            check.note(Reason::LogDirFailing, message);
         } else {
             check.refuse_unreadable(&dir.path, error);
         }
@@ -232,7 +233,7 @@ fn check_directory_ids(check: &mut StorageCheck<'_>, log_dirs: &[InspectedLogDir
             let message = format!(
                 "log directories {first} and {second} have the same directory.id {id}; want one each: one is a copy"
             );
-            check.refuse("DirectoryIdDuplicate", message);
+            check.refuse(Reason::DirectoryIdDuplicate, message);
         }
     }
 }
@@ -270,7 +271,7 @@ impl SpaceRequirement<'_> {
                 "log directory {path} is not formatted and its file system has {found} {unit} free; want {wanted}"
             );
             // Space may become free.
-            Some(StorageRefusal::retryable("DiskFull", message))
+            Some(StorageRefusal::retryable(Reason::DiskFull, message))
         })
     }
 }

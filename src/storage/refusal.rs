@@ -6,4 +6,4 @@ use crate::pki::reported_error::ReportedError;
 pub type StorageRefusal = ReportedError;
 
 /// A fact that does not prevent the start of Kafka, but that users should know.
-pub type StorageNote = ReportedError;
+pub type StorageFinding = ReportedError;

@@ -33,6 +33,7 @@ use crate::network::http_server::rate_limiter::{Rate, RateLimiter};
 use crate::network::http_server::table::ConnectionLimits;
 use crate::pki::chain;
 use crate::program::https_server::{response, text_response};
+use crate::reason::Reason;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 
@@ -122,7 +123,7 @@ impl Webhook {
         let signer_ca = config_map.and_then(|found| found.pointer("/data/ca.crt")?.as_str().map(str::to_owned));
         // The text is copied into every pod.
         if let Some(Err(error)) = signer_ca.as_deref().map(|pem| chain::parse_public_pem(pem.as_bytes())) {
-            tracing::error!(reason = error.reason(), "the signer's CA is ignored: {}", error_chain(&error));
+            tracing::error!(reason = error.reason().name(), "the signer's CA is ignored: {}", error_chain(&error));
             return Ok(());
         }
         lock(&self.injection_config).signer_ca = signer_ca;
@@ -192,7 +193,7 @@ impl Webhook {
             // Any pod can send a review in the name of another namespace, so its address is logged too.
             let AdmissionRequest { namespace, resource, .. } = &question;
             let (resource, reason) = (&resource.resource, refusal.reason());
-            tracing::info!(namespace, resource, reason, %from, "refused: {refusal}");
+            tracing::info!(namespace, resource, reason = reason.name(), %from, "refused: {refusal}");
         }
         self.metrics.count_review(&question, &outcome, started_at.elapsed());
         response(StatusCode::OK, "application/json", admission_review::render(&question.uid, &outcome))
@@ -223,7 +224,7 @@ impl Webhook {
             let set = async { self.api.get(&Resource::STATEFUL_SETS.named(namespace, name)?).await };
             // One message for all errors, so that a caller does not learn which names exist.
             let unreadable =
-                |_| InjectionRefusal::new("SettingsUnreadable", "the StatefulSet cannot be read".to_owned());
+                |_| InjectionRefusal::new(Reason::SettingsUnreadable, "the StatefulSet cannot be read".to_owned());
             set.await.map(ScaledStatefulSet::into_config_map).map_err(unreadable)?
         };
         let Some(config_map) = config_map else { return Ok(None) };
@@ -276,7 +277,7 @@ impl Webhook {
         counted.and_then(|()| per_namespace.acquire(&key, now)).map_err(|wait| {
             let message =
                 format!("settings of namespace {namespace} are read too often; try again in {} s", wait.as_secs() + 1);
-            InjectionRefusal::new("SettingsReadLimitExceeded", message)
+            InjectionRefusal::new(Reason::SettingsReadLimitExceeded, message)
         })
     }
 
@@ -305,14 +306,14 @@ impl Webhook {
     ) -> Result<(SettingsResult, usize), InjectionRefusal> {
         let unreadable = |error: ApiError| {
             let message = format!("ConfigMap {name} with the settings cannot be read: {}", error_chain(&error));
-            InjectionRefusal::new("SettingsUnreadable", message)
+            InjectionRefusal::new(Reason::SettingsUnreadable, message)
         };
         let path = Resource::CONFIG_MAPS.named(namespace, name).map_err(unreadable)?;
         let config_map: Value = match self.api.get(&path).await {
             // One message for both, so that a caller does not learn which names exist. The log has the difference.
             Err(error) if error.is_not_found() || error.is_forbidden() => {
                 let (reason, causes) = (error.reason(), error_chain(&error));
-                tracing::info!(namespace, name, reason, "no settings: {causes}");
+                tracing::info!(namespace, name, reason = reason.name(), "no settings: {causes}");
                 Value::Null
             }
             found => found.map_err(unreadable)?,
@@ -420,7 +421,7 @@ mod tests {
             let request = serde_json::from_value(request).unwrap();
             let outcome = webhook.review_scale(&request, IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
             let want = if want { Ok(InjectionPlan::default()) } else { Err("ReplicasBelowSettings") };
-            assert_eq!(outcome.map_err(|refusal| refusal.reason()), want, "{of_pods} {accept} {before} {after}");
+            assert_eq!(outcome.map_err(|refusal| refusal.reason().name()), want, "{of_pods} {accept} {before} {after}");
         }
     }
 

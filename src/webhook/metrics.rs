@@ -11,7 +11,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::plan::PlanResult;
-use crate::inject::refusal::InjectionRefusal;
+use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct WebhookMetrics {
@@ -35,13 +35,13 @@ impl Default for WebhookMetrics {
 impl WebhookMetrics {
     pub fn count_review(&self, request: &AdmissionRequest, outcome: &PlanResult, duration: Duration) {
         let resource = RESOURCES.into_iter().find(|known| *known == request.resource.resource).unwrap_or("other");
-        let reason = outcome.as_ref().map_or_else(InjectionRefusal::reason, |_| "Admitted");
+        let reason = outcome.as_ref().map_or_else(|refusal| refusal.reason().name(), |_| "Admitted");
         self.reviews.get_or_create(&[("resource", resource), ("reason", reason)]).inc();
         self.durations.observe(duration.as_secs_f64());
     }
 
     pub fn count_unreadable_review(&self) {
-        self.reviews.get_or_create(&[("resource", "other"), ("reason", "ReviewUnreadable")]).inc();
+        self.reviews.get_or_create(&[("resource", "other"), ("reason", Reason::ReviewUnreadable.name())]).inc();
     }
 
     pub fn set_certificate(&self, not_after: SystemTime) {

@@ -22,6 +22,7 @@ use crate::pki::hostname::Host;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{block_on_server, https_server, log};
+use crate::reason::Reason;
 use crate::webhook::io::{BOUNDS, Webhook};
 use crate::webhook::serving_certificate::CertificateRollover;
 use crate::webhook::serving_certificate::io::{WebhookCertificate, WebhookClientVerifier, client_verifier};
@@ -79,7 +80,7 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
     })?;
     let names = https_server::service_names(&args.service, api.namespace())?;
     let clients = args.client_ca.as_deref().map_or_else(|| Ok(WebPkiClientVerifier::no_client_auth()), client_verifier);
-    let clients = clients.map_err(|error| CommandError::new(Exit::ActionRequired, "ClientCaInvalid", error))?;
+    let clients = clients.map_err(|error| CommandError::new(Exit::ActionRequired, Reason::ClientCaInvalid, error))?;
     let mut webhook = Webhook::new(api.clone(), InjectionConfig { image: args.image.clone(), signer_ca: None });
     webhook.requires_certificate = args.client_ca.is_some();
     let webhook = Arc::new(webhook);
@@ -144,7 +145,7 @@ impl WebhookMaintenance<'_> {
     /// certificate that the API server trusts. Errors are logged, and the next call tries again.
     async fn refresh(&mut self) -> bool {
         if let Err(error) = self.webhook.refresh_signer_ca().await {
-            tracing::warn!(reason = error.reason(), "cannot read the signer's CA: {}", error_chain(&error));
+            tracing::warn!(reason = error.reason().name(), "cannot read the signer's CA: {}", error_chain(&error));
         }
         if self.certificates.advance() {
             tracing::info!("the webhook has a new certificate");
@@ -157,7 +158,7 @@ impl WebhookMaintenance<'_> {
             None => Ok(None),
         };
         let next = next.unwrap_or_else(|error| {
-            tracing::error!(reason = "WebhookCertificateUnavailable", "{}", error_chain(&*error));
+            tracing::error!(reason = Reason::WebhookCertificateUnavailable.name(), "{}", error_chain(&*error));
             None
         });
         let leaf = current.map(|current| current.serving.leaf.fingerprint());
@@ -166,7 +167,10 @@ impl WebhookMaintenance<'_> {
         let Some(certificate) = next.as_ref().or(current) else { return false };
         if let Err(error) = certificate.publish_ca(&self.api, &self.args.configuration).await {
             let (reason, causes) = (error.reason(), error_chain(&error));
-            tracing::error!(reason, "cannot add the webhook's CA to the webhook configurations: {causes}");
+            tracing::error!(
+                reason = reason.name(),
+                "cannot add the webhook's CA to the webhook configurations: {causes}"
+            );
             return false;
         }
         match next {

@@ -80,7 +80,7 @@ impl CertManagerTestBench {
 
     /// One that is not decided at once.
     fn expect_pending(&self) {
-        assert_eq!(self.fetch().unwrap_err().reason(), "CertificateRequestPending");
+        assert_eq!(self.fetch().unwrap_err().reason().name(), "CertificateRequestPending");
     }
 
     fn request_names(&self) -> Vec<String> {
@@ -148,7 +148,7 @@ fn request_has_the_names_and_its_decision_is_awaited() {
         let asked = scope.spawn(ask);
         bench.decide("Denied", SystemTime::now());
         let refused = asked.join().unwrap().unwrap_err();
-        assert_eq!(refused.reason(), "CertificateRequestDenied");
+        assert_eq!(refused.reason().name(), "CertificateRequestDenied");
         assert!(refused.to_string().ends_with("is Denied: by policy"), "{refused}");
     });
 }
@@ -178,7 +178,7 @@ fn denied_deleted_or_old_request_is_replaced() {
     let denied = CertManagerTestBench::start();
     denied.expect_pending();
     denied.decide("Denied", SystemTime::now());
-    assert_eq!(denied.fetch().unwrap_err().reason(), "CertificateRequestDenied");
+    assert_eq!(denied.fetch().unwrap_err().reason().name(), "CertificateRequestDenied");
     assert_eq!(std::fs::read(denied.pending_file()).unwrap(), b"");
     denied.expect_pending();
     assert_eq!(denied.request_names().len(), 2);
@@ -218,7 +218,7 @@ fn changed_inputs_create_a_new_request() {
     for (number, (issuer, request)) in wants.into_iter().enumerate() {
         for _ in 0..2 {
             let error = bench.fetch_of(&issuer, &request).unwrap_err();
-            assert_eq!(error.reason(), "CertificateRequestPending");
+            assert_eq!(error.reason().name(), "CertificateRequestPending");
             assert_eq!(bench.request_names().len(), number + 2);
         }
     }
@@ -236,6 +236,6 @@ fn no_key_without_request_and_no_request_without_key() {
     let bench = CertManagerTestBench::start();
     std::fs::write(bench.home.path().join("run/tls"), "in the way").unwrap();
     let error = bench.fetch().unwrap_err();
-    assert_eq!((error.reason(), error.is_retryable()), ("DiskFailed", false), "{error}");
+    assert_eq!((error.reason().name(), error.is_retryable()), ("DiskFailed", false), "{error}");
     assert_eq!(bench.request_names(), [""; 0]);
 }

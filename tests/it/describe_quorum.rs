@@ -78,7 +78,7 @@ fn a_failed_response_does_not_mean_that_the_peer_is_absent() {
         (FakeListener::Silent, SHORT_TIMEOUT, "PeerNotResponding"),
     ] {
         let error = query(listener, None, None, time_limit).unwrap_err();
-        assert_eq!(error.reason(), want, "{error}");
+        assert_eq!(error.reason().name(), want, "{error}");
         assert!(!error.is_peer_absent(), "{error}");
     }
 }
@@ -91,7 +91,7 @@ fn a_port_without_a_listener_means_that_the_peer_is_absent() {
         drop(socket);
         query_address(&address, LONG_TIMEOUT).await
     });
-    assert_eq!(error.reason(), "PeerUnreachable");
+    assert_eq!(error.reason().name(), "PeerUnreachable");
     assert!(error.is_peer_absent(), "{error}");
 }
 
@@ -118,7 +118,7 @@ fn dropped_packets_do_not_mean_that_the_peer_is_absent() {
 fn an_invalid_address_does_not_mean_that_the_peer_is_absent() {
     for address in ["localhost", "localhost:", "localhost:kafka", "localhost:65536", ""] {
         let error = run(query_address(address, LONG_TIMEOUT));
-        assert_eq!(error.reason(), "AddressInvalid");
+        assert_eq!(error.reason().name(), "AddressInvalid");
         assert!(!error.is_peer_absent(), "{error}");
     }
 }
@@ -138,7 +138,7 @@ fn mutual_tls_works_and_a_refusal_has_a_reason() {
     ] {
         let got = query(FakeListener::Controller(0), Some(ca.server()), client, LONG_TIMEOUT);
         assert!(!got.as_ref().is_err_and(ConnectionError::is_peer_absent));
-        assert_eq!(got.as_ref().map_or_else(ConnectionError::reason, |_| "ok"), want, "{got:?}");
+        assert_eq!(got.as_ref().map_or_else(|error| error.reason().name(), |_| "ok"), want, "{got:?}");
     }
 }
 
@@ -160,7 +160,7 @@ fn a_login_succeeds_or_fails_with_a_reason() {
         let login = SaslLogin::new(mechanism, "ada", password.to_owned().into()).unwrap();
         let got = query_with_login(FakeListener::Login, None, None, Some(login), LONG_TIMEOUT);
         assert!(!got.as_ref().is_err_and(ConnectionError::is_peer_absent));
-        assert_eq!(got.as_ref().map_or_else(ConnectionError::reason, |_| "ok"), want, "{got:?}");
+        assert_eq!(got.as_ref().map_or_else(|error| error.reason().name(), |_| "ok"), want, "{got:?}");
     }
 }
 
@@ -174,7 +174,7 @@ fn malformed_login_responses_are_errors() {
         (&[0, 0, 0, 6, 0, 0, 0, 1, 0, 34], "PeerRequestRejected"),
     ] {
         let error = query_with_login(FakeListener::Bytes(bytes), None, None, Some(login()), LONG_TIMEOUT).unwrap_err();
-        assert_eq!(error.reason(), want, "{error}");
+        assert_eq!(error.reason().name(), want, "{error}");
     }
 }
 

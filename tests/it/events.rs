@@ -5,8 +5,9 @@ use std::thread::JoinHandle;
 
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::status_document;
-use kraftlet::health::text::{BoundedText, ReasonText};
+use kraftlet::health::text::BoundedText;
 use kraftlet::kubernetes::io::ApiClient;
+use kraftlet::reason::Reason;
 use kraftlet::sidecar::events_loop::publish_events;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -99,7 +100,7 @@ fn missing_permission_for_events_is_ignored() {
     objects.set_refusal(EVENTS, 403, message);
     let bench = EventsTestBench::start(objects, snapshot());
     let mut failed = renewed_snapshot();
-    failed.certificates[0].last_renewal.as_mut().unwrap().reason = ReasonText::of("SignerUnreachable");
+    failed.certificates[0].last_renewal.as_mut().unwrap().reason = Reason::SignerUnreachable.into();
     bench.snapshots.send(Arc::new(failed)).unwrap();
     let EventsTestBench { objects, snapshots, events_loop: teller, _api, _home } = bench;
     drop(snapshots);

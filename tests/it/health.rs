@@ -16,11 +16,10 @@ use tokio::time::Instant;
 
 use kraftlet::health::client::agent_target::AgentTarget;
 use kraftlet::health::client::io as client;
-use kraftlet::health::client::io::AgentError;
 use kraftlet::health::io::{AgentServerContext, AgentSockets};
 use kraftlet::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus};
 use kraftlet::health::routes::HostNames;
-use kraftlet::health::snapshot::{Recent, Snapshot};
+use kraftlet::health::snapshot::{RecentItems, Snapshot};
 use kraftlet::health::text::{BoundedText, ReasonText};
 use kraftlet::health::watchdog::Watchdog;
 use kraftlet::health::{io as health_io, status_document};
@@ -137,7 +136,7 @@ async fn run_orders(
                 number: order.number,
                 accepted_at: SystemTime::now(),
                 state,
-                reason: ReasonText::of(reason),
+                reason: reason.parse::<ReasonText>().unwrap(),
                 message: BoundedText::new(sentence),
             });
         });
@@ -163,7 +162,7 @@ pub(crate) fn healthy_snapshot(pod: &str) -> Snapshot {
         }
     }
     snapshot.conditions.clear();
-    snapshot.orders = Recent::from(Vec::new());
+    snapshot.orders = RecentItems::from(Vec::new());
     snapshot
 }
 
@@ -392,7 +391,7 @@ fn any_response_of_a_peer_is_handled() {
         let shown = text(&bytes[..bytes.len().min(60)]);
         let address = serve_bytes(bytes, keeps).to_string();
         let got = run(client::fetch_status(&AgentTarget::Direct(address.to_string()), Instant::now() + patience));
-        assert_eq!(got.as_ref().err().map(AgentError::reason), want, "{shown:?}: {got:?}");
+        assert_eq!(got.as_ref().err().map(|error| error.reason().name()), want, "{shown:?}: {got:?}");
         if let Err(error) = got {
             assert!(!error.to_string().contains('\u{1b}'), "{error}");
         }
@@ -400,7 +399,7 @@ fn any_response_of_a_peer_is_handled() {
     let nobody = StdListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().to_string();
     let error =
         run(client::fetch_status(&AgentTarget::Direct(nobody.to_string()), Instant::now() + LONG_TIMEOUT)).unwrap_err();
-    assert_eq!((error.reason(), error.may_pass()), ("AgentUnreachable", true));
+    assert_eq!((error.reason().name(), error.may_pass()), ("AgentUnreachable", true));
 }
 
 /// The nodes of one machine: settings, and an agent for each.

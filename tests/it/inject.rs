@@ -13,6 +13,7 @@ use kraftlet::inject::plan::{ControllingOwner, InjectionPlan};
 use kraftlet::inject::refusal::InjectionRefusal;
 use kraftlet::inject::yaml::{edit, tree};
 use kraftlet::inject::{admission, admission_review, manifests, plan};
+use kraftlet::reason::Reason;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -291,7 +292,7 @@ fn report_has_a_line_for_each_object_with_pods() {
 #[test]
 fn agent_gets_the_volume_with_additional_anchors() {
     let settings = cluster("certificates: {node: {source: {secret: {name: tls}}, trust: [/trust/ca.crt]}}\n");
-    assert_eq!(manage(&pod(), &settings).unwrap_err().reason(), "MountMissing");
+    assert_eq!(manage(&pod(), &settings).unwrap_err().reason().name(), "MountMissing");
     let mount = json!({"name": "trust", "mountPath": "/trust", "readOnly": true});
     let bundle = json!({"clusterTrustBundle": {"name": "company", "path": "ca.crt"}});
     for (kind, source) in [("configMap", json!({"name": "company"})), ("projected", json!({"sources": [bundle]}))] {
@@ -413,7 +414,7 @@ fn refusal_has_a_reason_and_a_message() {
         let mut pod = pod();
         change(&mut pod);
         let refusal = manage(&pod, &good).unwrap_err();
-        assert_eq!((refusal.reason(), refusal.to_string().as_str()), (reason, message));
+        assert_eq!((refusal.reason().name(), refusal.to_string().as_str()), (reason, message));
     };
     check(
         &|pod| pod["spec"]["containers"][0]["image"] = json!("mine/kafka"),
@@ -468,9 +469,12 @@ fn refusal_has_a_reason_and_a_message() {
     );
     let set = ControllingOwner { name: "events", service: Some("other"), namespace: None };
     let refusal = plan::manage(&pod(), set, &good, &injection_config()).unwrap_err();
-    assert_eq!(refusal.reason(), "ServiceNameMismatch");
+    assert_eq!(refusal.reason().name(), "ServiceNameMismatch");
     let set = ControllingOwner { name: "other", service: Some("events"), namespace: None };
-    assert_eq!(plan::manage(&pod(), set, &good, &injection_config()).unwrap_err().reason(), "StatefulSetUnknown");
+    assert_eq!(
+        plan::manage(&pod(), set, &good, &injection_config()).unwrap_err().reason().name(),
+        "StatefulSetUnknown"
+    );
 }
 
 #[test]
@@ -482,7 +486,7 @@ fn accept_annotation_turns_refusal_into_warning() {
         change(&mut pod);
         let refusal = manage(&pod, cluster).unwrap_err();
         let how = format!("; if this is intended, accept it with the annotation kraftlet.dev/accept: {reason}");
-        assert_eq!((refusal.reason(), refusal.to_string()), (reason, format!("{sentence}{how}")));
+        assert_eq!((refusal.reason().name(), refusal.to_string()), (reason, format!("{sentence}{how}")));
         pod["metadata"]["annotations"]["kraftlet.dev/accept"] = json!(format!("Other, {reason}"));
         assert_eq!(manage(&pod, cluster).unwrap().warnings, [sentence]);
     };
@@ -505,7 +509,7 @@ fn secret_needs_the_annotation_of_the_pod() {
     let mut pod = pod();
     let refusal = manage(&pod, &settings).unwrap_err();
     let want = "certificate node: the settings take it from the Secret passwords, which the pod does not allow; want the annotation kraftlet.dev/secrets: passwords";
-    assert_eq!((refusal.reason(), refusal.to_string().as_str()), ("SecretNotAllowed", want));
+    assert_eq!((refusal.reason().name(), refusal.to_string().as_str()), ("SecretNotAllowed", want));
     pod["metadata"]["annotations"]["kraftlet.dev/secrets"] = json!("tls,passwords");
     assert!(manage(&pod, &settings).is_ok());
 }
@@ -765,14 +769,14 @@ fn stateful_set_is_validated_at_admission() {
     let judge = |set: &Value| judge_with(set, &good);
     assert_eq!(judge(&set(3)), Ok(InjectionPlan::default()));
     assert_eq!(judge(&set(1)).unwrap().warnings.len(), 1);
-    assert_eq!(judge(&set(4)).unwrap_err().reason(), "ReplicasMismatch");
+    assert_eq!(judge(&set(4)).unwrap_err().reason().name(), "ReplicasMismatch");
     let dynamic = "quorum: {type: dynamic}\nformed: true\ncertificates: {node: {source: {signer: {}}}}\n";
     assert_eq!(judge_with(&set(4), &Arc::new(cluster(dynamic))).unwrap().warnings.len(), 1);
     let scaled = |set_before: u32, set_after: &Value| {
         let request = admission_request("statefulsets", set_after, &set(set_before));
         admission::plan_managed(&request, Ok(Arc::clone(&good)), &injection_config())
     };
-    assert_eq!(scaled(3, &set(2)).unwrap_err().reason(), "ReplicasBelowSettings");
+    assert_eq!(scaled(3, &set(2)).unwrap_err().reason().name(), "ReplicasBelowSettings");
     assert!(scaled(2, &set(2)).is_ok());
     let mut deleting = set(3);
     deleting["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
@@ -795,7 +799,7 @@ fn stateful_set_may_be_applied_before_its_settings() {
     let changed = self::admission_request("statefulsets", &set(3), &set(3));
     let late =
         admission::plan_managed(&changed, Err(admission::settings_missing("prod", "events")), &injection_config());
-    assert_eq!(late.unwrap_err().reason(), "SettingsMissing");
+    assert_eq!(late.unwrap_err().reason().name(), "SettingsMissing");
     // A dry run keeps no settings, and who asks for the first time may be before them in the same folder.
     let missing = || Err(admission::settings_missing("prod", "events"));
     let dry = AdmissionRequest { dry_run: true, ..changed };
@@ -807,7 +811,7 @@ fn stateful_set_may_be_applied_before_its_settings() {
     let without_key = admission::parse_settings(&json!({"metadata": {"name": "events"}, "data": {"a": "b"}}));
     let wrong = admission::plan_managed(&question, without_key, &injection_config()).unwrap_err();
     assert_eq!(
-        (wrong.reason(), wrong.to_string().as_str()),
+        (wrong.reason().name(), wrong.to_string().as_str()),
         ("SettingsMissing", "ConfigMap events has no key cluster.yaml; want the settings there")
     );
     // The signer may come with the next command; pods are refused until then.
@@ -822,7 +826,7 @@ fn stateful_set_may_be_applied_before_its_settings() {
         json!([{"apiVersion": "apps.k8s.appscode.com/v1", "kind": "PetSet", "name": "events", "controller": true}]);
     member["spec"]["subdomain"] = json!("events");
     assert_eq!(
-        decide(&self::admission_request("pods", &member, &Value::Null)).unwrap_err().reason(),
+        decide(&self::admission_request("pods", &member, &Value::Null)).unwrap_err().reason().name(),
         "SignerCaMissing"
     );
 }
@@ -868,11 +872,11 @@ fn review_response_has_the_format_of_kubernetes() {
     assert_eq!(serde_json::from_slice::<Value>(&patch).unwrap(), serde_json::to_value(&plan.operations).unwrap());
     let said = answer(&Ok(InjectionPlan::default()));
     assert_eq!(said["response"], json!({"uid": "u-1", "allowed": true}));
-    let said = answer(&Err(InjectionRefusal::new("Word", "a sentence")));
+    let said = answer(&Err(InjectionRefusal::new(Reason::MountMissing, "a sentence")));
     assert_eq!(
         said["response"],
         json!({"uid": "u-1", "allowed": false,
-               "status": {"code": 422, "reason": "Word", "message": "kraftlet: a sentence"}})
+               "status": {"code": 422, "reason": "MountMissing", "message": "kraftlet: a sentence"}})
     );
     for bytes in [
         &b""[..],

@@ -23,6 +23,7 @@ use kraftlet::pki::private_key::PrivateKey;
 use kraftlet::pki::sign::CertificateAuthority;
 use kraftlet::pki::stores::certificate_pem;
 use kraftlet::quorum::status::{ControllerStatus, QuorumState};
+use kraftlet::reason::Reason;
 use kraftlet::signer::ca_secret::new_ca_secret;
 use kraftlet::signer::objects::CaSecret;
 
@@ -350,7 +351,7 @@ fn restart_skips_a_pod_that_could_not_start_again() {
     let why = "this pod cannot start again with its present settings: no pool has node 1";
     snapshot.set_changed_keys(None);
     snapshot.conditions.push(HealthCondition {
-        reason: HealthCondition::SETTINGS_REFUSED,
+        reason: Reason::SettingsRefused.into(),
         message: BoundedText::new(why),
         since: snapshot.taken_at,
         deadline: snapshot.taken_at,

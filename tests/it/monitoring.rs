@@ -10,6 +10,7 @@ use std::process::Command;
 use serde_json::{Value as Json, json};
 
 use kraftlet::health::{metrics, status_document};
+use kraftlet::reason::Reason;
 use kraftlet::signer::metrics::SignerMetrics;
 use kraftlet::webhook::metrics::WebhookMetrics;
 
@@ -53,7 +54,7 @@ pub(crate) fn all_metrics() -> String {
     let snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
-    signer.count_response("CertificateIssued");
+    signer.count_response(Reason::CertificateIssued);
     let agent = metrics::render(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations());
     agent + &webhook.render() + &signer.render(true)
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use kraftlet::health::page::{CONTENT_SECURITY_POLICY, cluster_page};
 use kraftlet::health::snapshot::{
-    AgentEvent, HealthCondition, InstalledLeaf, LeafInUse, Recent, RenewalPhase, Snapshot,
+    AgentEvent, HealthCondition, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot,
 };
 use kraftlet::health::text::{BoundedText, ReasonText};
 use kraftlet::health::{page, status_document};
@@ -15,6 +15,7 @@ use kraftlet::quorum::status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, LogRecovery, QuorumEvaluation, QuorumState,
     QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,
 };
+use kraftlet::reason::Reason;
 use kraftlet::reload::channel_status::LeafStatus;
 
 const NOW: Duration = Duration::from_secs(1_800_000_000);
@@ -77,12 +78,12 @@ fn healthy_snapshot() -> Snapshot {
     })
     .to_vec();
     snapshot.conditions.clear();
-    let event = |days, reason, sentence| AgentEvent {
+    let event = |days, reason: &str, sentence| AgentEvent {
         at: at(days * DAY),
-        reason: ReasonText::of(reason),
+        reason: reason.parse::<ReasonText>().unwrap(),
         message: BoundedText::new(sentence),
     };
-    snapshot.events = Recent::from(vec![
+    snapshot.events = RecentItems::from(vec![
         event(-3, "LeaderElected", "node 1 leads epoch 7; it was node 2"),
         event(-1, "LeafVerified", "certificate node: every channel uses the installed leaf (9f91161f)"),
     ]);
@@ -132,7 +133,7 @@ fn unhealthy_snapshot() -> Snapshot {
     (quorum.since, quorum.spare_voters) = (at(-39), Some(0));
     quorum.voters[2] = voter(2, VoterStatus::Silent, 82_113, 41_000);
     let blocker =
-        |reason: &str, sentence: &str| StopFinding { reason: reason.to_owned(), message: sentence.to_owned() };
+        |reason: &str, sentence: &str| StopFinding { reason: reason.parse().unwrap(), message: sentence.to_owned() };
     snapshot.stop.as_mut().unwrap().blockers = vec![
         blocker("QuorumNeedsThisNode", "without this node 1 of 3 voters follows; 2 are wanted"),
         blocker("PartitionsAtMinIsr", "3 partitions would have fewer in sync than min.insync.replicas, orders-4 first"),
@@ -143,9 +144,9 @@ fn unhealthy_snapshot() -> Snapshot {
     let leaf = certificate.installed.as_mut().unwrap();
     (leaf.not_before, leaf.not_after) = (at(-86 * DAY), at(4 * DAY));
     let last = certificate.last_renewal.as_mut().unwrap();
-    (last.ended_at, last.reason) = (at(-60), ReasonText::of("SignerUnreachable"));
+    (last.ended_at, last.reason) = (at(-60), Reason::SignerUnreachable.into());
     last.message = BoundedText::new("https://signer.kraftlet.svc:9443 does not answer: connection refused");
-    certificate.trust.stage = ReasonText::of("OldCaInUse");
+    certificate.trust.stage = Reason::OldCaInUse.into();
     certificate.trust.waits_for = vec![BoundedText::new("events-2")];
     let used = in_use(leaf);
     for channel in &mut snapshot.channels {
@@ -154,8 +155,8 @@ fn unhealthy_snapshot() -> Snapshot {
     let raft = &mut snapshot.channels[3];
     raft.leaf.as_mut().unwrap().not_after = Some(at(-600));
     (raft.status, raft.restart_needed_by) = (LeafStatus::InUseUntilRestart, Some(at(-600)));
-    let condition = |reason, sentence: &str, since, matters_at, remedy| HealthCondition {
-        reason: ReasonText::of(reason),
+    let condition = |reason: &str, sentence: &str, since, matters_at, remedy| HealthCondition {
+        reason: reason.parse::<ReasonText>().unwrap(),
         message: BoundedText::new(sentence),
         since: at(since),
         deadline: at(matters_at),
@@ -201,7 +202,7 @@ fn starting_snapshot() -> Snapshot {
     let recovery = Some(LogRecovery { recovered_partitions: 1_312, all_partitions: 4_096 });
     snapshot.startup = Some(StartupProgress { formatted: true, metadata_applied: false, recovery });
     snapshot.stop = None;
-    snapshot.events = Recent::from(Vec::new());
+    snapshot.events = RecentItems::from(Vec::new());
     for channel in &mut snapshot.channels {
         (channel.leaf, channel.observed_at, channel.status) = (None, None, LeafStatus::Unknown);
     }
@@ -230,7 +231,7 @@ fn oversized_snapshot() -> Snapshot {
     (condition.message, condition.remedy) = (hostile.clone(), Some(hostile.clone()));
     snapshot.conditions = vec![condition.clone(); 300];
     let event = AgentEvent { at: at(0), reason: condition.reason, message: hostile };
-    snapshot.events = Recent::from(vec![event; 300]);
+    snapshot.events = RecentItems::from(vec![event; 300]);
     snapshot
 }
 

@@ -19,6 +19,7 @@ use kraftlet::inject::kafka_changes;
 use kraftlet::quorum::status::{
     ControllerStatus, LogRecovery, QuorumState, StartupProgress, StopDecision, StopFinding,
 };
+use kraftlet::reason::Reason;
 
 use crate::fake_kafka::{LONG_TIMEOUT, TestCa};
 use crate::health::{ORDER_HEADER, SHORT_TIMEOUT, healthy_snapshot, request, run, send_raw, serving};
@@ -87,7 +88,7 @@ fn probes_respond_from_the_snapshot() {
                 metadata_applied: false,
                 recovery: Some(LogRecovery { recovered_partitions: 3, all_partitions: 12 }),
             });
-            let blocker = StopFinding { reason: "QuorumMajorityAtRisk".to_owned(), message: "want 2".to_owned() };
+            let blocker = StopFinding::new(Reason::QuorumMajorityAtRisk, "want 2");
             snapshot.stop.as_mut().unwrap().blockers.push(blocker);
         });
         let sick = "voter 0 has all records of leader 1\n";
@@ -214,7 +215,7 @@ fn agent_presents_its_leaf_to_peers() {
         ] {
             let way = AgentTarget::Tls { address: address.to_string(), tls: Box::new(trusted.client(None, name)) };
             let status = client::fetch_status(&way, tokio::time::Instant::now() + LONG_TIMEOUT).await;
-            assert_eq!(status.map(drop).map_err(|error| error.reason()), want, "{name}");
+            assert_eq!(status.map(drop).map_err(|error| error.reason().name()), want, "{name}");
         }
         // Kubelets and people ask without TLS at the same port.
         assert!(probe(address, "/livez").await.starts_with("200 "));

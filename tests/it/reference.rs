@@ -9,6 +9,8 @@ use std::path::Path;
 use std::process::Command;
 
 use kraftlet::inject::annotations;
+use kraftlet::named_enum::NamedEnum;
+use kraftlet::reason::Reason;
 use serde_json::Value;
 
 use crate::monitoring::all_metrics;
@@ -155,4 +157,23 @@ fn annotations_are_in_the_table_of_the_manifests() {
     for annotation in annotations::OF_PODS {
         assert!(first_cells.contains(&format!("`{annotation}`")), "{annotation}");
     }
+}
+
+#[test]
+fn reasons_are_in_the_reference() {
+    let reference = fs::read_to_string("docs/reference/messages.md").unwrap();
+    let mut rows: Vec<&str> =
+        reference.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
+    rows.sort_unstable();
+    let reasons: Vec<&str> = Reason::ALL.iter().map(|reason| reason.name()).collect();
+    let missing: Vec<_> = reasons.iter().filter(|reason| !rows.contains(reason)).collect();
+    assert!(missing.is_empty(), "docs/reference/messages.md has no row for {missing:?}");
+    assert_eq!(rows, reasons, "want one row for each reason, and the enum in the order of its names");
+}
+
+/// Alerts and scripts depend on the reasons. A release adds its new ones to the file; none is ever removed.
+#[test]
+fn no_released_reason_is_renamed() {
+    let released = include_str!("../fixtures/reasons.txt").split_whitespace();
+    assert_eq!(released.filter(|name| Reason::from_name(name).is_none()).collect::<Vec<_>>(), [""; 0]);
 }

@@ -91,7 +91,7 @@ fn a_verdict_covers_all_handshakes_of_a_listener() {
             let address = listen(behaviors).await;
             verify_once(&[check(address, tls, &expected)], deadline).await.remove(0)
         });
-        assert_eq!(report.verdict.reason(), want, "{report}");
+        assert_eq!(report.verdict.reason().name(), want, "{report}");
     }
 }
 
@@ -180,7 +180,7 @@ fn an_expired_leaf_is_accepted_only_if_it_is_known() {
             let listener = ListenerName::new("INTERNAL");
             reload_broker(&endpoint, 3.try_into().unwrap(), &listener, Instant::now() + LONG_TIMEOUT).await
         });
-        assert_eq!(result.map_err(|error| error.reason()), want);
+        assert_eq!(result.map_err(|error| error.reason().name()), want);
     }
 }
 
@@ -197,7 +197,7 @@ fn without_an_active_controller_every_error_is_reported() {
         let (node_id, listener) = (3.try_into().unwrap(), ListenerName::new("CONTROLLER"));
         reload_controller(&controllers, node_id, &listener, None, Instant::now() + LONG_TIMEOUT).await.unwrap_err()
     });
-    assert_eq!(error.reason(), "ActiveControllerNotResponding");
+    assert_eq!(error.reason().name(), "ActiveControllerNotResponding");
     let message = error.to_string();
     let errors: Vec<&str> = message.strip_prefix("no active controller responded: ").unwrap().split("; ").collect();
     assert!(errors.len() == 3 && errors.iter().all(|one| one.contains("NOT_LEADER_OR_FOLLOWER")), "{error}");

@@ -5,12 +5,14 @@ use std::time::{Duration, SystemTime};
 use kraftlet::certificates::node_jitter::NodeJitter;
 use kraftlet::certificates::renewal::{RenewalState, step};
 use kraftlet::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, LeafIssuance, RenewalAction, RenewalEvent, RenewalOrderState, RenewalPolicy,
-    RenewalReason, RenewalResult, RollbackSupport, TaskResult,
+    FetchedContent, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent, RenewalOrderState,
+    RenewalPolicy, RenewalResult, RollbackSupport, TaskResult,
 };
 use kraftlet::certificates::schedule::RenewalSchedule;
+use kraftlet::named_enum::NamedEnum;
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::pki::validity::{RenewPoint, Validity};
+use kraftlet::reason::Reason;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -90,7 +92,7 @@ impl RenewalTestBench {
     }
 
     fn last_reason(&self) -> &'static str {
-        self.state.last_renewal.as_ref().unwrap().result.reason()
+        self.state.last_renewal.as_ref().unwrap().result.reason().name()
     }
 
     /// From a fetch under way to a reload of what came.
@@ -100,8 +102,8 @@ impl RenewalTestBench {
     }
 }
 
-fn reason(word: &'static str) -> RenewalReason {
-    RenewalReason::new(word, "as the test says")
+fn reason(word: &'static str) -> RenewalError {
+    RenewalError::new(Reason::from_name(word).unwrap(), "simulated")
 }
 
 fn failed(word: &'static str) -> TaskResult {
@@ -109,7 +111,7 @@ fn failed(word: &'static str) -> TaskResult {
 }
 
 fn new_leaf_broken() -> TaskResult {
-    TaskResult::Broken(reason("NotServed"))
+    TaskResult::Broken(reason("NewLeafHandshakeFailed"))
 }
 
 #[test]
@@ -138,7 +140,7 @@ fn expired_or_not_yet_valid_leaf_is_renewed_at_once() {
 fn waits_after_failures(bench: &mut RenewalTestBench, failures: usize) -> Vec<Duration> {
     let mut waits = Vec::new();
     for _ in 0..failures {
-        assert_eq!(bench.complete_tasks([failed("SourceDown")]), "Wait");
+        assert_eq!(bench.complete_tasks([failed("SignerUnreachable")]), "Wait");
         let from = bench.now;
         assert_eq!(bench.advance_to_wait_end(), "Fetch");
         waits.push(bench.now.duration_since(from).unwrap());
@@ -154,8 +156,8 @@ fn failed_fetch_is_retried_in_the_slot_or_by_order() {
     assert!(waits.iter().all(|wait| *wait <= MINUTE * 5), "{waits:?}");
     // From one of its instants to the next.
     assert!(waits[1] >= MINUTE * 4 && waits[1..].iter().all(|wait| *wait == waits[1]), "{waits:?}");
-    assert_eq!(bench.complete_tasks([failed("SourceDown")]), "Wait");
-    assert_eq!((bench.last_reason(), bench.state.failures), ("SourceDown", 13));
+    assert_eq!(bench.complete_tasks([failed("SignerUnreachable")]), "Wait");
+    assert_eq!((bench.last_reason(), bench.state.failures), ("SignerUnreachable", 13));
     assert_eq!(bench.send(RenewalEvent::Ordered), "Fetch");
 }
 
@@ -175,7 +177,7 @@ fn unverified_leaf_is_reloaded_and_not_fetched_again() {
     bench.install(leaf("second", 60));
     assert_eq!(bench.complete_tasks([failed("KafkaNotRunning")]), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Reload(Keystore)");
-    assert_eq!(bench.complete_tasks([TaskResult::Reloaded, failed("NotServed")]), "Wait");
+    assert_eq!(bench.complete_tasks([TaskResult::Reloaded, failed("NewLeafHandshakeFailed")]), "Wait");
     assert!(bench.state.running().is_none() && !bench.state.is_serving());
     assert_eq!(bench.advance_to_wait_end(), "Reload(Keystore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
@@ -193,14 +195,14 @@ fn broken_leaf_is_rolled_back_and_not_installed_again() {
     assert_eq!(bench.complete_tasks([TaskResult::RolledBack]), "Reload(Keystore)");
     assert_eq!(bench.state.installed, Some(leaf("first", 0)));
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
-    assert_eq!(bench.last_reason(), "NotServed");
+    assert_eq!(bench.last_reason(), "NewLeafHandshakeFailed");
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
     let again = TaskResult::Fetched { leaf: leaf("second", 60), content: FetchedContent::New };
     assert_eq!(bench.complete_tasks([again.clone()]), "Wait");
     // A person insists, or the old leaf has run out: then it is tried again.
     assert_eq!(bench.send(RenewalEvent::Ordered), "Fetch");
     assert_eq!(bench.complete_tasks([again.clone()]), "Preflight");
-    assert_eq!(bench.complete_tasks([failed("PreflightRefused")]), "Wait");
+    assert_eq!(bench.complete_tasks([failed("HostNotCovered")]), "Wait");
     assert_eq!(bench.tick_on_day(91), "Fetch");
     assert_eq!(bench.complete_tasks([again]), "Preflight");
 }
@@ -239,9 +241,9 @@ fn changed_files_of_a_passive_source_are_installed_in_the_slot() {
     let mut bench = RenewalTestBench::serving(LeafIssuance::External);
     assert_eq!(bench.tick_on_day(61), "Wait");
     let said = bench.state.last_renewal.clone().unwrap();
-    assert_eq!(said.result.reason(), "SourceNotRenewed");
-    assert!(matches!(&said.result, RenewalResult::Waiting(reason)
-        if reason.message.ends_with("it expires at 2027-02-21T12:00:00Z")));
+    assert_eq!(said.result.reason().name(), "SourceNotRenewed");
+    assert!(matches!(&said.result, RenewalResult::Waiting(error)
+        if error.message.ends_with("it expires at 2027-02-21T12:00:00Z")));
     assert_eq!(bench.advance_to_wait_end(), "Wait");
     assert_eq!(bench.state.last_renewal, Some(said));
     let seen_at = bench.now;
@@ -307,7 +309,7 @@ fn broken_truststore_is_rolled_back() {
     let broken = [TaskResult::Installed, TaskResult::Reloaded, new_leaf_broken()];
     assert_eq!(bench.complete_tasks(broken), "RollBack(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::RolledBack, TaskResult::Reloaded, TaskResult::Verified]), "Wait");
-    assert_eq!(bench.last_reason(), "NotServed");
+    assert_eq!(bench.last_reason(), "NewLeafHandshakeFailed");
     assert_eq!(bench.advance_to_wait_end(), "Install(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::Installed, TaskResult::Reloaded, TaskResult::Verified]), "Wait");
     assert!(bench.state.is_serving());
@@ -334,7 +336,7 @@ fn late_or_unexpected_task_results_are_ignored() {
 fn clock_that_jumps_back_does_not_extend_a_wait() {
     let mut bench = RenewalTestBench::serving(LeafIssuance::OnRequest);
     assert_eq!(bench.tick_on_day(60), "Fetch");
-    assert_eq!(bench.complete_tasks([failed("SourceDown")]), "Wait");
+    assert_eq!(bench.complete_tasks([failed("SignerUnreachable")]), "Wait");
     bench.now -= days(30);
     assert_eq!(bench.send(RenewalEvent::Tick), "Wait");
     let RenewalAction::Wait { until } = bench.last_action else { panic!("{:?}", bench.last_action) };
@@ -356,7 +358,7 @@ fn unverified_truststore_is_reloaded_and_not_reinstalled() {
     assert_eq!(bench.send(RenewalEvent::TruststoreDue), "Install(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::Installed, failed("KafkaNotRunning")]), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Reload(Truststore)");
-    assert_eq!(bench.complete_tasks([TaskResult::Reloaded, failed("NotServed")]), "Wait");
+    assert_eq!(bench.complete_tasks([TaskResult::Reloaded, failed("NewLeafHandshakeFailed")]), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Reload(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
     assert_eq!((bench.last_reason(), bench.state.failures), ("LeafVerified", 0));
@@ -413,7 +415,7 @@ fn truststore_is_rolled_back_only_to_a_verified_one() {
 #[test]
 fn failed_order_does_not_affect_later_attempts() {
     let same = TaskResult::Fetched { leaf: leaf("first", 0), content: FetchedContent::Unchanged };
-    for last in [failed("PreflightRefused"), TaskResult::Passed] {
+    for last in [failed("HostNotCovered"), TaskResult::Passed] {
         let mut bench = RenewalTestBench::serving(LeafIssuance::External);
         assert_eq!(bench.send(RenewalEvent::Ordered), "Fetch");
         assert_eq!(bench.state.order, RenewalOrderState::Running);
@@ -428,12 +430,12 @@ fn failed_order_does_not_affect_later_attempts() {
     }
     let mut bench = RenewalTestBench::serving(LeafIssuance::External);
     assert_eq!(bench.send(RenewalEvent::Ordered), "Fetch");
-    assert_eq!(bench.complete_tasks([failed("SourceDown")]), "Wait");
-    assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Failed(reason("SourceDown"))));
+    assert_eq!(bench.complete_tasks([failed("SignerUnreachable")]), "Wait");
+    assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Failed(reason("SignerUnreachable"))));
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
     assert_eq!(bench.complete_tasks([same]), "Wait");
     assert_eq!((bench.last_reason(), bench.state.failures), ("LeafVerified", 0));
-    assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Failed(reason("SourceDown"))));
+    assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Failed(reason("SignerUnreachable"))));
 }
 
 #[test]
@@ -442,8 +444,11 @@ fn order_ends_when_its_leaf_is_verified_or_broken() {
         let mut bench = RenewalTestBench::serving(LeafIssuance::OnRequest);
         assert_eq!(bench.send(RenewalEvent::Ordered), "Fetch");
         assert_eq!(bench.install(leaf("second", 0)), "Reload(Keystore)");
-        assert_eq!(bench.complete_tasks([TaskResult::Reloaded, failed("NotServed")]), "Wait");
-        assert_eq!((bench.last_reason(), &bench.state.order), ("NotServed", &RenewalOrderState::Installed));
+        assert_eq!(bench.complete_tasks([TaskResult::Reloaded, failed("NewLeafHandshakeFailed")]), "Wait");
+        assert_eq!(
+            (bench.last_reason(), &bench.state.order),
+            ("NewLeafHandshakeFailed", &RenewalOrderState::Installed)
+        );
         // Of no concern to the order.
         assert_eq!(bench.send(RenewalEvent::TruststoreDue), "Install(Truststore)");
         assert_eq!(bench.complete_tasks([failed("DiskFull")]), "Wait");
@@ -457,7 +462,7 @@ fn order_ends_when_its_leaf_is_verified_or_broken() {
     assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Renewed));
     let mut bench = ordered();
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, new_leaf_broken()]), "RollBack(Keystore)");
-    assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Failed(reason("NotServed"))));
+    assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Failed(reason("NewLeafHandshakeFailed"))));
     assert_eq!(bench.complete_tasks([TaskResult::RolledBack, TaskResult::Reloaded, TaskResult::Verified]), "Wait");
     // The attempts after it remember the leaf that was refused.
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
@@ -499,7 +504,7 @@ fn broken_leaf_without_rollback_is_replaced_by_a_new_one() {
     }
     // What does not pass leaves the broken one to be rolled back.
     let fetched = TaskResult::Fetched { leaf: leaf("third", 60), content: FetchedContent::New };
-    assert_eq!(bench.complete_tasks([fetched, failed("PreflightRefused")]), "RollBack(Keystore)");
+    assert_eq!(bench.complete_tasks([fetched, failed("HostNotCovered")]), "RollBack(Keystore)");
 }
 
 /// An agent that starts, is told at once that the source has changed, and verifies what is installed nevertheless.
@@ -539,7 +544,7 @@ fn source_changed_before_start_is_fetched_after_verification() {
 fn installed_leaf_is_verified_even_if_the_source_has_another() {
     let fetched = TaskResult::Fetched { leaf: leaf("second", 80), content: FetchedContent::New };
     let started = || {
-        let (bench, word) = started_bench(80, RollbackSupport::Possible, failed("NotServed"));
+        let (bench, word) = started_bench(80, RollbackSupport::Possible, failed("NewLeafHandshakeFailed"));
         // Kafka may be down because its leaf has run out.
         assert_eq!(word, "Fetch");
         bench
@@ -547,7 +552,7 @@ fn installed_leaf_is_verified_even_if_the_source_has_another() {
     let mut bench = started();
     assert_eq!(bench.install(leaf("second", 80)), "Reload(Keystore)");
     let mut bench = started();
-    assert_eq!(bench.complete_tasks([fetched.clone(), failed("PreflightRefused")]), "Reload(Keystore)");
+    assert_eq!(bench.complete_tasks([fetched.clone(), failed("HostNotCovered")]), "Reload(Keystore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
     let mut bench = started();

@@ -236,7 +236,7 @@ fn signer_with_an_unknown_ca_is_rejected() {
         let mut source = bench.source(Duration::ZERO);
         source.first_anchors = ca.to_owned();
         std::fs::create_dir_all(bench.home.path().join("stores")).unwrap();
-        source.current_anchors(&request()).unwrap_err().reason()
+        source.current_anchors(&request()).unwrap_err().reason().name()
     };
     assert_eq!(ask(&stranger), "SignerNotTrusted");
     assert_eq!(ask(""), "SignerCaMissing");

@@ -24,10 +24,11 @@ mod task_results;
 use std::time::{Duration, SystemTime};
 
 use crate::certificates::renewal_task::{
-    FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalEvent, RenewalOrderState,
-    RenewalPolicy, RenewalReason, RenewalResult, RenewalTask, StoreRole, UnverifiedLeaf, UnverifiedTruststore,
+    FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent,
+    RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, StoreRole, UnverifiedLeaf, UnverifiedTruststore,
 };
 use crate::certificates::schedule::{MAX_INSTALL_DELAY, RETRY_PERIOD, retry_delay};
+use crate::reason::Reason;
 
 /// A CA rotation waits for the slowest node, and the other nodes should continue soon after it is ready.
 const PEER_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -41,7 +42,7 @@ pub struct RenewalState {
     /// The last leaf that every channel presented.
     pub last_verified: Option<LeafIdentity>,
     /// The leaf that was rolled back, and the reason.
-    rolled_back: Option<(LeafIdentity, RenewalReason)>,
+    rolled_back: Option<(LeafIdentity, RenewalError)>,
     /// Fetched and not installed yet. The caller holds the bundle.
     fetched: Option<(LeafIdentity, FetchedContent)>,
     unverified_leaf: UnverifiedLeaf,
@@ -110,7 +111,7 @@ impl RenewalState {
         &mut self,
         policy: &RenewalPolicy,
         task: RenewalTask,
-        reason: RenewalReason,
+        error: RenewalError,
         now: SystemTime,
     ) -> Option<RenewalTask> {
         self.failures = self.failures.saturating_add(1);
@@ -151,9 +152,9 @@ impl RenewalState {
         let ends_order =
             is_fetch || matches!(task, RenewalTask::CheckPeers | RenewalTask::Install(StoreRole::Keystore));
         if ends_order && self.order == RenewalOrderState::Running {
-            self.order = RenewalOrderState::Finished(RenewalResult::Failed(reason.clone()));
+            self.order = RenewalOrderState::Finished(RenewalResult::Failed(error.clone()));
         }
-        self.record_result(RenewalResult::Failed(reason), now);
+        self.record_result(RenewalResult::Failed(error), now);
         if is_fetch { self.next_leaf_task() } else { None }
     }
 
@@ -172,9 +173,9 @@ impl RenewalState {
     }
 
     /// Why the last renewal has failed, or what the current one waits for.
-    fn open_reason(&self) -> Option<&RenewalReason> {
+    fn open_error(&self) -> Option<&RenewalError> {
         match &self.last_renewal.as_ref()?.result {
-            RenewalResult::Failed(reason) | RenewalResult::Waiting(reason) => Some(reason),
+            RenewalResult::Failed(error) | RenewalResult::Waiting(error) => Some(error),
             RenewalResult::Renewed | RenewalResult::Verified => None,
         }
     }
@@ -193,8 +194,8 @@ impl RenewalState {
                 self.running = Some((task, until));
                 return RenewalAction::Wait { until };
             }
-            let reason = RenewalReason::new(reason, format!("no result within {} s", time_limit.as_secs()));
-            if let Some(next) = self.schedule_retry(policy, task, reason, now) {
+            let error = RenewalError::new(reason, format!("no result within {} s", time_limit.as_secs()));
+            if let Some(next) = self.schedule_retry(policy, task, error, now) {
                 return self.start_task(next, now);
             }
         }
@@ -247,9 +248,9 @@ impl RenewalState {
 
     /// Reports once that the leaf is due and its source has no newer one, unless there are failures to report.
     fn report_source_not_renewed(&mut self, now: SystemTime) {
-        let is_reported = self.open_reason().is_some_and(|reason| reason.is_source_not_renewed);
+        let is_reported = self.open_error().is_some_and(|error| error.reason == Reason::SourceNotRenewed);
         if let Some(leaf) = self.installed.filter(|_| !is_reported && self.failures == 0) {
-            self.record_result(RenewalResult::Waiting(RenewalReason::no_newer_leaf(leaf)), now);
+            self.record_result(RenewalResult::Waiting(RenewalError::no_newer_leaf(leaf)), now);
         }
     }
 

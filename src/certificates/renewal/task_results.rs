@@ -4,9 +4,10 @@ use std::time::SystemTime;
 
 use crate::certificates::renewal::{PEER_RETRY_DELAY, RenewalState};
 use crate::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, LeafIssuance, RenewalOrderState, RenewalPolicy, RenewalReason, RenewalResult,
+    FetchedContent, LeafIdentity, LeafIssuance, RenewalError, RenewalOrderState, RenewalPolicy, RenewalResult,
     RenewalTask, RollbackSupport, StoreRole, TaskResult, UnverifiedLeaf, UnverifiedTruststore,
 };
+use crate::reason::Reason;
 
 impl RenewalState {
     /// The next task, if it starts immediately.
@@ -24,11 +25,11 @@ impl RenewalState {
             (RenewalTask::Preflight, TaskResult::Passed) => self.handle_passed(policy, now),
             (RenewalTask::CheckPeers, TaskResult::PeersReady) => Some(RenewalTask::Install(StoreRole::Keystore)),
             (RenewalTask::CheckPeers, TaskResult::TruststoreFirst) => Some(RenewalTask::Install(StoreRole::Truststore)),
-            (RenewalTask::CheckPeers, TaskResult::LeafOutdated(reason)) => {
-                self.schedule_retry(policy, RenewalTask::Preflight, reason, now)
+            (RenewalTask::CheckPeers, TaskResult::LeafOutdated(error)) => {
+                self.schedule_retry(policy, RenewalTask::Preflight, error, now)
             }
-            (RenewalTask::CheckPeers, TaskResult::PeersNotReady(reason)) => {
-                self.record_result(RenewalResult::Waiting(reason), now);
+            (RenewalTask::CheckPeers, TaskResult::PeersNotReady(error)) => {
+                self.record_result(RenewalResult::Waiting(error), now);
                 self.retry_at = now.checked_add(PEER_RETRY_DELAY);
                 self.next_leaf_task()
             }
@@ -48,12 +49,12 @@ impl RenewalState {
             (RenewalTask::Verify(StoreRole::Truststore), TaskResult::Verified) => {
                 self.handle_truststore_verified(policy, now)
             }
-            (RenewalTask::Verify(role), TaskResult::Broken(reason)) => self.handle_broken(policy, role, reason, now),
+            (RenewalTask::Verify(role), TaskResult::Broken(error)) => self.handle_broken(policy, role, error, now),
             (RenewalTask::RollBack(role), TaskResult::RolledBack) => {
                 self.mark_rolled_back(role);
                 Some(RenewalTask::Reload(role))
             }
-            (task, TaskResult::Failed(reason)) => self.schedule_retry(policy, task, reason, now),
+            (task, TaskResult::Failed(error)) => self.schedule_retry(policy, task, error, now),
             (
                 task,
                 TaskResult::Fetched { .. }
@@ -70,7 +71,7 @@ impl RenewalState {
                 | TaskResult::RolledBack,
             ) => {
                 let message = format!("unexpected result of {task:?}");
-                self.schedule_retry(policy, task, RenewalReason::new("TaskResultUnexpected", message), now)
+                self.schedule_retry(policy, task, RenewalError::new(Reason::TaskResultUnexpected, message), now)
             }
         }
     }
@@ -79,18 +80,18 @@ impl RenewalState {
         &mut self,
         policy: &RenewalPolicy,
         role: StoreRole,
-        reason: RenewalReason,
+        error: RenewalError,
         now: SystemTime,
     ) -> Option<RenewalTask> {
         if role == StoreRole::Keystore && self.order == RenewalOrderState::Installed {
-            self.order = RenewalOrderState::Finished(RenewalResult::Failed(reason.clone()));
+            self.order = RenewalOrderState::Finished(RenewalResult::Failed(error.clone()));
         }
         if !self.may_roll_back(policy, role, now) {
-            return self.schedule_retry(policy, RenewalTask::Verify(role), reason, now);
+            return self.schedule_retry(policy, RenewalTask::Verify(role), error, now);
         }
         match role {
-            StoreRole::Keystore => self.unverified_leaf = UnverifiedLeaf::Broken(reason),
-            StoreRole::Truststore => self.unverified_truststore = UnverifiedTruststore::Broken(reason),
+            StoreRole::Keystore => self.unverified_leaf = UnverifiedLeaf::Broken(error),
+            StoreRole::Truststore => self.unverified_truststore = UnverifiedTruststore::Broken(error),
         }
         Some(RenewalTask::RollBack(role))
     }
@@ -120,15 +121,15 @@ impl RenewalState {
 
     fn mark_rolled_back(&mut self, role: StoreRole) {
         match (role, &self.unverified_leaf, &self.unverified_truststore) {
-            (StoreRole::Keystore, UnverifiedLeaf::Broken(reason), _) => {
-                let message = format!("{}; the previous leaf was restored", reason.message);
-                let reason = RenewalReason::new(reason.name, message);
-                self.rolled_back = self.installed.map(|leaf| (leaf, reason.clone()));
-                self.unverified_leaf = UnverifiedLeaf::RolledBack(reason);
+            (StoreRole::Keystore, UnverifiedLeaf::Broken(error), _) => {
+                let message = format!("{}; the previous leaf was restored", error.message);
+                let error = RenewalError::new(error.reason, message);
+                self.rolled_back = self.installed.map(|leaf| (leaf, error.clone()));
+                self.unverified_leaf = UnverifiedLeaf::RolledBack(error);
                 self.installed = self.last_verified;
             }
-            (StoreRole::Truststore, _, UnverifiedTruststore::Broken(reason)) => {
-                self.unverified_truststore = UnverifiedTruststore::RolledBack(reason.clone());
+            (StoreRole::Truststore, _, UnverifiedTruststore::Broken(error)) => {
+                self.unverified_truststore = UnverifiedTruststore::RolledBack(error.clone());
             }
             (StoreRole::Keystore | StoreRole::Truststore, _, _) => {}
         }
@@ -145,8 +146,8 @@ impl RenewalState {
         let has_other = self.last_verified.is_some_and(|good| good != leaf && good.validity.is_valid_at(now));
         self.fetched = None;
         let rejected = self.rolled_back.clone().filter(|(broken, _)| *broken == leaf && has_other && !is_ordered);
-        if let Some((_, reason)) = rejected {
-            return self.schedule_retry(policy, RenewalTask::Fetch, reason, now);
+        if let Some((_, error)) = rejected {
+            return self.schedule_retry(policy, RenewalTask::Fetch, error, now);
         }
         if content == FetchedContent::New || is_ordered {
             self.fetched = Some((leaf, content));
@@ -156,7 +157,7 @@ impl RenewalState {
             return self.next_leaf_task();
         }
         if policy.issuance == LeafIssuance::OnRequest && self.is_due(policy, now) {
-            return self.schedule_retry(policy, RenewalTask::Fetch, RenewalReason::no_newer_leaf(leaf), now);
+            return self.schedule_retry(policy, RenewalTask::Fetch, RenewalError::no_newer_leaf(leaf), now);
         }
         self.settle(policy, now);
         None
@@ -178,15 +179,15 @@ impl RenewalState {
             "leaf {} of the source is due for renewal and older than the installed one; an ordered renewal installs it",
             leaf.fingerprint.short()
         );
-        self.schedule_retry(policy, RenewalTask::Preflight, RenewalReason::source_not_renewed(message), now)
+        self.schedule_retry(policy, RenewalTask::Preflight, RenewalError::source_not_renewed(message), now)
     }
 
     fn handle_leaf_verified(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalTask> {
         self.last_verified = self.installed;
         let ending = match std::mem::take(&mut self.unverified_leaf) {
             // The new leaf failed, and the previous one works again.
-            UnverifiedLeaf::RolledBack(reason) | UnverifiedLeaf::Broken(reason) => {
-                let next = self.schedule_retry(policy, RenewalTask::Fetch, reason, now);
+            UnverifiedLeaf::RolledBack(error) | UnverifiedLeaf::Broken(error) => {
+                let next = self.schedule_retry(policy, RenewalTask::Fetch, error, now);
                 self.retry_at = self.retry_at.max(now.checked_add(self.rollback_pause(now)));
                 return next;
             }
@@ -209,7 +210,12 @@ impl RenewalState {
         // For example from a CA that expires soon. Renewing again immediately would not give a longer lifetime.
         if is_new && self.is_due(policy, now) && policy.issuance == LeafIssuance::OnRequest {
             let message = "the source issued a leaf that is already due for renewal";
-            return self.schedule_retry(policy, RenewalTask::Fetch, RenewalReason::new("LeafAlreadyDue", message), now);
+            return self.schedule_retry(
+                policy,
+                RenewalTask::Fetch,
+                RenewalError::new(Reason::LeafAlreadyDue, message),
+                now,
+            );
         }
         self.settle(policy, now);
         None
@@ -217,8 +223,8 @@ impl RenewalState {
 
     fn handle_truststore_verified(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalTask> {
         let unverified = std::mem::take(&mut self.unverified_truststore);
-        if let UnverifiedTruststore::RolledBack(reason) | UnverifiedTruststore::Broken(reason) = unverified {
-            return self.schedule_retry(policy, RenewalTask::Verify(StoreRole::Truststore), reason, now);
+        if let UnverifiedTruststore::RolledBack(error) | UnverifiedTruststore::Broken(error) = unverified {
+            return self.schedule_retry(policy, RenewalTask::Verify(StoreRole::Truststore), error, now);
         }
         // The peers can be checked immediately.
         if self.fetched.is_some() {
@@ -236,7 +242,7 @@ impl RenewalState {
 
     /// All stores are verified. An earlier failure or wait is over.
     fn settle(&mut self, policy: &RenewalPolicy, now: SystemTime) {
-        if self.open_reason().is_some() && !self.is_due(policy, now) {
+        if self.open_error().is_some() && !self.is_due(policy, now) {
             self.record_result(RenewalResult::Verified, now);
         }
         self.failures = 0;
@@ -287,7 +293,7 @@ mod tests {
     fn leaf_of_a_former_ca_is_dropped_and_fetched_again() {
         let (policy, fetched) = (policy(RollbackSupport::Possible), Some((leaf(5), FetchedContent::New)));
         let mut state = RenewalState { installed: Some(leaf(10)), fetched, ..RenewalState::default() };
-        let result = TaskResult::LeafOutdated(RenewalReason::new("SourceCaChanged", "it has another CA"));
+        let result = TaskResult::LeafOutdated(RenewalError::new(Reason::SourceCaChanged, "it has another CA"));
         assert_eq!(state.handle_result(&policy, RenewalTask::CheckPeers, result, now()), None);
         assert!(!state.has_fetched_leaf() && state.retry_at.is_some());
     }
@@ -296,7 +302,7 @@ mod tests {
     fn failed_fetch_is_repeated_after_the_verification() {
         let policy = policy(RollbackSupport::Possible);
         let mut state = RenewalState::new(Some(leaf(10)), None);
-        let failed = TaskResult::Failed(RenewalReason::new("SourceDown", "it is down"));
+        let failed = TaskResult::Failed(RenewalError::new(Reason::SignerUnreachable, "it is down"));
         let next = state.handle_result(&policy, RenewalTask::Fetch, failed, now());
         assert_eq!(next, Some(RenewalTask::Reload(StoreRole::Keystore)));
         let verify = RenewalTask::Verify(StoreRole::Keystore);
@@ -312,7 +318,7 @@ mod tests {
             let installed = Some(leaf(10));
             let mut state = RenewalState { installed, fetched, order, unverified_leaf, ..RenewalState::default() };
             let next = state.handle_result(&policy, RenewalTask::Preflight, TaskResult::Passed, now());
-            assert_eq!((next, state.last_renewal.as_ref().map(|last| last.result.reason())), want);
+            assert_eq!((next, state.last_renewal.as_ref().map(|last| last.result.reason().name())), want);
         };
         let goes_on = (Some(RenewalTask::CheckPeers), None);
         let (refused, reload) = (Some("SourceNotRenewed"), Some(RenewalTask::Reload(StoreRole::Keystore)));

@@ -38,6 +38,7 @@ use crate::kubernetes::resource::Resource;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::{chain, csr};
+use crate::reason::Reason;
 use crate::{disk, pki};
 
 /// A cert-manager issuer as the source for one certificate of one pod.
@@ -202,7 +203,7 @@ impl CertManagerClient {
             if Instant::now() + POLL_INTERVAL >= deadline {
                 let within_s = self.ready_timeout.as_secs();
                 let message = format!("CertificateRequest {name} is not ready after {within_s} s: {cause}");
-                return Err(SourceError::retryable("CertificateRequestPending", message));
+                return Err(SourceError::retryable(Reason::CertificateRequestPending, message));
             }
             sleep(POLL_INTERVAL).await;
         };
@@ -224,7 +225,7 @@ impl CertManagerClient {
         let leaf = chain.remove(0);
         if !key.matches(&leaf) {
             let message = format!("the certificate of CertificateRequest {name} does not match the key of the request");
-            return Err(SourceError::new("KeyMismatch", message));
+            return Err(SourceError::new(Reason::KeyMismatch, message));
         }
         block_on(wait_until_valid(leaf.not_before())).map_err(runtime_error)?;
         let trust_anchors = anchors.iter().map(pki::stores::certificate_pem).collect();
@@ -329,7 +330,9 @@ fn pending_cause(name: &str, status: &CertificateRequestStatus) -> Result<Option
     let condition = |kind: &str| status.conditions.iter().find(|one| one.r#type == kind);
     let message = |one: &CertificateRequestCondition| one.message.chars().take(500).collect::<String>();
     let refusal = |state: &str, one| format!("CertificateRequest {name} is {state}: {}", message(one));
-    for (kind, reason) in [("Denied", "CertificateRequestDenied"), ("InvalidRequest", "CertificateRequestInvalid")] {
+    for (kind, reason) in
+        [("Denied", Reason::CertificateRequestDenied), ("InvalidRequest", Reason::CertificateRequestInvalid)]
+    {
         if let Some(one) = condition(kind).filter(|one| one.status == "True") {
             return Err(SourceError::new(reason, refusal(kind, one)));
         }
@@ -338,7 +341,7 @@ fn pending_cause(name: &str, status: &CertificateRequestStatus) -> Result<Option
         Some(one) if one.status == "True" && !status.certificate.is_empty() => Ok(None),
         // The issuer may have failed for a transient reason.
         Some(one) if one.reason == "Failed" => {
-            Err(SourceError::retryable("CertificateRequestFailed", refusal("Failed", one)))
+            Err(SourceError::retryable(Reason::CertificateRequestFailed, refusal("Failed", one)))
         }
         Some(one) => Ok(Some(message(one))),
         None => Ok(Some("the request has no conditions yet".to_owned())),
@@ -352,7 +355,7 @@ fn api_error(message: String, error: ApiError) -> SourceError {
 fn certificates(name: &str, field: &str, encoded: &str) -> Result<Vec<Certificate>, SourceError> {
     let content = format!("the {field} of CertificateRequest {name}");
     let pem = STANDARD.decode(encoded).map_err(|error| {
-        SourceError::new("CertificateInvalid", format!("{content} is not valid base64")).with_source(&error)
+        SourceError::new(Reason::CertificateInvalid, format!("{content} is not valid base64")).with_source(&error)
     })?;
     chain::parse_public_pem(&pem).map_err(|error| error.context(format!("{content} cannot be read")))
 }
@@ -413,7 +416,7 @@ mod tests {
     fn invalid_base64_is_no_empty_certificate() {
         let check = |encoded: &str, want: (&str, &str)| {
             let error = certificates("r", "ca", encoded).unwrap_err();
-            assert_eq!((error.reason(), error.to_string().as_str()), want);
+            assert_eq!((error.reason().name(), error.to_string().as_str()), want);
         };
         check("%", ("CertificateInvalid", "the ca of CertificateRequest r is not valid base64"));
         check("", ("CertificateMissing", "the ca of CertificateRequest r cannot be read"));
@@ -425,7 +428,7 @@ mod tests {
             let status = json!({"conditions": conditions, "certificate": certificate});
             let found = pending_cause("r", &serde_json::from_value(status).unwrap());
             let found = found.as_ref().map(Option::as_deref);
-            let found = found.map_err(|error| (error.reason(), error.to_string(), error.is_retryable()));
+            let found = found.map_err(|error| (error.reason().name(), error.to_string(), error.is_retryable()));
             let want = want.map_err(|(reason, message, is_retryable)| (reason, message.to_owned(), is_retryable));
             assert_eq!(found, want);
         };

@@ -25,6 +25,7 @@ use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::{CertificateAuthority, LeafRequest, SignError};
 use crate::pki::{chain, sign, stores};
+use crate::reason::Reason;
 use crate::{disk, pki};
 
 #[derive(Debug, Clone)]
@@ -71,7 +72,7 @@ impl LocalCa {
                     Ok(Some(lock)) => return Ok(lock),
                     Ok(None) => sleep(LOCK_RETRY_DELAY).await,
                     Err(error) => {
-                        let failed = SourceError::new("CaFolderLockFailed", error_chain(&error));
+                        let failed = SourceError::new(Reason::CaFolderLockFailed, error_chain(&error));
                         return Err(failed.retryable_if(error.is_transient()));
                     }
                 }
@@ -79,12 +80,12 @@ impl LocalCa {
         };
         let locked = block_on(async { timeout(self.lock_timeout, wait).await }).map_err(|error| {
             let message = "cannot start the runtime that waits for the lock of the CA folder";
-            SourceError::retryable("CaFolderLockFailed", message).with_source(&error)
+            SourceError::retryable(Reason::CaFolderLockFailed, message).with_source(&error)
         })?;
         locked.unwrap_or_else(|_| {
             let (folder, waited_s) = (self.folder.display(), self.lock_timeout.as_secs());
             let message = format!("the CA folder {folder} has been locked by another process for {waited_s} s");
-            Err(SourceError::retryable("CaFolderLocked", message))
+            Err(SourceError::retryable(Reason::CaFolderLocked, message))
         })
     }
 
@@ -102,7 +103,7 @@ impl LocalCa {
             Err(SmallFileError::Missing) if public.is_empty() => return Ok(None),
             Err(SmallFileError::Missing) => {
                 let message = format!("{certificate_file} exists and {key_file} does not; restore it from a backup");
-                return Err(SourceError::new("CaKeyMissing", message));
+                return Err(SourceError::new(Reason::CaKeyMissing, message));
             }
             Err(error) => return Err(error.at(&key_path)),
         };
@@ -112,11 +113,14 @@ impl LocalCa {
         let certificate = match (beside_key.into_iter().next(), public.first()) {
             (None, None) => {
                 let found = format!("{key_file} contains no certificate and {certificate_file} does not exist");
-                return Err(SourceError::new("CaCertificateMissing", format!("{found}; restore it from a backup")));
+                return Err(SourceError::new(
+                    Reason::CaCertificateMissing,
+                    format!("{found}; restore it from a backup"),
+                ));
             }
             (Some(own), Some(copy)) if own != *copy => {
                 let message = format!("the certificate in {certificate_file} differs from the one in {key_file}");
-                return Err(SourceError::new("CaFilesMismatch", message));
+                return Err(SourceError::new(Reason::CaFilesMismatch, message));
             }
             (Some(own), _) => own,
             (None, Some(certificate)) => certificate.clone(),
@@ -224,7 +228,7 @@ mod tests {
     /// The reason, and whether a retry may succeed.
     fn fetch_error(source: &LocalCa) -> (&'static str, bool) {
         let error = source.fetch(&spec(), testing::now()).unwrap_err();
-        (error.reason(), error.is_retryable())
+        (error.reason().name(), error.is_retryable())
     }
 
     fn write(path: PathBuf, content: &str) {

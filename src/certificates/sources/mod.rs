@@ -20,6 +20,7 @@ use crate::pki::certificate::Certificate;
 use crate::pki::io::PkiError;
 use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::SignError;
+use crate::reason::Reason;
 
 /// Why a source provides no certificate.
 pub type SourceError = ReportedError;
@@ -70,7 +71,7 @@ fn disk_error(error: DiskError, message: &str) -> SourceError {
 
 /// Usually the process has no file descriptors or memory left.
 fn runtime_error(error: io::Error) -> SourceError {
-    SourceError::retryable("RuntimeFailed", "cannot start the async runtime").with_source(&error)
+    SourceError::retryable(Reason::RuntimeFailed, "cannot start the async runtime").with_source(&error)
 }
 
 /// Runs `future` to completion on a runtime that ends with this call, without waiting for unfinished DNS lookups.

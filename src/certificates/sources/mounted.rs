@@ -12,6 +12,7 @@ use crate::error_chain::error_chain;
 use crate::pki::chain;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// The additional trust anchors of a specification are added to those in `ca.crt`.
 #[derive(Debug, Clone)]
@@ -70,7 +71,7 @@ impl MountedFolder {
             key.zip(chain).and_then(|(key, chain)| CertificateBundle::from_unordered_chain(key, chain, anchors));
         bundle.filter(|_| errors.is_empty()).ok_or_else(|| {
             // The errors of all files are combined. The reason is that of the first one.
-            let reason = errors.first().map_or("FileMissing", SourceError::reason);
+            let reason = errors.first().map_or(Reason::FileMissing, SourceError::reason);
             let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
             let message = format!("certificate folder {}: {}", self.folder.display(), messages.join("; "));
             SourceError::new(reason, message).retryable_if(errors.iter().all(SourceError::is_retryable))
@@ -89,7 +90,7 @@ impl BundleSource for MountedFolder {
         small_file::read_together(|read| self.read_files(spec, read)).unwrap_or_else(|| {
             let folder = self.folder.display();
             let message = format!("certificate folder {folder} changed {MAX_READS} times while it was read");
-            Err(SourceError::retryable("CertificateFolderChanging", message))
+            Err(SourceError::retryable(Reason::CertificateFolderChanging, message))
         })
     }
 
@@ -175,7 +176,7 @@ mod tests {
         let check = |want: &str, reason, is_retryable| {
             let error = MountedFolder::new(home.path()).fetch(&spec(), testing::now()).unwrap_err();
             assert_eq!(error.to_string().replace(&at, "DIR"), format!("certificate folder DIR: {want}"));
-            assert_eq!((error.reason(), error.is_retryable()), (reason, is_retryable));
+            assert_eq!((error.reason().name(), error.is_retryable()), (reason, is_retryable));
         };
         check("DIR/tls.crt is missing; DIR/tls.key is missing; DIR/ca.crt is missing", "FileMissing", true);
         filled(home.path());
@@ -203,7 +204,7 @@ mod tests {
             text.contains("DIR/ca.crt: line 1: the certificate cannot be parsed: not an X.509 certificate: "),
             "{text}"
         );
-        assert_eq!((error.reason(), error.is_retryable()), ("CertificateMissing", false));
+        assert_eq!((error.reason().name(), error.is_retryable()), ("CertificateMissing", false));
     }
 
     #[test]
@@ -278,7 +279,7 @@ mod tests {
                             assert_eq!(order, Ok(()));
                             read += 1;
                         }
-                        Err(error) => assert_eq!(error.reason(), "CertificateFolderChanging", "{error}"),
+                        Err(error) => assert_eq!(error.reason().name(), "CertificateFolderChanging", "{error}"),
                     }
                 }
                 read

@@ -33,11 +33,13 @@ use crate::certificates::sources::{
 };
 use crate::error_chain::error_chain;
 use crate::lock::lock;
+use crate::named_enum::NamedEnum;
 use crate::network::http_client::io as http_client;
 use crate::network::io::{connect_tcp, host_and_port};
 use crate::pki;
 use crate::pki::certificate::Certificate;
 use crate::pki::{chain, csr};
+use crate::reason::Reason;
 
 /// The signer as the source for one certificate of the settings.
 #[derive(Debug, Clone)]
@@ -109,13 +111,14 @@ impl SignerClient {
                 timeout_at(deadline, self.send_once(request, deadline)).await.map_err(|_| {
                     let message =
                         format!("the signer at {} does not answer within {} s", self.address, within.as_secs());
-                    SourceError::retryable("SignerNotResponding", message)
+                    SourceError::retryable(Reason::SignerNotResponding, message)
                 })??;
             if status == 200 {
                 return serde_json::from_slice(&response).map_err(|error| self.invalid_response(&error));
             }
             let refusal: SignerApiRefusal = serde_json::from_slice(&response).unwrap_or_default();
-            if refusal.reason != signer_api::NOT_LEADING || Instant::now() + delay >= deadline {
+            if Reason::from_name(&refusal.reason) != Some(Reason::SignerNotLeader) || Instant::now() + delay >= deadline
+            {
                 return Err(refusal_error(status, refusal));
             }
             sleep(delay).await;
@@ -127,7 +130,7 @@ impl SignerClient {
     async fn send_once(&self, request: Request<Full<Bytes>>, deadline: Instant) -> Result<(u16, Bytes), SourceError> {
         let config = self.tls_config()?;
         let unreachable =
-            |error| SourceError::retryable("SignerUnreachable", "the signer is unreachable").with_source(&error);
+            |error| SourceError::retryable(Reason::SignerUnreachable, "the signer is unreachable").with_source(&error);
         let (host, _) = host_and_port(&self.address).map_err(unreachable)?;
         let name = ServerName::try_from(host.to_owned()).map_err(|error| self.invalid_response(&error))?;
         let stream = connect_tcp(&self.address, deadline).await.map_err(unreachable)?;
@@ -141,7 +144,7 @@ impl SignerClient {
         let token = small_file::read(&self.token).map_err(|error| {
             SourceError::new(error.reason(), format!("{file} {error}")).retryable_if(error.is_retryable())
         })?;
-        let invalid_token = || SourceError::new("TokenInvalid", format!("{file} contains invalid characters"));
+        let invalid_token = || SourceError::new(Reason::TokenInvalid, format!("{file} contains invalid characters"));
         let text = std::str::from_utf8(&token).map_err(|_| invalid_token())?;
         let bearer = Zeroizing::new(format!("Bearer {}", text.trim()));
         let mut bearer = HeaderValue::from_str(&bearer).map_err(|_| invalid_token())?;
@@ -168,7 +171,7 @@ impl SignerClient {
         if roots.is_empty() {
             let message =
                 format!("{SIGNER_CA} is not set; want the CA of the signer's certificate, which injection sets");
-            return Err(SourceError::new("SignerCaMissing", message));
+            return Err(SourceError::new(Reason::SignerCaMissing, message));
         }
         let config = ClientConfig::builder_with_provider(pki::io::crypto_provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
@@ -179,13 +182,13 @@ impl SignerClient {
     /// The server is not the signer, or its CA is not trusted.
     fn no_tls(&self, error: &dyn Error) -> SourceError {
         let message = format!("no TLS connection to the signer at {}", self.address);
-        SourceError::retryable("SignerNotTrusted", message).with_source(error)
+        SourceError::retryable(Reason::SignerNotTrusted, message).with_source(error)
     }
 
     /// The response is not HTTP, is incomplete or is too long.
     fn invalid_response(&self, error: &dyn fmt::Display) -> SourceError {
         let message = format!("invalid response from the signer at {}: {error}", self.address);
-        SourceError::retryable("SignerResponseInvalid", message)
+        SourceError::retryable(Reason::SignerResponseInvalid, message)
     }
 }
 
@@ -216,7 +219,7 @@ impl BundleSource for SignerClient {
         let leaf = chain.remove(0);
         if !key.matches(&leaf) {
             let message = "the certificate from the signer does not match the key of the request";
-            return Err(SourceError::new("KeyMismatch", message));
+            return Err(SourceError::new(Reason::KeyMismatch, message));
         }
         cache_anchors(&self.folder, CACHE_FILE, signed);
         Ok(CertificateBundle::new(key, leaf, chain, spec.all_anchors(anchors)))
@@ -246,7 +249,7 @@ impl BundleSource for SignerClient {
             (Err(error), Some(cached)) => {
                 if outages.insert(self.folder.clone()) {
                     tracing::warn!(
-                        reason = error.reason(),
+                        reason = error.reason().name(),
                         "no new trust anchors for certificate {}, so the cached ones are used: {}",
                         self.certificate,
                         error_chain(&error)
@@ -262,7 +265,7 @@ impl BundleSource for SignerClient {
 
 fn refusal_error(status: u16, refusal: SignerApiRefusal) -> SourceError {
     let [reason, message] = [refusal.reason, refusal.message].map(|text| text.chars().take(500).collect::<String>());
-    SourceError::new("SignerRequestRejected", format!("the signer refused the request: {message} [{reason}]"))
+    SourceError::new(Reason::SignerRequestRejected, format!("the signer refused the request: {message} [{reason}]"))
         // The token may be renewed soon, and the signer may not have observed a new pod yet.
         .retryable_if(matches!(status, 401 | 429 | 500..=599))
 }

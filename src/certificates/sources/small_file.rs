@@ -10,6 +10,7 @@ use crate::disk;
 use crate::disk::io::SymlinkHandling;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 
 /// A Secret or ConfigMap has at most 1 MiB. A larger file does not come from one.
 pub(crate) const MAX_BYTES: u64 = 1024 * 1024;
@@ -42,7 +43,7 @@ pub type ReadFile<'a> = dyn FnMut(&Path) -> SmallFileResult + 'a;
 /// The hash of each file, or the reason why it cannot be read. It shows which changes matter: file system events can be
 /// lost, and a file may be rewritten with the same content.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ContentHash(Vec<Result<Fingerprint, &'static str>>);
+pub struct ContentHash(Vec<Result<Fingerprint, Reason>>);
 
 impl ContentHash {
     pub fn of(files: &[PathBuf]) -> Self {
@@ -52,13 +53,13 @@ impl ContentHash {
 }
 
 impl SmallFileError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::Missing => "FileMissing",
-            Self::Empty => "FileEmpty",
-            Self::NotAFile => "FileNotRegular",
-            Self::TooLarge => "FileTooLarge",
-            Self::Io(_) => "FileUnreadable",
+            Self::Missing => Reason::FileMissing,
+            Self::Empty => Reason::FileEmpty,
+            Self::NotAFile => Reason::FileNotRegular,
+            Self::TooLarge => Reason::FileTooLarge,
+            Self::Io(_) => Reason::FileUnreadable,
         }
     }
 
@@ -127,7 +128,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let check = |name: &str, reason, message: &str| {
             let error = read(&root.path().join(name)).unwrap_err();
-            assert_eq!((error.reason(), error.to_string().as_str()), (reason, message), "{name}");
+            assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message), "{name}");
         };
         let file = |name: &str, length: u64| {
             fs::File::create(root.path().join(name)).unwrap().set_len(length).unwrap();

@@ -14,6 +14,7 @@ use crate::inject::annotations;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::output_format::{OutputFormat, RED, YELLOW};
+use crate::reason::Reason;
 
 struct ClusterSummary {
     session: ClusterSession,
@@ -29,7 +30,7 @@ pub fn run(args: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, Co
         if sessions.is_empty() {
             let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
             let message = format!("no namespace has a pod with the label {}{name}", annotations::CLUSTER);
-            return Err(CommandError::new(Exit::Undetermined, "ClusterNotFound", message));
+            return Err(CommandError::new(Exit::Undetermined, Reason::ClusterNotFound, message));
         }
         let queries = sessions.into_iter().map(ClusterSummary::fetch);
         let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, queries).await;
@@ -45,7 +46,7 @@ fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {
     let failed = clusters.iter().filter_map(|one| Some((one.status.failure()?.exit(), &one.session)));
     let failed: Vec<(Exit, &ClusterSession)> = failed.collect();
     let (exit, first) = failed.iter().min_by_key(|(exit, _)| exit.code())?;
-    let reason = if *exit == Exit::NotHealthy { "HealthCheckFailed" } else { "HealthUnknown" };
+    let reason = if *exit == Exit::NotHealthy { Reason::HealthCheckFailed } else { Reason::HealthUnknown };
     let message = format!("{} of {} clusters are not known to be healthy", failed.len(), clusters.len());
     let command = format!("kubectl kraftlet doctor{} --cluster {}", first.flags, first.cluster);
     Some(CommandError::new(*exit, reason, message).with_advice(&command))
@@ -84,7 +85,7 @@ impl ClusterSummary {
             (Some(condition), failure) if failure.is_none() || condition.affects_service(now) => {
                 Some(condition.reason.as_str())
             }
-            (_, failure) => failure.map(|failure| failure.reason()),
+            (_, failure) => failure.map(|failure| failure.reason().name()),
         };
         [
             Cell::plain(self.session.api.namespace()),

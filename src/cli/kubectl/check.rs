@@ -21,6 +21,7 @@ use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{Resource, ResourcePath};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -84,12 +85,14 @@ async fn check(api: &ApiClient, is_before_installation: bool) -> ApiResult<Docto
             report.add_check(may_create(api, group, resource).await?);
         }
         let cause = "it is installed; another installation would replace this one";
-        report.add_check(configuration.ok().flatten().map(|_| object("kraftlet").warning("InstallationExists", cause)));
+        report.add_check(
+            configuration.ok().flatten().map(|_| object("kraftlet").warning(Reason::InstallationExists, cause)),
+        );
     } else if let Some(configuration) = configuration? {
         check_components(api, &configuration, &mut report).await?;
     } else {
         let cause = format!("it is not installed: there is no MutatingWebhookConfiguration {CONFIGURATION}");
-        report.add_check([object("kraftlet").critical("InstallationIncomplete", cause)]);
+        report.add_check([object("kraftlet").critical(Reason::InstallationIncomplete, cause)]);
     }
     Ok(report)
 }
@@ -123,7 +126,8 @@ async fn check_components(api: &ApiClient, mutating: &Value, report: &mut Doctor
 async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<Option<DoctorFinding>> {
     let review = json!({"spec": {"resourceAttributes": {"verb": "create", "group": group, "resource": resource}}});
     let review: Value = api.create(&Resource::SELF_ACCESS_REVIEWS.all(), &review).await?;
-    let finding = object(resource).critical("PermissionMissing", "the installation creates them, but you may not");
+    let finding =
+        object(resource).critical(Reason::PermissionMissing, "the installation creates them, but you may not");
     Ok((review.pointer("/status/allowed") != Some(&Value::Bool(true))).then_some(finding))
 }
 
@@ -144,13 +148,15 @@ async fn call_webhook(api: &ApiClient) -> ApiResult<Option<DoctorFinding>> {
     match api.create::<Value>(&Resource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await {
         Ok(_) => {
             let cause = format!("the API server has not called it for invalid settings in namespace {namespace}");
-            Ok(Some(webhook.critical("InstallationIncomplete", cause)))
+            Ok(Some(webhook.critical(Reason::InstallationIncomplete, cause)))
         }
         Err(ApiError::Rejected { message, .. }) if message.contains("denied the request: kraftlet: ") => Ok(None),
         Err(ApiError::Rejected { message, .. })
             if message.contains(r#"failed calling webhook "settings.kraftlet.dev""#) =>
         {
-            Ok(Some(webhook.critical("WebhookUnreachable", "the API server cannot call it").with_evidence(message)))
+            Ok(Some(
+                webhook.critical(Reason::WebhookUnreachable, "the API server cannot call it").with_evidence(message),
+            ))
         }
         Err(error) => Err(error),
     }

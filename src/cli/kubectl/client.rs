@@ -31,6 +31,7 @@ use crate::pki::sign::{CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, publ
 use crate::pod::metadata;
 use crate::pod::name::is_dns_name;
 use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
 use crate::signer::ca_secret;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::objects::{CaOwner, CaSecret};
@@ -73,7 +74,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(), Comman
     // A closed pipe is an error too: `kubectl apply` has ended without the Secret.
     stdout.write_all(manifest.as_bytes()).and_then(|()| stdout.flush()).map_err(|error| {
         let message = format!("cannot write the manifest to standard output: {error}");
-        CommandError::new(Exit::ActionRequired, "OutputFailed", message)
+        CommandError::new(Exit::ActionRequired, Reason::OutputFailed, message)
     })?;
     eprintln!("{note}");
     Ok(())
@@ -97,7 +98,7 @@ fn terminal_refusal(flags: &str) -> CommandError {
     let arguments = kubectl_arguments(std::env::args_os().collect()).into_iter().flatten().skip(1);
     let line: String = arguments.map(|one| format!(" {}", ShellQuoted(&one.to_string_lossy()))).collect();
     let message = "the manifest has a private key, and standard output is a terminal; want a pipe or a file";
-    CommandError::new(Exit::Usage, "OutputIsTerminal", message)
+    CommandError::new(Exit::Usage, Reason::OutputIsTerminal, message)
         .with_advice(&format!("kubectl kraftlet{line} | kubectl apply{flags} -f -"))
 }
 
@@ -109,7 +110,7 @@ async fn issue(
     let (cluster, namespace) = (&session.cluster, session.api.namespace());
     let no_broker = || {
         let message = format!("cluster {cluster} has no pod of a broker; want one to connect to");
-        CommandError::new(Exit::Retryable, "PodsMissing", message)
+        CommandError::new(Exit::Retryable, Reason::PodsMissing, message)
     };
     let settings = explain::settings(session, session.pods.first().ok_or_else(no_broker)?).await?;
     let listener = certificate_listener(&settings)?;
@@ -159,7 +160,7 @@ fn certificate_listener(cluster: &Cluster) -> Result<&Listener, CommandError> {
         let name = &cluster.settings.name;
         let want = "want one with TLS and clientAuth: required";
         let message = format!("cluster {name} has these listeners for clients: {found:?}; {want}");
-        CommandError::new(Exit::ActionRequired, "ClientCertificatesIgnored", message)
+        CommandError::new(Exit::ActionRequired, Reason::ClientCertificatesIgnored, message)
     })
 }
 
@@ -188,7 +189,7 @@ async fn read_ca(session: &ClusterSession, named: Option<&(String, String)>) -> 
     let found = session.api.find::<CaSecret>(&path).await.map_err(failure)?;
     let mut secret = found.ok_or_else(|| {
         let want = "want the CA that the signer has created for the cluster, or another one with --ca-secret";
-        CommandError::new(Exit::ActionRequired, "CaSecretMissing", format!("there is no {object}; {want}"))
+        CommandError::new(Exit::ActionRequired, Reason::CaSecretMissing, format!("there is no {object}; {want}"))
     })?;
     if named.is_some() {
         // The label marks the Secrets that the signer may use. Here the person has chosen the Secret.
@@ -278,7 +279,7 @@ mod tests {
             let error = certificate_listener(&cluster(listener, "")).unwrap_err();
             let want = "want one with TLS and clientAuth: required";
             let want = format!("cluster events has these listeners for clients: {found:?}; {want}");
-            assert_eq!((error.reason(), error.message()), ("ClientCertificatesIgnored", want));
+            assert_eq!((error.reason().name(), error.message()), ("ClientCertificatesIgnored", want));
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::health::snapshot::Snapshot;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
+use crate::reason::Reason;
 
 pub fn run(cluster: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, CommandError> {
     let begun = Instant::now();
@@ -47,7 +48,7 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
     let evidence = "during an election, reports can differ for about a second";
     report.add_check(quorum_table::disagreements(&snapshots).into_iter().map(|message| {
-        quorum.critical("QuorumReportsMismatch", message).with_evidence(evidence).with_next(NextCommand::Status)
+        quorum.critical(Reason::QuorumReportsMismatch, message).with_evidence(evidence).with_next(NextCommand::Status)
     }));
     report.add_checks(2 * responses.len(), agents::evaluate(&responses, &report.all, now));
     report

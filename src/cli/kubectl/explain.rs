@@ -22,6 +22,7 @@ use crate::pod::metadata;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::output_format::{BOLD, OutputFormat};
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -62,7 +63,7 @@ pub async fn settings(session: &ClusterSession, pod: &ClusterPod) -> Result<Clus
     let annotation = annotations::CLUSTER;
     let name = pod.metadata.annotations.get(annotation).ok_or_else(|| {
         let message = format!("{} has no annotation {annotation}; want the name of its ConfigMap", pod.name());
-        CommandError::new(Exit::ActionRequired, "SettingsAnnotationMissing", message)
+        CommandError::new(Exit::ActionRequired, Reason::SettingsAnnotationMissing, message)
     })?;
     let object = format!("ConfigMap {name}");
     let read = session.config_map(name).await;
@@ -70,7 +71,7 @@ pub async fn settings(session: &ClusterSession, pod: &ClusterPod) -> Result<Clus
     let key = annotations::SETTINGS_KEY;
     let text = data.remove(key).ok_or_else(|| {
         let keys = Vec::from_iter(data.into_keys()).join(", ");
-        CommandError::new(Exit::Usage, "SettingsMissing", format!("{object} has the keys {keys:?}; want {key}"))
+        CommandError::new(Exit::Usage, Reason::SettingsMissing, format!("{object} has the keys {keys:?}; want {key}"))
     })?;
     parse::parse(&format!("{object} key {key}"), text.as_bytes())
         .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))
@@ -85,7 +86,8 @@ async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesV
     let variable = annotations::IMAGE_PROFILE_VARIABLE;
     let image_profile = environment.get(variable).map_or(Ok(ImageProfile::Apache), |name| {
         let unknown = |want: String| format!("{variable} of the pod is {name:?}; want {want}");
-        name.parse::<ImageProfile>().map_err(|want| CommandError::new(Exit::Usage, "EnvironmentInvalid", unknown(want)))
+        name.parse::<ImageProfile>()
+            .map_err(|want| CommandError::new(Exit::Usage, Reason::EnvironmentInvalid, unknown(want)))
     })?;
     let pod_inputs = inputs::PodInputs { environment, image_profile, facts };
     let server = inputs::server_properties(&cluster, &node, &pod_inputs, &BTreeMap::new(), None)?;

@@ -29,6 +29,7 @@ use crate::network::http_server::io::{HttpPort, HttpResponse};
 use crate::pki;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::https_server;
+use crate::reason::Reason;
 
 /// How long a page is cached, so that several browsers cause no more requests to the agents than one.
 const CACHE_TIME: Duration = Duration::from_secs(2);
@@ -62,7 +63,7 @@ pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
     until_signal(cluster, CommandAccess::ReadOnly, async |api| {
         let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
         let unusable = |error: std::io::Error| {
-            CommandError::new(Exit::Undetermined, "PortInUse", format!("cannot listen on port {port}: {error}"))
+            CommandError::new(Exit::Undetermined, Reason::PortInUse, format!("cannot listen on port {port}: {error}"))
         };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(unusable)?;
         let port = listener.local_addr().map_err(unusable)?.port();

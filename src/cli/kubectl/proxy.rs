@@ -17,6 +17,7 @@ use crate::cli::kubectl::kubectl_process::KubectlProcess;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::kubernetes::io::ApiClient;
 use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
 
 /// The flags that are passed to kubectl, with the same names.
 #[derive(Debug, Clone, Args)]
@@ -133,7 +134,7 @@ fn flag(name: &str, value: impl AsRef<OsStr>) -> OsString {
 }
 
 fn failure(message: String) -> CommandError {
-    CommandError::new(Exit::ActionRequired, "KubectlFailed", format!("kubectl proxy is not running: {message}"))
+    CommandError::new(Exit::ActionRequired, Reason::KubectlFailed, format!("kubectl proxy is not running: {message}"))
 }
 
 #[cfg(test)]

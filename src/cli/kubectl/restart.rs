@@ -26,6 +26,7 @@ use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::Resource;
 use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -179,7 +180,7 @@ impl RollingRestart<'_> {
         let found = self.observe_pods().await.map_err(|error| self.api_failure(&error))?;
         loop {
             let next = restart_order::next_pod(&remaining, &found)
-                .map_err(|message| CommandError::new(Exit::Retryable, "RestartBlocked", message))?;
+                .map_err(|message| CommandError::new(Exit::Retryable, Reason::RestartBlocked, message))?;
             let Some(next) = next else { return Ok(()) };
             let name = next.pod.name();
             let refused = next.status.as_ref().ok().and_then(restart_order::settings_refusal);
@@ -282,7 +283,7 @@ impl RollingRestart<'_> {
             }
             if Instant::now() >= deadline {
                 let message = format!("timeout after {}: {state}: {cause}", span(self.args.timeout));
-                return Err(CommandError::new(Exit::Retryable, "RestartTimedOut", message));
+                return Err(CommandError::new(Exit::Retryable, Reason::RestartTimedOut, message));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -293,7 +294,7 @@ impl RollingRestart<'_> {
         let snapshot = self.session.fetch_status(pod).await?;
         let Some(refusal) = restart_order::settings_refusal(&snapshot) else { return Ok(()) };
         let message = format!("{} is not restarted: {refusal}", pod.name());
-        Err(RestartCheckError::Failed(CommandError::new(Exit::ActionRequired, "SettingsRefused", message)))
+        Err(RestartCheckError::Failed(CommandError::new(Exit::ActionRequired, Reason::SettingsRefused, message)))
     }
 
     /// Asks the pod's agent, which observes the quorum, the partitions and the other agents.

@@ -8,10 +8,11 @@ use std::collections::BTreeSet;
 
 use crate::cli::kubectl::pods::ClusterPod;
 use crate::error_chain::error_chain;
-use crate::health::snapshot::{AgentMode, HealthCondition, Snapshot};
+use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::health::text::BoundedText;
 use crate::kubernetes::error::ApiError;
 use crate::quorum::status::{ControllerStatus, QuorumState};
+use crate::reason::Reason;
 
 /// A pod, and the status that its agent reports.
 #[derive(Debug, Clone)]
@@ -66,7 +67,7 @@ pub fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<(), Strin
 
 /// The message of the agent's condition that the current settings are refused. A new pod would not start with them.
 pub fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
-    let refused = snapshot.conditions.iter().find(|condition| condition.reason == HealthCondition::SETTINGS_REFUSED);
+    let refused = snapshot.conditions.iter().find(|condition| condition.reason == Reason::SettingsRefused);
     refused.map(|condition| &condition.message)
 }
 
@@ -127,6 +128,7 @@ mod tests {
     use super::*;
     use crate::cli::kubectl::pods::tests::{pod, ready};
     use crate::cluster::pool::ProcessRoles;
+    use crate::health::snapshot::HealthCondition;
     use crate::health::testing::full_snapshot;
     use crate::health::text::ReasonText;
 
@@ -210,7 +212,7 @@ mod tests {
         ] {
             let mut snapshot = full_snapshot();
             let condition = |(reason, sentence): (&'static str, &str)| HealthCondition {
-                reason: ReasonText::of(reason),
+                reason: reason.parse::<ReasonText>().unwrap(),
                 message: BoundedText::new(sentence),
                 since: snapshot.taken_at,
                 deadline: snapshot.taken_at,

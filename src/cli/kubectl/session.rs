@@ -27,6 +27,7 @@ use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::Resource;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Args)]
 pub struct ClusterArgs {
@@ -83,8 +84,9 @@ pub fn with_api<T>(
     access: CommandAccess,
     work: impl AsyncFnOnce(ApiClient) -> Result<T, CommandError>,
 ) -> Result<T, CommandError> {
-    until_signal(args, access, work)?
-        .map_err(|signal| CommandError::new(access.exit_code(true), "CommandInterrupted", format!("ended by {signal}")))
+    until_signal(args, access, work)?.map_err(|signal| {
+        CommandError::new(access.exit_code(true), Reason::CommandInterrupted, format!("ended by {signal}"))
+    })
 }
 
 /// Like [`with_api`]. The inner error is the name of the signal that ended the work.
@@ -102,7 +104,7 @@ pub fn until_signal<T>(
             // Ctrl-C also ends `kubectl proxy`, which causes further errors. The signal is the reason to report.
             biased;
             signal = termination_signal() => {
-                signal.map(Err).map_err(|error| CommandError::from_error(exit, "RuntimeFailed", &error))
+                signal.map(Err).map_err(|error| CommandError::from_error(exit, Reason::RuntimeFailed, &error))
             }
             done = work => done.map(Ok),
         }
@@ -124,7 +126,7 @@ impl ClusterSession {
         let is_unknown = access == CommandAccess::ReadOnly && pods.is_empty();
         let exit = if is_unknown { Exit::Undetermined } else { Exit::Usage };
         let (cluster, pods) = pods::choose_cluster(pods, args.cluster.as_deref(), &namespace)
-            .map_err(|message| CommandError::new(exit, "ClusterNotFound", message))?;
+            .map_err(|message| CommandError::new(exit, Reason::ClusterNotFound, message))?;
         Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace) })
     }
 
@@ -159,7 +161,7 @@ impl ClusterSession {
         self.pods.iter().find(|pod| pod.name() == name).ok_or_else(|| {
             let existing = Vec::from_iter(self.pods.iter().map(ClusterPod::name)).join(", ");
             let message = format!("cluster {} has no pod {name}; it has {existing}", self.cluster);
-            CommandError::new(Exit::Usage, "PodNotFound", message)
+            CommandError::new(Exit::Usage, Reason::PodNotFound, message)
         })
     }
 

@@ -11,6 +11,7 @@ use crate::health::text::BoundedText;
 use crate::inject::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::output_format::OutputFormat;
+use crate::reason::Reason;
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
 
 #[derive(Debug, Subcommand)]
@@ -52,9 +53,10 @@ async fn published_policy(session: &ClusterSession) -> Result<ClusterSigningPoli
     let failure = |reason, message: String| CommandError::new(Exit::ActionRequired, reason, message);
     let text = data.get(&key).ok_or_else(|| {
         let creation = "the signer creates it with the first certificate of cluster";
-        failure("PolicyMissing", format!("ConfigMap {name} has no key {key}; {creation} {}", session.cluster))
+        failure(Reason::PolicyMissing, format!("ConfigMap {name} has no key {key}; {creation} {}", session.cluster))
     })?;
-    serde_json::from_str(text).map_err(|error| failure("PolicyInvalid", format!("ConfigMap {name} key {key}: {error}")))
+    serde_json::from_str(text)
+        .map_err(|error| failure(Reason::PolicyInvalid, format!("ConfigMap {name} key {key}: {error}")))
 }
 
 fn table(cluster: &str, policy: &ClusterSigningPolicy) -> String {

@@ -10,6 +10,7 @@ use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::cli::orders;
 use crate::health::order::{FeatureUpgrade, OrderKind};
 use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -58,7 +59,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), Comma
             eprint!("After this, cluster {name} in {namespace} can never {effect}. Type yes to continue: ");
             if !is_confirmed().await {
                 let message = "nothing was changed; want the answer yes, or --yes";
-                return Err(CommandError::new(Exit::ActionRequired, "UpgradeNotConfirmed", message));
+                return Err(CommandError::new(Exit::ActionRequired, Reason::UpgradeNotConfirmed, message));
             }
         }
         // Every agent can execute the order.

@@ -9,11 +9,11 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, N
 use crate::doctor::checks::quorum::reported_state;
 use crate::error_chain::error_chain;
 use crate::health::client::io::AgentError;
-use crate::health::snapshot::{AgentEvent, HealthCondition, RenewalSuccess, Snapshot};
-use crate::health::text::rfc3339;
+use crate::health::snapshot::{HealthCondition, Snapshot};
+use crate::health::text::{BoundedText, rfc3339};
 use crate::kafka::node_id::NodeId;
-use crate::named_enum::NamedEnum;
 use crate::quorum::status::QuorumState;
+use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct AgentReport {
@@ -26,6 +26,9 @@ pub struct AgentReport {
 }
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// A failing renewal has two or three. A compromised agent could list thousands.
+const MAX_RENEWAL_ERRORS: usize = 16;
 
 /// Checks all agents. `known` has the findings of all other checks.
 pub fn evaluate(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
@@ -52,15 +55,15 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
     if let Some(node_id) = report.node_id.filter(|node_id| snapshot.node.node_id != *node_id) {
         let found = snapshot.node.node_id;
         let cause = format!("the agent belongs to node {found}; the settings have node {node_id} here");
-        findings.push(agent.critical("AgentNodeIdMismatch", cause).with_next(NextCommand::Explain));
+        findings.push(agent.critical(Reason::AgentNodeIdMismatch, cause).with_next(NextCommand::Explain));
     }
     if snapshot.agent.version.as_str() != VERSION {
         let cause = format!("the agent is kraftlet {}; this is kraftlet {VERSION}", snapshot.agent.version);
-        findings.push(agent.warning("AgentVersionMismatch", cause).with_next(NextCommand::Status));
+        findings.push(agent.warning(Reason::AgentVersionMismatch, cause).with_next(NextCommand::Status));
     }
     if let Err(error) = &report.liveness {
         let cause = "one of the agent's loops is stuck; the kubelet will restart its container";
-        let found = agent.critical("LoopStuck", cause).with_evidence(error_chain(error));
+        let found = agent.critical(Reason::LoopStuck, cause).with_evidence(error_chain(error));
         findings.push(found.with_next(NextCommand::Describe));
     }
     let expired = snapshot.channels.iter().filter_map(|channel| {
@@ -69,7 +72,7 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
     });
     let expired: Vec<String> = expired.collect();
     if !expired.is_empty() {
-        let found = agent.critical("LeafExpired", "the agent reports channels with an expired leaf");
+        let found = agent.critical(Reason::LeafExpired, "the agent reports channels with an expired leaf");
         findings.push(found.with_evidence_lines(expired).with_next(NextCommand::Status));
     }
     findings
@@ -79,49 +82,41 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
 fn evaluate_query_error(agent: &CheckedObject, error: &AgentError) -> DoctorFinding {
     let absent = "no agent is running: this node's certificates are not renewed, and its probes fail";
     let found = match error {
-        AgentError::Unreachable(source) if source.is_peer_absent() => agent.critical("AgentNotRunning", absent),
-        AgentError::NotRunning(_) | AgentError::PortNotListening { .. } => agent.critical("AgentNotRunning", absent),
+        AgentError::Unreachable(source) if source.is_peer_absent() => agent.critical(Reason::AgentNotRunning, absent),
+        AgentError::NotRunning(_) | AgentError::PortNotListening { .. } => {
+            agent.critical(Reason::AgentNotRunning, absent)
+        }
         AgentError::Unreachable(_) | AgentError::TimedOut { .. } | AgentError::NotForwarded { .. } => {
-            agent.unknown("AgentNotResponding", "the agent does not respond")
+            agent.unknown(Reason::AgentNotResponding, "the agent does not respond")
         }
         AgentError::NotAnAgent { .. }
         | AgentError::NotAuthenticated { .. }
         | AgentError::Refused { .. }
         | AgentError::Unreadable { .. } => {
             let cause = "the response is not from a kraftlet agent, or from one of another release";
-            return agent.unknown("AgentResponseInvalid", cause).with_evidence(error_chain(error));
+            return agent.unknown(Reason::AgentResponseInvalid, cause).with_evidence(error_chain(error));
         }
     };
     found.with_evidence(error_chain(error)).with_next(NextCommand::Describe)
 }
 
-/// The errors of failing renewals that are not conditions. A condition has only the last error: if a source cannot
-/// issue a leaf, the next errors are those of handshakes with the expired one.
-///
-/// Each event is reported once: a compromised agent could list hundreds of certificates with the same name.
+/// The errors of failing renewals that are not conditions, one for each reason. A condition has only the last error.
 fn renewal_errors(snapshot: &Snapshot) -> Vec<HealthCondition> {
     let mut errors: Vec<HealthCondition> = Vec::new();
-    for certificate in snapshot.certificates.iter().filter(|one| one.attempts > 0) {
-        let prefix = format!("certificate {}: ", certificate.name);
-        let is_result = |event: &&AgentEvent| {
-            event.message.as_str().starts_with(&prefix) && certificate.renewals_by_reason.contains_key(&event.reason)
-        };
-        let results = snapshot.events.iter().rev().filter(is_result);
-        // Errors before the last success do not count.
-        for event in results.take_while(|event| RenewalSuccess::from_name(event.reason.as_str()).is_none()) {
-            if errors.iter().any(|one| one.reason == event.reason && one.message == event.message) {
-                continue;
+    for certificate in &snapshot.certificates {
+        for error in certificate.errors.iter().rev() {
+            let is_reported = snapshot.conditions.iter().chain(&errors).any(|one| one.reason == error.reason);
+            if !is_reported && errors.len() < MAX_RENEWAL_ERRORS {
+                errors.push(HealthCondition {
+                    reason: error.reason.clone(),
+                    message: BoundedText::new(format_args!("certificate {}: {}", certificate.name, error.message)),
+                    since: error.ended_at,
+                    deadline: certificate.installed.as_ref().map_or(error.ended_at, |leaf| leaf.not_after),
+                    remedy: None,
+                });
             }
-            errors.push(HealthCondition {
-                reason: event.reason.clone(),
-                message: event.message.clone(),
-                since: event.at,
-                deadline: certificate.installed.as_ref().map_or(event.at, |leaf| leaf.not_after),
-                remedy: None,
-            });
         }
     }
-    errors.retain(|error| snapshot.conditions.iter().all(|one| one.reason != error.reason));
     errors
 }
 
@@ -156,8 +151,9 @@ mod tests {
     use super::*;
     use crate::doctor::checks::finding::DoctorSeverity;
     use crate::doctor::checks::next_command::DoctorLocation;
+    use crate::health::snapshot::RenewalOutcome;
     use crate::health::testing::{at, full_snapshot};
-    use crate::health::text::{BoundedText, ReasonText};
+    use crate::health::text::BoundedText;
 
     fn agent_report(pod: &str, change: impl FnOnce(&mut Snapshot)) -> AgentReport {
         let mut snapshot = full_snapshot();
@@ -234,16 +230,16 @@ mod tests {
     #[test]
     fn quorum_finding_replaces_quorum_conditions() {
         let mut condition = full_snapshot().conditions.first().unwrap().clone();
-        condition.reason = ReasonText::of("QuorumDegraded");
+        condition.reason = Reason::QuorumDegraded.into();
         let with = [agent_report("demo-0", |one| one.conditions.push(condition))];
         let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
-        let fresh = quorum.finding(DoctorSeverity::Outage, "QuorumMajorityLost", "");
+        let fresh = quorum.finding(DoctorSeverity::Outage, Reason::QuorumMajorityLost, "");
         check(&with, std::slice::from_ref(&fresh), &[]);
         let degraded = (DoctorSeverity::Warning, "QuorumDegraded", "demo-0: condition");
         check(&with, &[], &[degraded]);
         // Nothing is known that could replace the condition.
-        for reason in ["QuorumNotQueried", "QuorumUnknown"] {
-            let unknown = DoctorFinding { reason: ReasonText::of(reason), ..fresh.clone() };
+        for reason in [Reason::QuorumNotQueried, Reason::QuorumUnknown] {
+            let unknown = DoctorFinding { reason: reason.into(), ..fresh.clone() };
             check(&with, &[unknown], &[degraded]);
         }
     }
@@ -251,36 +247,37 @@ mod tests {
     #[test]
     fn all_errors_since_the_last_renewal_are_reported() {
         let condition = full_snapshot().conditions.first().unwrap().clone();
-        let report = |attempts| {
+        let report = |outcomes: &[Reason]| {
             agent_report("demo-0", |one| {
-                one.certificates[0].attempts = attempts;
-                for reason in ["SignerUnreachable", "LeafRenewed", "CaKeyMissing", "NewLeafHandshakeFailed"] {
-                    let reason = ReasonText::of(reason);
-                    one.certificates[0].renewals_by_reason.insert(reason.clone(), 1);
-                    let message = BoundedText::new("certificate node: x");
-                    one.events.push(AgentEvent { at: at(50), reason, message });
-                }
-                let reason = ReasonText::of("NewLeafHandshakeFailed");
+                record_renewals(one, outcomes);
+                let reason = Reason::NewLeafHandshakeFailed.into();
                 one.conditions.push(HealthCondition { reason, ..condition.clone() });
             })
         };
         let last = (DoctorSeverity::Warning, "NewLeafHandshakeFailed", "demo-0: condition");
-        check(&[report(0)], &[], &[last]);
-        check(&[report(2)], &[], &[last, (DoctorSeverity::Warning, "CaKeyMissing", "demo-0: condition")]);
+        let mut outcomes = vec![Reason::SignerUnreachable, Reason::LeafRenewed];
+        check(&[report(&outcomes)], &[], &[last]);
+        outcomes.push(Reason::CaKeyMissing);
+        // More retries than the snapshot has events.
+        outcomes.extend([Reason::NewLeafHandshakeFailed; 100]);
+        check(&[report(&outcomes)], &[], &[last, (DoctorSeverity::Warning, "CaKeyMissing", "demo-0: condition")]);
     }
 
     #[test]
     fn certificates_with_the_same_name_report_an_error_once() {
         let report = agent_report("demo-0", |one| {
-            for reason in ["LeafRenewed", "CaKeyMissing"] {
-                let reason = ReasonText::of(reason);
-                one.certificates[0].renewals_by_reason.insert(reason.clone(), 1);
-                one.events.push(AgentEvent { at: at(50), reason, message: BoundedText::new("certificate node: x") });
-            }
-            one.certificates[0].attempts = 1;
+            record_renewals(one, &[Reason::LeafRenewed, Reason::CaKeyMissing]);
             one.certificates = vec![one.certificates[0].clone(); 400];
         });
         check(&[report], &[], &[(DoctorSeverity::Warning, "CaKeyMissing", "demo-0: condition")]);
+    }
+
+    fn record_renewals(snapshot: &mut Snapshot, reasons: &[Reason]) {
+        let certificate = &mut snapshot.certificates[0];
+        for reason in reasons {
+            let last = certificate.last_renewal.clone().unwrap();
+            certificate.record_renewal(RenewalOutcome { reason: (*reason).into(), ..last });
+        }
     }
 
     #[test]

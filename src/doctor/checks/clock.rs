@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::health::text::rfc3339;
+use crate::reason::Reason;
 
 /// A query to the leader. Two times are by this machine's clock.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +51,12 @@ pub fn evaluate(pod: &str, leader: &str, sample: &ClockSample) -> Option<DoctorF
     let (own_at, leader_at, tolerance_ms) = (rfc3339(middle), rfc3339(sample.leader_at), tolerance.as_millis());
     let evidence = format!("this clock was at {own_at:.3}, the leader's at {leader_at:.3}, within {tolerance_ms} ms");
     let clock = CheckedObject::new(DoctorArea::Clock, format_args!("{pod}: clock"));
-    Some(clock.finding(severity, "ClockNotSynchronized", cause).with_evidence(evidence).with_next(NextCommand::Date))
+    Some(
+        clock
+            .finding(severity, Reason::ClockNotSynchronized, cause)
+            .with_evidence(evidence)
+            .with_next(NextCommand::Date),
+    )
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::health::log_dir_condition::MIN_FREE_BYTES;
+use crate::reason::Reason;
 use crate::storage::desired::DesiredStorage;
 use crate::storage::inspect::{LogDirStatus, StorageCheck};
 use crate::storage::observed::{DirectoryAccess, LogDirState, ObservedLogDir, ObservedStorage};
@@ -39,10 +40,10 @@ fn evaluate_log_dir(log_dir: &CheckedObject, mut check: StorageCheck<'_>, dir: &
     match check.inspect(dir) {
         Some(LogDirStatus::Unformatted) => {
             let cause = "the directory is not formatted: `kraftlet init` has not run here, or the disk was replaced";
-            vec![log_dir.critical("LogDirNotFormatted", cause)]
+            vec![log_dir.critical(Reason::LogDirNotFormatted, cause)]
         }
         Some(LogDirStatus::Failing(error)) => {
-            vec![log_dir.critical("LogDirFailing", format!("the disk fails: {error}"))]
+            vec![log_dir.critical(Reason::LogDirFailing, format!("the disk fails: {error}"))]
         }
         Some(LogDirStatus::Formatted(_)) | None => {
             // The doctor may run with other permissions than Kafka.
@@ -56,20 +57,21 @@ fn evaluate_log_dir(log_dir: &CheckedObject, mut check: StorageCheck<'_>, dir: &
 fn evaluate_free_space(log_dir: &CheckedObject, access: &DirectoryAccess, is_read_only: bool) -> Vec<DoctorFinding> {
     let mut findings = Vec::new();
     if is_read_only {
-        findings.push(log_dir.critical("DiskReadOnly", "the file system is read-only, probably after a disk error"));
+        findings
+            .push(log_dir.critical(Reason::DiskReadOnly, "the file system is read-only, probably after a disk error"));
     }
     let free = mebibytes(access.free_bytes);
     if access.free_bytes < MIN_FREE_BYTES {
         let cause = format!("the disk is full: {free} free; the next segment needs {}", mebibytes(MIN_FREE_BYTES));
-        findings.push(log_dir.critical("DiskFull", cause));
+        findings.push(log_dir.critical(Reason::DiskFull, cause));
     } else if access.free_bytes < LOW_FREE_BYTES {
         let cause = format!("the disk is nearly full: {free} free; want {}", mebibytes(LOW_FREE_BYTES));
-        findings.push(log_dir.warning("LogDirNearlyFull", cause));
+        findings.push(log_dir.warning(Reason::LogDirNearlyFull, cause));
     }
     if let Some(files) = access.free_files.filter(|files| *files < LOW_FREE_FILES) {
         let severity = if files == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
         let cause = format!("the file system has {files} free inodes; want {LOW_FREE_FILES}");
-        findings.push(log_dir.finding(severity, "DiskInodesLow", cause));
+        findings.push(log_dir.finding(severity, Reason::DiskInodesLow, cause));
     }
     findings
 }

@@ -10,6 +10,7 @@ use crate::doctor::checks::properties::CheckedFile;
 use crate::error_chain::error_chain;
 use crate::health::text::rfc3339;
 use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
 use crate::reload::engine::EngineState;
 
 /// The states that the engines of a node have reported; `None` if there is no report.
@@ -19,15 +20,14 @@ pub type EngineReport = Result<Option<Vec<EngineState>>, ReportedError>;
 pub fn evaluate_jar(pod: &str, path: &Path, found: &CheckedFile, image: Option<&FileContent>) -> Option<DoctorFinding> {
     let jar = CheckedObject::new(DoctorArea::Engine, format_args!("{pod}: {}", path.display()));
     let found = match found {
-        CheckedFile::Missing => {
-            jar.critical("EngineJarMissing", "the engine's jar is missing, and Kafka cannot start again without it")
-        }
+        CheckedFile::Missing => jar
+            .critical(Reason::EngineJarMissing, "the engine's jar is missing, and Kafka cannot start again without it"),
         CheckedFile::Unreadable(message) => {
-            jar.unknown("EngineJarUnreadable", format_args!("the engine's jar cannot be read: {message}"))
+            jar.unknown(Reason::EngineJarUnreadable, format_args!("the engine's jar cannot be read: {message}"))
         }
         CheckedFile::Present { content, .. } if image.is_some_and(|image| image != content) => {
             let cause = "the engine's jar belongs to another kraftlet release: a restart of the pod is pending";
-            jar.warning("EngineJarMismatch", cause)
+            jar.warning(Reason::EngineJarMismatch, cause)
         }
         CheckedFile::Present { .. } => return None,
     };
@@ -47,7 +47,7 @@ pub fn evaluate_loaded(
         Ok(None) => {
             let cause = "Kafka is running without a report of its engines: the jar is not on the class path, or Kafka \
                          cannot write there";
-            return vec![all_engines.critical("EngineReportMissing", cause).with_next(NextCommand::Explain)];
+            return vec![all_engines.critical(Reason::EngineReportMissing, cause).with_next(NextCommand::Explain)];
         }
         Err(error) => {
             let cause = format!("the engine's report cannot be read: {}", error_chain(error));
@@ -60,7 +60,7 @@ pub fn evaluate_loaded(
         let states: Vec<_> = states.iter().filter(|state| state.listener.eq_ignore_ascii_case(listener)).collect();
         if states.is_empty() {
             let cause = "Kafka is running, but this engine has not reported since the start";
-            findings.push(engine.critical("EngineReportMissing", cause).with_next(NextCommand::Status));
+            findings.push(engine.critical(Reason::EngineReportMissing, cause).with_next(NextCommand::Status));
         }
         for state in states.into_iter().filter(|state| !state.has_loaded(bundle)) {
             let loaded = state.leaf.map_or_else(|| "none".to_owned(), |leaf| leaf.short());
@@ -68,11 +68,10 @@ pub fn evaluate_loaded(
             let found = match &state.error {
                 Some(error) => {
                     let cause = format!("it rejects the installed files and keeps its old ones: {error}");
-                    engine.critical("EngineStoresRejected", cause)
+                    engine.critical(Reason::EngineStoresRejected, cause)
                 }
-                None => {
-                    engine.warning("EngineStoresOutdated", "it has not loaded the installed leaf and trust anchors")
-                }
+                None => engine
+                    .warning(Reason::EngineStoresOutdated, "it has not loaded the installed leaf and trust anchors"),
             };
             let evidence = format!("it loaded leaf {loaded} at {at:.0}; leaf {leaf} is installed");
             findings.push(found.with_evidence(evidence).with_next(NextCommand::Renew));
@@ -134,7 +133,7 @@ mod tests {
             (here(vec![state("client", new, old, None)]), vec!["EngineStoresOutdated"]),
             (here(vec![state("client", old, trust, Some("no key"))]), vec!["EngineStoresRejected"]),
             (Ok(None), vec!["EngineReportMissing"]),
-            (Err(ReportedError::new("EngineReportInvalid", "line 1")), vec!["EngineReportInvalid"]),
+            (Err(ReportedError::new(Reason::EngineReportInvalid, "line 1")), vec!["EngineReportInvalid"]),
         ] {
             let found = evaluate_loaded("demo-0", &installed, &report);
             let got: Vec<&str> = found.iter().map(|one| one.reason.as_str()).collect();

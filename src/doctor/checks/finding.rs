@@ -164,11 +164,12 @@ impl DoctorFinding {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::reason::Reason;
 
     #[test]
     fn evidence_is_limited_and_counts_omitted_lines() {
         let finding = CheckedObject::new(DoctorArea::Kafka, "a")
-            .critical("Reason", "cause")
+            .critical(Reason::KafkaNotRunning, "cause")
             .with_evidence("first")
             .with_evidence_lines(0..20);
         assert_eq!(finding.evidence.len(), DoctorFinding::MAX_EVIDENCE);

@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity};
 use crate::inject::kafka_container::{list, object_name, text};
 use crate::pki::chain;
+use crate::reason::Reason;
 
 /// The signer's ValidatingAdmissionPolicy needs 1.30.
 const MIN_KUBERNETES_MINOR: u32 = 30;
@@ -29,8 +30,8 @@ pub fn kubernetes_version(version: &Value) -> Option<DoctorFinding> {
     let (kubernetes, found) = (object("Kubernetes"), text(version, "gitVersion").unwrap_or("unknown"));
     let cause = format!("its version is {found}; want 1.{MIN_KUBERNETES_MINOR} or newer");
     match minor.parse::<u32>() {
-        Ok(minor) => (minor < MIN_KUBERNETES_MINOR).then(|| kubernetes.critical("KubernetesUnsupported", cause)),
-        Err(_) => Some(kubernetes.unknown("KubernetesUnsupported", cause)),
+        Ok(minor) => (minor < MIN_KUBERNETES_MINOR).then(|| kubernetes.critical(Reason::KubernetesUnsupported, cause)),
+        Err(_) => Some(kubernetes.unknown(Reason::KubernetesUnsupported, cause)),
     }
 }
 
@@ -42,7 +43,7 @@ pub fn replicas(deployment: &Value) -> Option<DoctorFinding> {
     let failed = conditions.filter(|one| text(one, "status") == Some("False") || text(one, "type") == Some(FAILURE));
     let cause = format!("{available} of {wanted} replicas are available");
     let finding = object(format_args!("Deployment {}", object_name(deployment)));
-    let finding = finding.finding(severity, "ReplicasUnavailable", cause);
+    let finding = finding.finding(severity, Reason::ReplicasUnavailable, cause);
     (available < wanted).then(|| finding.with_evidence_lines(failed.filter_map(|one| text(one, "message"))))
 }
 
@@ -58,7 +59,7 @@ pub fn images(deployments: &[Value]) -> Option<DoctorFinding> {
         images.extend(variable.and_then(|one| text(one, "value")).map(|image| ("injected containers", image)));
     }
     let different: BTreeSet<&str> = images.iter().map(|(_, image)| *image).collect();
-    let finding = object("images").warning("ImagesMismatch", "kraftlet's components have different images");
+    let finding = object("images").warning(Reason::ImagesMismatch, "kraftlet's components have different images");
     let evidence = images.iter().map(|(component, image)| format!("{component}: {image}"));
     (different.len() > 1).then(|| finding.with_evidence_lines(evidence))
 }
@@ -71,7 +72,7 @@ pub fn ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> 
     };
     let finding = |webhook: &Value| {
         let webhook = object(format_args!("webhook {}", text(webhook, "name").unwrap_or_default()));
-        webhook.critical("CaBundleInvalid", "the caBundle has no CA that is valid now")
+        webhook.critical(Reason::CaBundleInvalid, "the caBundle has no CA that is valid now")
     };
     list(Some(configuration), "webhooks").iter().filter(has_no_ca).map(finding).collect()
 }
@@ -80,7 +81,7 @@ pub fn ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> 
 pub fn signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let pem = config_map.pointer("/data/ca.crt").and_then(Value::as_str).unwrap_or_default();
     let cause = "it has published no CA that is valid now, so pods cannot verify it";
-    (!has_valid_ca(pem.as_bytes(), now)).then(|| object("signer").critical("SignerCaMissing", cause))
+    (!has_valid_ca(pem.as_bytes(), now)).then(|| object("signer").critical(Reason::SignerCaMissing, cause))
 }
 
 /// `lease` is null if it does not exist. Its time is from the clock of the leader, which also dates the certificates.
@@ -88,16 +89,18 @@ pub fn signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let (signer, field) = (object("signer"), |name| lease.get("spec").and_then(|spec| text(spec, name)));
     let renewed_at = field("renewTime").and_then(|time| time.parse::<Timestamp>().ok());
     let Some((leader, renewed_at)) = field("holderIdentity").filter(|name| !name.is_empty()).zip(renewed_at) else {
-        return Some(signer.critical("SignerLeaderMissing", "no replica is the leader, so none issues certificates"));
+        return Some(
+            signer.critical(Reason::SignerLeaderMissing, "no replica is the leader, so none issues certificates"),
+        );
     };
     match now.duration_since(renewed_at.into()) {
         Ok(age) if age > MAX_LEASE_AGE => {
             let cause = format!("{leader} renewed its Lease {} s ago, or its clock is behind", age.as_secs());
-            Some(signer.critical("SignerLeaderMissing", cause))
+            Some(signer.critical(Reason::SignerLeaderMissing, cause))
         }
         Err(ahead) if ahead.duration() > MAX_LEASE_AGE => {
             let cause = format!("the clock of {leader} is {} s ahead of the API server's", ahead.duration().as_secs());
-            Some(signer.warning("ClockNotSynchronized", cause))
+            Some(signer.warning(Reason::ClockNotSynchronized, cause))
         }
         Ok(_) | Err(_) => None,
     }

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::stores::describe_leaf;
 use crate::pki::certificate::{Certificate, Fingerprint};
+use crate::reason::Reason;
 use crate::reload::verify::{HandshakeOutcome, ListenerHandshake};
 
 /// The result of one handshake, with a listener of another node or of the same one.
@@ -41,14 +42,14 @@ enum ListenerFinding {
 }
 
 /// A failed handshake, with what failed and a message.
-type FailedHandshake<'a> = (&'a HandshakeResult, ListenerFinding, String);
+type HandshakeFinding<'a> = (&'a HandshakeResult, ListenerFinding, String);
 
 /// Handshakes with the same cause, each with a message. The key has the affected pod, and whether that is the pod that
 /// made the handshakes. Each group results in one finding.
 type HandshakeGroups<'a> = BTreeMap<(&'a str, ListenerFinding, bool), Vec<(&'a HandshakeResult, &'a str)>>;
 
 pub fn evaluate(all: &[HandshakeResult], now: SystemTime) -> Vec<DoctorFinding> {
-    let failed: Vec<FailedHandshake<'_>> = all.iter().filter_map(|one| failure(one, now)).collect();
+    let failed: Vec<HandshakeFinding<'_>> = all.iter().filter_map(|one| failure(one, now)).collect();
     let mut groups = HandshakeGroups::new();
     for (one, kind, message) in &failed {
         let is_rejection = matches!(kind, ListenerFinding::LeafInvalid | ListenerFinding::ClientRejected);
@@ -77,7 +78,7 @@ fn has_responded(one: &HandshakeResult) -> bool {
     !matches!(one.observation.outcome, ConnectionRefused(_) | Unreachable(_) | TimedOut(_))
 }
 
-fn failure(one: &HandshakeResult, now: SystemTime) -> Option<FailedHandshake<'_>> {
+fn failure(one: &HandshakeResult, now: SystemTime) -> Option<HandshakeFinding<'_>> {
     let (kind, message) = match &one.observation.outcome {
         HandshakeOutcome::ConnectionRefused(message) => (ListenerFinding::ConnectionRefused, message),
         HandshakeOutcome::TimedOut(message) => (ListenerFinding::NoResponse, message),
@@ -101,7 +102,7 @@ fn failure(one: &HandshakeResult, now: SystemTime) -> Option<FailedHandshake<'_>
 }
 
 /// Whether handshakes of this kind fail between the client and more nodes than between the listener's node and clients.
-fn is_caused_by_client(one: &HandshakeResult, kind: ListenerFinding, failed: &[FailedHandshake<'_>]) -> bool {
+fn is_caused_by_client(one: &HandshakeResult, kind: ListenerFinding, failed: &[HandshakeFinding<'_>]) -> bool {
     let same_kind = || failed.iter().filter(|(_, other, _)| *other == kind).map(|(other, _, _)| *other);
     let nodes = same_kind().filter(|other| other.client_pod == one.client_pod).map(|other| &other.pod);
     let clients = same_kind().filter(|other| other.pod == one.pod).map(|other| &other.client_pod);
@@ -143,40 +144,42 @@ fn group_finding(
 }
 
 impl ListenerFinding {
-    fn reason_and_cause(self, is_client_fault: bool, is_whole_node: bool) -> (&'static str, &'static str) {
+    fn reason_and_cause(self, is_client_fault: bool, is_whole_node: bool) -> (Reason, &'static str) {
         match self {
             Self::ConnectionRefused if is_whole_node => {
-                ("KafkaNotRunning", "Kafka is not running: all its listeners refuse connections")
+                (Reason::KafkaNotRunning, "Kafka is not running: all its listeners refuse connections")
             }
             Self::ConnectionRefused => {
-                ("ListenerUnreachable", "the listener refuses connections, but others of the node accept them")
+                (Reason::ListenerUnreachable, "the listener refuses connections, but others of the node accept them")
             }
             Self::NoResponse if is_whole_node => (
-                "KafkaNotResponding",
+                Reason::KafkaNotResponding,
                 "Kafka does not respond on any listener: the process hangs, or the network drops its packets",
             ),
             Self::NoResponse => {
-                ("ListenerNotResponding", "the listener does not respond in time, but others of the node do")
+                (Reason::ListenerNotResponding, "the listener does not respond in time, but others of the node do")
             }
-            Self::Unreachable => ("ListenerUnreachable", "the listener is unreachable, or closes the connection"),
+            Self::Unreachable => (Reason::ListenerUnreachable, "the listener is unreachable, or closes the connection"),
             Self::NoLeafPresented => (
-                "LeafNotPresented",
+                Reason::LeafNotPresented,
                 "the listener aborts the handshake without presenting a leaf: it has no usable certificate",
             ),
-            Self::LeafExpired => ("LeafExpired", "the presented leaf has expired"),
+            Self::LeafExpired => (Reason::LeafExpired, "the presented leaf has expired"),
             Self::LeafNotYetValid => (
-                "LeafNotYetValid",
+                Reason::LeafNotYetValid,
                 "the presented leaf is not valid yet: this machine's clock is behind, or the issuer's is ahead",
             ),
-            Self::LeafInvalid if !is_client_fault => ("LeafInvalid", "the presented leaf is not valid for its peers"),
+            Self::LeafInvalid if !is_client_fault => {
+                (Reason::LeafInvalid, "the presented leaf is not valid for its peers")
+            }
             Self::ClientRejected if is_client_fault => {
-                ("LeafRejected", "its peers reject the leaf that it presents as a client")
+                (Reason::LeafRejected, "its peers reject the leaf that it presents as a client")
             }
             Self::LeafInvalid | Self::ClientRejected => {
-                ("TruststoreMismatch", "the node rejects leaves that other nodes accept: its truststore differs")
+                (Reason::TruststoreMismatch, "the node rejects leaves that other nodes accept: its truststore differs")
             }
             Self::OldLeafPresented => {
-                ("LeafOutdated", "the presented leaf is not the installed one: Kafka has not reloaded")
+                (Reason::LeafOutdated, "the presented leaf is not the installed one: Kafka has not reloaded")
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The checks of `kraftlet doctor`. Each module evaluates a part of the observation and returns findings.
 
 pub mod finding;
+pub mod fault_stage;
 pub mod report;
 pub mod next_command;
 pub mod properties;

@@ -10,6 +10,7 @@ use crate::health::probe;
 use crate::health::snapshot::{NodeInfo, Snapshot};
 use crate::health::text::BoundedText;
 use crate::kubernetes::error::ApiError;
+use crate::reason::Reason;
 
 /// Checks all pods. `not_ready` has the pods that are not ready, each with the reason, and `missing` a message for each
 /// StatefulSet with too few pods. That the permission to read StatefulSets is missing is no finding.
@@ -29,20 +30,22 @@ pub fn evaluate(
     }
     for message in missing.iter().flatten() {
         let cause = "it has fewer pods than replicas; its Events show why none is created";
-        let found = stateful_set.critical("PodsMissing", cause).with_evidence(message);
+        let found = stateful_set.critical(Reason::PodsMissing, cause).with_evidence(message);
         findings.push(found.with_next(NextCommand::Events));
     }
     for (pod, message) in not_ready {
         let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == *pod);
         let failed = snapshot.map(|snapshot| failed_checks(snapshot, now)).unwrap_or_default();
-        let found = CheckedObject::new(DoctorArea::Kafka, format_args!("{pod}: pod")).critical("PodNotReady", message);
+        let found =
+            CheckedObject::new(DoctorArea::Kafka, format_args!("{pod}: pod")).critical(Reason::PodNotReady, message);
         findings.push(found.with_evidence_lines(failed).with_next(NextCommand::Describe));
     }
     // Pods with the same node id replace each other in the quorum.
     for (node_id, pods) in group_pods(snapshots, |node| Some(node.node_id)) {
         if pods.len() > 1 {
             let cause = format!("these pods have the same node id {node_id}; want one pod for each node id");
-            let found = CheckedObject::new(DoctorArea::Quorum, pods.join(", ")).critical("NodeIdDuplicate", cause);
+            let found =
+                CheckedObject::new(DoctorArea::Quorum, pods.join(", ")).critical(Reason::NodeIdDuplicate, cause);
             findings.push(found.with_next(NextCommand::Status));
         }
     }
@@ -70,7 +73,7 @@ fn group_pods<'a, K: Ord>(snapshots: &[&'a Snapshot], key: fn(&NodeInfo) -> Opti
 fn different_cluster_ids(snapshots: &[&Snapshot]) -> Option<DoctorFinding> {
     let ids = group_pods(snapshots, |node| node.cluster_id.clone());
     let cause = "the pods have different cluster ids, so they cannot form one cluster";
-    let found = CheckedObject::new(DoctorArea::Quorum, "cluster id").critical("ClusterIdMismatch", cause);
+    let found = CheckedObject::new(DoctorArea::Quorum, "cluster id").critical(Reason::ClusterIdMismatch, cause);
     let evidence = ids.iter().map(|(id, pods)| format!("{id}: {}", pods.join(", ")));
     (ids.len() > 1).then(|| found.with_evidence_lines(evidence).with_next(NextCommand::Status))
 }

@@ -8,6 +8,7 @@ use crate::cluster::property_line::PropertyDifference;
 use crate::disk::step::FileContent;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::kafka::properties;
+use crate::reason::Reason;
 
 /// The result of reading a file. `Debug` does not print the content.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,11 +46,11 @@ pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
     let (content, mode) = match &file.found {
         CheckedFile::Missing => {
             let cause = "the file is missing: `kraftlet init` has not run here, or the folder was emptied";
-            return vec![checked.critical("PropertiesMissing", cause).with_next(NextCommand::Explain)];
+            return vec![checked.critical(Reason::PropertiesMissing, cause).with_next(NextCommand::Explain)];
         }
         CheckedFile::Unreadable(message) => {
             let cause = format!("the file cannot be read: {message}");
-            return vec![checked.unknown("PropertiesUnreadable", cause).with_next(NextCommand::Explain)];
+            return vec![checked.unknown(Reason::PropertiesUnreadable, cause).with_next(NextCommand::Explain)];
         }
         CheckedFile::Present { content, mode } => (content, *mode),
     };
@@ -58,7 +59,7 @@ pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
         Ok(current) => current,
         Err(error) => {
             let cause = format!("the next start of Kafka fails, because the file is invalid: {error}");
-            findings.push(checked.critical("PropertiesInvalid", cause).with_next(NextCommand::Explain));
+            findings.push(checked.critical(Reason::PropertiesInvalid, cause).with_next(NextCommand::Explain));
             return findings;
         }
     };
@@ -70,7 +71,7 @@ pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
     let without_engine: Vec<&String> = differences.iter().filter(is_engine_added).map(|one| &one.key).collect();
     if !without_engine.is_empty() {
         let cause = "Kafka was started without kraftlet's engine, so these channels keep their leaf until a restart";
-        let found = checked.warning("EngineNotConfigured", cause).with_evidence_lines(without_engine);
+        let found = checked.warning(Reason::EngineNotConfigured, cause).with_evidence_lines(without_engine);
         findings.push(found.with_next(NextCommand::Explain));
     }
     let lines = differences.iter().map(|PropertyDifference { key, before, after }| {
@@ -88,8 +89,8 @@ pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
 }
 
 /// The reason for properties that differ from those that `init` would write. Some differences keep Kafka from working.
-pub fn difference_reason<'a>(mut keys: impl Iterator<Item = &'a str>) -> &'static str {
-    if keys.any(|key| IDENTITY_KEYS.contains(&key)) { "PropertiesMismatch" } else { "RestartPending" }
+pub fn difference_reason<'a>(mut keys: impl Iterator<Item = &'a str>) -> Reason {
+    if keys.any(|key| IDENTITY_KEYS.contains(&key)) { Reason::PropertiesMismatch } else { Reason::RestartPending }
 }
 
 /// The finding if all users have a permission for a file with a key or a password.
@@ -97,7 +98,7 @@ pub fn exposed_secret(file: impl fmt::Display, mode: u32) -> Option<DoctorFindin
     let is_accessible_by_others = mode & 0o007 != 0;
     is_accessible_by_others.then(|| {
         CheckedObject::new(DoctorArea::Files, file)
-            .critical("SecretFileExposed", "the file holds a secret, and all users can read it")
+            .critical(Reason::SecretFileExposed, "the file holds a secret, and all users can read it")
             .with_evidence(format_args!("mode {:04o}; want no permission for others", mode & 0o7777))
     })
 }
@@ -149,7 +150,7 @@ mod tests {
             (["num.io.threads", "controller.quorum.voters"], "PropertiesMismatch"),
             (["num.io.threads", "listeners.max"], "RestartPending"),
         ] {
-            assert_eq!(difference_reason(keys.into_iter()), want);
+            assert_eq!(difference_reason(keys.into_iter()).name(), want);
         }
     }
 

@@ -14,11 +14,12 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, D
 use crate::health::text::ReasonText;
 use crate::named_enum::NamedEnum;
 use crate::quorum::evaluator::QuorumEvaluator;
-use crate::quorum::history::ControllerRejection;
+use crate::quorum::history::RejectingController;
 use crate::quorum::observation::ListenerState;
 use crate::quorum::quorum_state::describe_voter;
 use crate::quorum::status::{ControllerEvaluation, ControllerStatus, QuorumState};
 use crate::quorum::voters::majority;
+use crate::reason::Reason;
 
 /// Whether a further observation would add nothing. `first` is the high watermark of the first response, `elapsed` the
 /// time since the first observation.
@@ -34,10 +35,9 @@ pub fn is_observation_complete(observer: &QuorumEvaluator, first: Option<i64>, e
     has_failed || has_advanced || is_idle || elapsed > config.wedged_after()
 }
 
-/// The state of the quorum that a finding or an agent's condition reports; `None` if it is about something else. The
-/// reason is `Quorum` and the name of the state.
+/// The state of the quorum that a finding or an agent's condition reports; `None` if it is about something else.
 pub fn reported_state(reason: &ReasonText) -> Option<QuorumState> {
-    reason.as_str().strip_prefix("Quorum").and_then(QuorumState::from_name)
+    QuorumState::ALL.iter().copied().find(|state| *reason == state.reason())
 }
 
 /// The finding about the quorum; `None` if it is healthy.
@@ -51,18 +51,14 @@ pub fn evaluate(observer: &QuorumEvaluator) -> Option<DoctorFinding> {
     // Regardless of the state at the first observation.
     let is_lost = quorum.state != QuorumState::Forming && is_majority_down(observer);
     let state = if is_lost { QuorumState::MajorityLost } else { quorum.state };
-    let (severity, reason) = match state {
-        QuorumState::Forming => (DoctorSeverity::Critical, "QuorumForming"),
+    let (severity, reported) = match state {
         // The leader was lost during the observation, which may end before the election does.
-        QuorumState::Healthy if history.leaderless_since.is_some() => (DoctorSeverity::Unknown, "QuorumUnknown"),
+        QuorumState::Healthy if history.leaderless_since.is_some() => (DoctorSeverity::Unknown, QuorumState::Unknown),
         QuorumState::Healthy => return None,
-        QuorumState::Degraded => (DoctorSeverity::Critical, "QuorumDegraded"),
-        QuorumState::Unstable => (DoctorSeverity::Critical, "QuorumUnstable"),
-        QuorumState::MajorityLost => (DoctorSeverity::Outage, "QuorumMajorityLost"),
-        QuorumState::Leaderless if is_leader_hidden => (DoctorSeverity::Unknown, "QuorumUnknown"),
-        QuorumState::Leaderless => (DoctorSeverity::Outage, "QuorumLeaderless"),
-        QuorumState::Wedged => (DoctorSeverity::Outage, "QuorumWedged"),
-        QuorumState::Unknown => (DoctorSeverity::Unknown, "QuorumUnknown"),
+        QuorumState::Leaderless if is_leader_hidden => (DoctorSeverity::Unknown, QuorumState::Unknown),
+        QuorumState::Unknown => (DoctorSeverity::Unknown, state),
+        QuorumState::Forming | QuorumState::Degraded | QuorumState::Unstable => (DoctorSeverity::Critical, state),
+        QuorumState::MajorityLost | QuorumState::Leaderless | QuorumState::Wedged => (DoctorSeverity::Outage, state),
     };
     let voters = history.voter_count(config);
     let counts = format!("of {voters} voters {}, and {} are needed", reachability.message(), majority(voters));
@@ -73,7 +69,7 @@ pub fn evaluate(observer: &QuorumEvaluator) -> Option<DoctorFinding> {
     } else {
         quorum.message.clone()
     };
-    let found = CheckedObject::new(DoctorArea::Quorum, "controller quorum").finding(severity, reason, cause);
+    let found = CheckedObject::new(DoctorArea::Quorum, "controller quorum").finding(severity, reported.reason(), cause);
     Some(found.with_evidence_lines(quorum.voters.iter().map(describe_voter)).with_next(NextCommand::Status))
 }
 
@@ -87,27 +83,18 @@ fn is_majority_down(observer: &QuorumEvaluator) -> bool {
 
 /// The finding about one controller, as the leader reports it; `None` if its state is good or unknown.
 pub fn evaluate_controller(pod: &str, member: &ControllerEvaluation) -> Option<DoctorFinding> {
-    let (severity, reason) = match member.status {
-        ControllerStatus::Leader
-        | ControllerStatus::CaughtUp
-        | ControllerStatus::Observer
-        | ControllerStatus::Unknown => return None,
-        ControllerStatus::Behind => (DoctorSeverity::Warning, "ControllerBehind"),
-        ControllerStatus::Silent => (DoctorSeverity::Critical, "ControllerNotFetching"),
-        ControllerStatus::Wedged => (DoctorSeverity::Critical, "ControllerWedged"),
-        ControllerStatus::NotAVoter => (DoctorSeverity::Critical, "ControllerNotVoter"),
-        ControllerStatus::LostIdentity => (DoctorSeverity::Critical, "ControllerDirectoryIdMismatch"),
-        ControllerStatus::Unseen => (DoctorSeverity::Critical, "ControllerNotListed"),
-    };
+    let reason = member.status.reason()?;
+    let severity =
+        if member.status == ControllerStatus::Behind { DoctorSeverity::Warning } else { DoctorSeverity::Critical };
     let controller = CheckedObject::new(DoctorArea::Quorum, format_args!("{pod}: controller"));
     Some(controller.finding(severity, reason, &member.message).with_next(NextCommand::Describe))
 }
 
 /// The finding about a controller that rejects queries of `pod`. If a leader responds, this is only a warning.
-pub fn evaluate_rejection(pod: &str, rejection: &ControllerRejection, has_leader: bool) -> DoctorFinding {
+pub fn evaluate_rejection(pod: &str, rejection: &RejectingController, has_leader: bool) -> DoctorFinding {
     let severity = if has_leader { DoctorSeverity::Warning } else { DoctorSeverity::Unknown };
     CheckedObject::new(DoctorArea::Quorum, format_args!("{pod}: query to controller {}", rejection.name))
-        .finding(severity, "ControllerRequestRejected", &rejection.message)
+        .finding(severity, Reason::ControllerRequestRejected, &rejection.message)
         .with_next(NextCommand::Status)
 }
 

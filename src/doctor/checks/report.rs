@@ -1,13 +1,15 @@
 //! The result of all checks, reduced to the causes.
 //!
 //! One fault has many consequences: without its disk a node has no Kafka, and without its nodes the quorum has no
-//! leader. `CHAINS` is the table of what explains what. It has reasons, because the conditions of agents have no type.
+//! leader. [`CHAINS`] is the table of what explains what.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::doctor::checks::finding::{DoctorArea, DoctorFinding, DoctorSeverity};
+use crate::doctor::checks::fault_stage::{CHAINS, FaultStage};
+use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::health::text::{BoundedText, ReasonText};
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DoctorReport {
@@ -18,14 +20,6 @@ pub struct DoctorReport {
     pub unchecked: Vec<BoundedText>,
 }
 
-/// Findings with the same causes and the same consequences.
-#[derive(Clone, Copy)]
-enum Stage {
-    Area(DoctorArea),
-    /// The first words of reasons.
-    Reasons(&'static [&'static str]),
-}
-
 /// A finding, and what decides which others it explains. A cluster of 1000 nodes has thousands to compare.
 struct StagedFinding<'a> {
     finding: &'a DoctorFinding,
@@ -33,43 +27,6 @@ struct StagedFinding<'a> {
     /// Its stage in each of `CHAINS`.
     stages: [Option<usize>; CHAINS.len()],
     is_of_cluster: bool,
-}
-
-/// Each chain leads from causes to consequences. A finding explains those of all later stages about the same pod, and
-/// those of `CLUSTER` about any pod.
-const CHAINS: [&[Stage]; 3] = [
-    &[DISK, FILES, DOWN, ISOLATED, NOT_READY, ABSENT, CLUSTER],
-    &[DISK, FILES, DOWN, NOT_READY, AGENT],
-    &[RENEWAL, CERTIFICATES, ENGINE, LEAF, DOWN, ISOLATED, NOT_READY, ABSENT, CLUSTER],
-];
-
-const DISK: Stage = Stage::Area(DoctorArea::Disk);
-/// `init` writes these files, unless it refuses the disk. Kafka does not start without them.
-const FILES: Stage = Stage::Reasons(&["EngineJarMissing", "Properties", "StoreMissing"]);
-const RENEWAL: Stage = Stage::Area(DoctorArea::Renewal);
-const CERTIFICATES: Stage = Stage::Area(DoctorArea::Certificates);
-/// Kafka has not loaded the installed certificate.
-const ENGINE: Stage = Stage::Reasons(&["EngineNotConfigured", "EngineStoresOutdated", "EngineStoresRejected"]);
-/// Kafka and its peers do not accept each other's certificates.
-const LEAF: Stage = Stage::Reasons(&["Leaf", "NewLeafHandshakeFailed", "TruststoreMismatch"]);
-const DOWN: Stage = Stage::Reasons(&["KafkaNotResponding", "KafkaNotRunning"]);
-/// Kafka runs, but cannot work with its peers.
-const ISOLATED: Stage = Stage::Reasons(&["BrokerFrozen", "ClusterIdMismatch", "ControllerWedged", "NodeIdDuplicate"]);
-const NOT_READY: Stage = Stage::Reasons(&["PodNotReady"]);
-/// The cluster, or the agent, has to do without this Kafka.
-const ABSENT: Stage =
-    Stage::Reasons(&["Broker", "Controller", "EngineReportMissing", "Listener", "PeerUnreachable", "PodsMissing"]);
-const CLUSTER: Stage =
-    Stage::Reasons(&["ControllerRequestRejected", "OtherReplicasNotInSync", "PartitionsUnderMinIsr", "Quorum"]);
-const AGENT: Stage = Stage::Reasons(&["AgentNotResponding", "AgentNotRunning"]);
-
-impl Stage {
-    fn has(self, finding: &DoctorFinding) -> bool {
-        match self {
-            Self::Area(area) => finding.area == area,
-            Self::Reasons(words) => words.iter().any(|word| finding.reason.as_str().starts_with(*word)),
-        }
-    }
 }
 
 impl DoctorReport {
@@ -124,9 +81,11 @@ fn first_cause<'a>(one: &StagedFinding<'a>, all: &[StagedFinding<'a>]) -> &'a Do
 
 impl<'a> StagedFinding<'a> {
     fn new(finding: &'a DoctorFinding) -> Self {
-        // The last stage that fits: the reason says more than the area.
-        let stages = CHAINS.map(|chain| chain.iter().rposition(|stage| stage.has(finding)));
-        Self { finding, pod: finding.pod(), stages, is_of_cluster: CLUSTER.has(finding) }
+        let of_reason = finding.reason.known().and_then(FaultStage::of_reason);
+        let own = [of_reason, FaultStage::of_area(finding.area)];
+        // The last stage that fits, because the reason is more specific than the area.
+        let stages = CHAINS.map(|chain| chain.iter().rposition(|stage| own.contains(&Some(*stage))));
+        Self { finding, pod: finding.pod(), stages, is_of_cluster: of_reason == Some(FaultStage::Cluster) }
     }
 
     fn explains(&self, other: &StagedFinding<'_>) -> bool {
@@ -135,7 +94,7 @@ impl<'a> StagedFinding<'a> {
         // What will fail later does not explain what fails now. But a changed file is only a warning until its node
         // fails.
         let is_severe = self.finding.severity <= other.finding.severity.max(DoctorSeverity::Critical)
-            || is_same_pod && self.finding.reason.as_str() == "PropertiesMismatch";
+            || is_same_pod && self.finding.reason == Reason::PropertiesMismatch;
         let is_in_order = |stages| matches!(stages, (Some(cause), Some(other)) if cause < other);
         is_near && is_severe && self.stages.into_iter().zip(other.stages).any(is_in_order)
     }
@@ -170,7 +129,7 @@ fn fold(reason: &ReasonText, group: &[&DoctorFinding]) -> Option<DoctorFinding> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::checks::finding::CheckedObject;
+    use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
     use crate::named_enum::NamedEnum;
 
     fn report(lines: &[&str]) -> DoctorReport {
@@ -344,7 +303,8 @@ mod tests {
     fn consequences_are_evidence_with_their_reason() {
         let mut report = report(&["critical kafka KafkaNotRunning demo-1: Kafka"]);
         let finding = |pod: &str, reason: &'static str, cause: &str| {
-            CheckedObject::new(DoctorArea::Agent, format_args!("{pod}: x")).critical(reason, cause)
+            CheckedObject::new(DoctorArea::Agent, format_args!("{pod}: x"))
+                .critical(reason.parse::<ReasonText>().unwrap(), cause)
         };
         report.add_check([
             finding("demo-0", "PartitionsUnderMinIsr", "7 partitions").with_evidence("not shown"),

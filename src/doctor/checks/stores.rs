@@ -14,6 +14,7 @@ use crate::error_chain::error_chain;
 use crate::health::text::rfc3339;
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
+use crate::reason::Reason;
 
 pub struct CheckedStores {
     pub name: String,
@@ -42,10 +43,12 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
         match found {
             CheckedFile::Missing => {
                 let cause = format!("{path} is missing, and Kafka cannot start without it");
-                findings.push(certificate.critical("StoreMissing", cause).with_next(NextCommand::Explain));
+                findings.push(certificate.critical(Reason::StoreMissing, cause).with_next(NextCommand::Explain));
             }
             CheckedFile::Unreadable(message) => {
-                findings.push(certificate.unknown("StoreUnreadable", format_args!("{path} cannot be read: {message}")));
+                findings.push(
+                    certificate.unknown(Reason::StoreUnreadable, format_args!("{path} cannot be read: {message}")),
+                );
             }
             CheckedFile::Present { .. } => {}
         }
@@ -58,7 +61,7 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
         if files.iter().all(|(_, found)| matches!(found, CheckedFile::Present { .. })) {
             let path = if stores.is_truststore_valid { keystore } else { truststore };
             let cause = format!("{} has no usable content, and Kafka cannot start with it", path.display());
-            findings.push(certificate.critical("StoreInvalid", cause).with_next(NextCommand::Renew));
+            findings.push(certificate.critical(Reason::StoreInvalid, cause).with_next(NextCommand::Renew));
         }
         return findings;
     };
@@ -78,7 +81,7 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
     if is_late && now < leaf.not_after() {
         let cause = format!("the leaf should have been renewed by {:.0}", rfc3339(late_at));
         let due = format!("the renewal was due at {:.0}", rfc3339(schedule.due_at(leaf.validity())));
-        let found = certificate.warning("RenewalOverdue", cause).with_evidence(&evidence).with_evidence(due);
+        let found = certificate.warning(Reason::RenewalOverdue, cause).with_evidence(&evidence).with_evidence(due);
         findings.push(found.with_next(NextCommand::Renew));
     }
     findings

@@ -21,6 +21,7 @@ use crate::network::http_client::io as http_client;
 use crate::network::http_server::io::RefusalBody;
 use crate::network::io::{ByteStream, connect_tcp};
 use crate::quorum::conditions::REMEDIES;
+use crate::reason::Reason;
 
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]
@@ -50,15 +51,15 @@ pub enum AgentError {
 }
 
 impl AgentError {
-    pub fn reason(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::Unreachable(_) | Self::PortNotListening { .. } => "AgentUnreachable",
-            Self::NotRunning(_) => "AgentNotRunning",
-            Self::NotAuthenticated { .. } => "AgentNotAuthenticated",
-            Self::NotForwarded { .. } => "PortNotForwarded",
-            Self::TimedOut { .. } => "AgentNotResponding",
-            Self::NotAnAgent { .. } | Self::Unreadable { .. } => "AgentResponseInvalid",
-            Self::Refused { .. } => "AgentRequestRejected",
+            Self::Unreachable(_) | Self::PortNotListening { .. } => Reason::AgentUnreachable,
+            Self::NotRunning(_) => Reason::AgentNotRunning,
+            Self::NotAuthenticated { .. } => Reason::AgentNotAuthenticated,
+            Self::NotForwarded { .. } => Reason::PortNotForwarded,
+            Self::TimedOut { .. } => Reason::AgentNotResponding,
+            Self::NotAnAgent { .. } | Self::Unreadable { .. } => Reason::AgentResponseInvalid,
+            Self::Refused { .. } => Reason::AgentRequestRejected,
         }
     }
 

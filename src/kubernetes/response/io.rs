@@ -18,6 +18,7 @@ use zeroize::Zeroizing;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::list_items::{ListMeta, ListSplitter, object_name};
 use crate::kubernetes::resource::ResourcePath;
+use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct MemoryBudget {
@@ -171,6 +172,10 @@ pub async fn with_timeout<T>(within: Duration, future: impl Future<Output = ApiR
 
 /// Logs that `count` objects are ignored; `name` is the first of them.
 fn log_too_large(name: &str, count: u32) {
-    let reason = "ObjectTooLarge";
-    tracing::warn!(reason, count, "object {name:?} is larger than {MAX_OBJECT_BYTES} bytes and is ignored");
+    let reason = Reason::ObjectTooLarge;
+    tracing::warn!(
+        reason = reason.name(),
+        count,
+        "object {name:?} is larger than {MAX_OBJECT_BYTES} bytes and is ignored"
+    );
 }

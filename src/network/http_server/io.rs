@@ -29,6 +29,7 @@ use crate::lock::lock;
 use crate::network::http_server::rate_limiter::HandshakeLimiter;
 use crate::network::http_server::table::{ConnectionLimits, ConnectionTable};
 use crate::network::io::ByteStream;
+use crate::reason::Reason;
 
 pub type HttpResponse = Response<Full<Bytes>>;
 
@@ -339,12 +340,12 @@ impl Drop for CountedBody {
 impl HttpRefusal {
     fn response(&self) -> HttpResponse {
         let (status, reason) = match self {
-            Self::BodyTooLong { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "RequestBodyTooLarge"),
-            Self::BodyTimedOut => (StatusCode::REQUEST_TIMEOUT, "RequestBodyTimedOut"),
-            Self::BodyIncomplete => (StatusCode::BAD_REQUEST, "RequestBodyIncomplete"),
-            Self::Busy => (StatusCode::SERVICE_UNAVAILABLE, "RequestLimitExceeded"),
+            Self::BodyTooLong { .. } => (StatusCode::PAYLOAD_TOO_LARGE, Reason::RequestBodyTooLarge),
+            Self::BodyTimedOut => (StatusCode::REQUEST_TIMEOUT, Reason::RequestBodyTimedOut),
+            Self::BodyIncomplete => (StatusCode::BAD_REQUEST, Reason::RequestBodyIncomplete),
+            Self::Busy => (StatusCode::SERVICE_UNAVAILABLE, Reason::RequestLimitExceeded),
         };
-        let refusal = RefusalBody { reason: reason.to_owned(), message: self.to_string() };
+        let refusal = RefusalBody { reason: reason.to_string(), message: self.to_string() };
         // Two strings can always be represented in JSON.
         response(status, "application/json", serde_json::to_vec(&refusal).unwrap_or_default())
     }

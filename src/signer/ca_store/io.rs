@@ -26,6 +26,7 @@ use crate::pki::io::{generate_key, random_serial};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::sign::CertificateAuthority;
 use crate::program::https_server::ServingCertificate;
+use crate::reason::Reason;
 use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
 use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE};
 use crate::signer::objects::{CaOwner, CaSecret, SecretKeys};
@@ -153,7 +154,11 @@ impl CaStore {
                     tracing::debug!("CA {owner} is kept, but its namespace no longer exists");
                 }
                 Err(refusal) => {
-                    tracing::warn!(reason = refusal.reason(), "cannot maintain CA {owner}: {}", error_chain(&refusal));
+                    tracing::warn!(
+                        reason = refusal.reason().name(),
+                        "cannot maintain CA {owner}: {}",
+                        error_chain(&refusal)
+                    );
                 }
             }
         }
@@ -192,25 +197,27 @@ impl CaStore {
                 CaReplacementStep::Wait => break,
                 CaReplacementStep::CreateNext => {
                     let message = "a new CA has been created, and will be trusted beside the current one";
-                    (ca_secret::with_next_ca(secret, &self.new_ca(owner)?), "NextCaCreated", message.to_owned())
+                    (ca_secret::with_next_ca(secret, &self.new_ca(owner)?), Reason::NextCaCreated, message.to_owned())
                 }
                 CaReplacementStep::Publish => {
                     self.publish(owner, &issuer).await?;
                     let hours = self.schedule.trusted_first.as_secs().div_ceil(60 * 60);
                     let signs = format!("signs in {hours} h at the latest");
                     let message = format!("the new CA is trusted beside the current one, and {signs}");
-                    (ca_secret::with_time(secret, NEXT_TRUSTED_SINCE, now), "NextCaTrusted", message)
+                    (ca_secret::with_time(secret, NEXT_TRUSTED_SINCE, now), Reason::NextCaTrusted, message)
                 }
                 CaReplacementStep::SignWithNext => {
                     let message = "the new CA signs; the old one is trusted until its last leaf has expired";
-                    (ca_secret::with_next_ca_signing(secret, &state, now), "NextCaActive", message.to_owned())
+                    (ca_secret::with_next_ca_signing(secret, &state, now), Reason::NextCaActive, message.to_owned())
                 }
-                CaReplacementStep::RemoveOld => {
-                    (ca_secret::without_old_cas(secret), "OldCaRemoved", "the old CA is no longer trusted".to_owned())
-                }
+                CaReplacementStep::RemoveOld => (
+                    ca_secret::without_old_cas(secret),
+                    Reason::OldCaRemoved,
+                    "the old CA is no longer trusted".to_owned(),
+                ),
             };
             (secret, issuer) = self.replace(&changed).await?;
-            tracing::info!(reason, ca = %owner, "CA {owner}: {message}");
+            tracing::info!(reason = reason.name(), ca = %owner, "CA {owner}: {message}");
             if let CaOwner::Cluster { namespace, cluster } = owner {
                 let about = InvolvedObject::TrustConfigMap { cluster: cluster.clone() };
                 let note = format!("the CA of cluster {cluster}: {message}");
@@ -246,7 +253,7 @@ impl CaStore {
         }
         let created = parse(created)?;
         let fingerprint = ca.certificate().fingerprint();
-        tracing::info!(reason = "CaCreated", ca = %owner, %fingerprint, "CA {owner} has been created");
+        tracing::info!(reason = Reason::CaCreated.name(), ca = %owner, %fingerprint, "CA {owner} has been created");
         Ok(created)
     }
 
@@ -271,7 +278,7 @@ impl CaStore {
             let advice = "delete the Secrets <namespace>.<cluster> of former clusters";
             let message =
                 format!("namespace {namespace} has {MAX_CAS_PER_NAMESPACE} CAs, which is the maximum; {advice}");
-            return Err(SignerRefusal::new(RefusalKind::Misconfigured, "CaLimitExceeded", message));
+            return Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLimitExceeded, message));
         }
         Ok(())
     }
@@ -333,8 +340,8 @@ impl CaStore {
             // The API server is older than 1.37, or its ClusterTrustBundles are disabled.
             Err(error) if error.is_not_found() => {
                 if lock(&self.no_bundles_at).replace(Instant::now()).is_none() {
-                    let reason = "ClusterTrustBundlesUnsupported";
-                    tracing::info!(reason, "the API server has no ClusterTrustBundles");
+                    let reason = Reason::ClusterTrustBundlesUnsupported;
+                    tracing::info!(reason = reason.name(), "the API server has no ClusterTrustBundles");
                 }
                 Ok(())
             }

@@ -16,6 +16,7 @@ use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::Resource;
 use crate::kubernetes::response::io::with_timeout;
 use crate::program::log::LoggedReasons;
+use crate::reason::Reason;
 use crate::signer::election::{LeaseElection, RENEW_DEADLINE, RETRY_PERIOD};
 
 /// For one read and one write of the Lease: a call without a response must not cost the leader its leadership.
@@ -76,7 +77,7 @@ impl LeaseCandidate {
             match turn.inspect(|_| logged.clear()) {
                 Ok(true) => {
                     if !self.leads_until.borrow().is_some_and(|until| started_at < until) {
-                        tracing::info!(reason = "LeadershipAcquired", "this replica is the leader");
+                        tracing::info!(reason = Reason::LeadershipAcquired.name(), "this replica is the leader");
                     }
                     self.leads_until.send_replace(started_at.checked_add(RENEW_DEADLINE));
                 }
@@ -100,7 +101,7 @@ impl LeaseCandidate {
 
     fn stop_leading(&self, why: &str) {
         if self.leads_until.send_replace(None).is_some() {
-            tracing::info!(reason = "LeadershipLost", "this replica is not the leader: {why}");
+            tracing::info!(reason = Reason::LeadershipLost.name(), "this replica is not the leader: {why}");
         }
     }
 

@@ -9,11 +9,12 @@ use std::time::{Duration, SystemTime};
 
 use kraftlet::certificates::ca_rotation;
 use kraftlet::certificates::ca_rotation::{
-    AnchorFingerprints, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep, CaRotationWait,
+    AnchorFingerprints, CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep,
     PeerTrustReport,
 };
 use kraftlet::cluster::settings::ReloadSetting;
 use kraftlet::pki::certificate::Fingerprint;
+use kraftlet::reason::Reason;
 
 use crate::simulation::{SeededRandom, is_full_size, seeds};
 
@@ -319,7 +320,7 @@ impl RotationSimulation {
             .nodes
             .iter()
             .filter_map(|node| match &node.last_decision {
-                Some(CaRotationStep::Wait(CaRotationWait {
+                Some(CaRotationStep::Wait(CaRotationCondition {
                     stage: CaRotationStage::RestartNeededForTrust | CaRotationStage::RestartNeededForLeaf,
                     not_ready_peers: for_whom,
                 })) => Some(for_whom.clone()),
@@ -447,8 +448,8 @@ fn ca_rotation_waits_for_an_unreachable_peer_by_name() {
             assert_eq!(node.disk.trust, [SimulatedCa::Old, SimulatedCa::New].into());
             assert_eq!(node.disk.leaf, SimulatedCa::Old);
             if let Some(CaRotationStep::Wait(wait)) = &node.last_decision {
-                assert_eq!(wait.reason().name, "NewCaNotTrusted");
-                waits.insert(wait.not_ready_peers.contains(&format!("kafka-{last}")), wait.reason().message);
+                assert_eq!(wait.error().reason, Reason::NewCaNotTrusted);
+                waits.insert(wait.not_ready_peers.contains(&format!("kafka-{last}")), wait.error().message);
             }
         }
         assert_eq!(waits.keys().copied().collect::<Vec<_>>(), [true], "{waits:?}");

@@ -9,12 +9,13 @@ use kraftlet::certificates::node_jitter::NodeJitter;
 use kraftlet::certificates::renewal;
 use kraftlet::certificates::renewal::RenewalState;
 use kraftlet::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, LeafIssuance, RenewalAction, RenewalEvent, RenewalPolicy, RenewalReason, RenewalTask,
+    FetchedContent, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent, RenewalPolicy, RenewalTask,
     RollbackSupport, StoreRole, TaskResult,
 };
 use kraftlet::certificates::schedule::RenewalSchedule;
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::pki::validity::{RenewPoint, Validity};
+use kraftlet::reason::Reason;
 
 use crate::simulation::{SeededRandom, is_full_size, seeds};
 
@@ -257,12 +258,12 @@ impl<'a> SimulatedNode<'a> {
             return None;
         }
         let fails = bad && self.random.happens_per_mille(20);
-        let failed = |word| Some(TaskResult::Failed(RenewalReason::new(word, "simulated")));
+        let failed = |word| Some(TaskResult::Failed(RenewalError::new(word, "simulated")));
         match work {
             RenewalTask::Fetch => {
                 self.counts.fetches += 1;
                 if !self.source_works() || fails {
-                    return failed("SourceDown");
+                    return failed(Reason::SignerUnreachable);
                 }
                 if self.state.failures > 0 {
                     self.retries_at.push(self.now);
@@ -273,13 +274,13 @@ impl<'a> SimulatedNode<'a> {
             }
             RenewalTask::Preflight => {
                 let valid = self.fetched.is_some_and(|leaf| leaf.validity.is_valid_at(self.clock()));
-                if fails || !valid { failed("PreflightRefused") } else { Some(TaskResult::Passed) }
+                if fails || !valid { failed(Reason::HostNotCovered) } else { Some(TaskResult::Passed) }
             }
             RenewalTask::CheckPeers if fails => {
-                Some(TaskResult::PeersNotReady(RenewalReason::new("Peers", "simulated")))
+                Some(TaskResult::PeersNotReady(RenewalError::new(Reason::NewCaNotTrusted, "simulated")))
             }
             RenewalTask::CheckPeers => Some(TaskResult::PeersReady),
-            RenewalTask::Install(_) if fails => failed("DiskFull"),
+            RenewalTask::Install(_) if fails => failed(Reason::DiskFull),
             RenewalTask::Install(StoreRole::Keystore) => {
                 self.install();
                 Some(TaskResult::Installed)
@@ -288,14 +289,14 @@ impl<'a> SimulatedNode<'a> {
                 Some(TaskResult::NothingToInstall)
             }
             RenewalTask::Install(StoreRole::Truststore) => Some(TaskResult::Installed),
-            RenewalTask::Reload(_) if fails => failed("KafkaNotRunning"),
+            RenewalTask::Reload(_) if fails => failed(Reason::KafkaNotRunning),
             RenewalTask::Reload(_) => Some(TaskResult::Reloaded),
             RenewalTask::Verify(_) if fails && self.random.happens_per_mille(100) => {
-                Some(TaskResult::Broken(RenewalReason::new("NotServed", "simulated")))
+                Some(TaskResult::Broken(RenewalError::new(Reason::NewLeafHandshakeFailed, "simulated")))
             }
-            RenewalTask::Verify(_) if fails => failed("NotServed"),
+            RenewalTask::Verify(_) if fails => failed(Reason::NewLeafHandshakeFailed),
             RenewalTask::Verify(_) => Some(TaskResult::Verified),
-            RenewalTask::RollBack(_) if fails => failed("DiskFull"),
+            RenewalTask::RollBack(_) if fails => failed(Reason::DiskFull),
             RenewalTask::RollBack(StoreRole::Truststore) => Some(TaskResult::RolledBack),
             RenewalTask::RollBack(StoreRole::Keystore) => {
                 self.on_disk = self.state.last_verified;

@@ -11,7 +11,6 @@ use std::process::Command;
 use nix::unistd::geteuid;
 
 use kraftlet::disk;
-use kraftlet::storage::refusal::StorageRefusal;
 
 use crate::storage::{
     TestDirectoryIds, format_disk, make_plan, normalised_tree, observe_disk, reasons, standalone, wanted, write_file,
@@ -91,7 +90,7 @@ fn full_disk_is_refused_or_format_is_completed_later() {
                 .unwrap();
             match disk::io::apply(&plan.steps) {
                 Err(error) => {
-                    assert_eq!(error.reason(), "DiskFull", "{error}");
+                    assert_eq!(error.reason().name(), "DiskFull", "{error}");
                     failures += 1;
                     assert!(reasons(make_plan(&wanted, &[], &mut TestDirectoryIds(40))) == ["DiskFull"] || free > 0);
                 }
@@ -173,7 +172,7 @@ fn a_directory_that_may_not_be_written_is_refused_by_name() {
         // Not even to be looked into.
         fs::set_permissions(root.path().join("data-0"), fs::Permissions::from_mode(0o000)).unwrap();
         let refusals = make_plan(&wanted, &[], &mut TestDirectoryIds(0)).unwrap_err();
-        assert_eq!(refusals.iter().map(StorageRefusal::reason).collect::<Vec<_>>(), ["LogDirUnreadable"]);
+        assert_eq!(refusals.iter().map(|one| one.reason().name()).collect::<Vec<_>>(), ["LogDirUnreadable"]);
         fs::set_permissions(root.path().join("data-0"), fs::Permissions::from_mode(0o755)).unwrap();
     });
 }

@@ -119,7 +119,7 @@ fn format_disk(wanted: &DesiredStorage) -> StoragePlan {
 
 /// Reasons of the refusals, in order.
 fn reasons(result: Result<StoragePlan, Vec<StorageRefusal>>) -> Vec<&'static str> {
-    result.map_or_else(|refusals| refusals.iter().map(StorageRefusal::reason).collect(), |_| vec![])
+    result.map_or_else(|refusals| refusals.iter().map(|one| one.reason().name()).collect(), |_| vec![])
 }
 
 fn write_file(path: impl AsRef<Path>, bytes: &[u8]) {

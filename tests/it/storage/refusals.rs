@@ -45,7 +45,7 @@ fn compare(refusals: Vec<StorageRefusal>, root: &Path, want: &[(&str, &str)]) {
             sentence = format!("{sentence}: {error}");
             source = error.source();
         }
-        got.push((refusal.reason().to_owned(), sentence.replace(root.to_str().unwrap(), "<root>")));
+        got.push((refusal.reason().to_string(), sentence.replace(root.to_str().unwrap(), "<root>")));
     }
     let want: Vec<_> = want.iter().map(|(reason, text)| (reason.to_string(), text.to_string())).collect();
     assert_eq!(got, want);
@@ -127,7 +127,7 @@ fn example_cluster_id_is_refused_only_for_a_new_cluster() {
             let case = format!("{id} {roles:?} {cluster:?} {on_disk}");
             match make_plan(&wanted, &[], &mut TestDirectoryIds(9)) {
                 Ok(plan) => {
-                    let notes: Vec<_> = plan.notes.iter().map(|note| note.reason()).collect();
+                    let notes: Vec<_> = plan.notes.iter().map(|note| note.reason().name()).collect();
                     assert_eq!((want, notes), (true, note.into_iter().collect()), "{case}");
                 }
                 Err(refusals) => assert!(!want && refusals.len() == 1, "{case}: {refusals:?}"),
@@ -465,7 +465,7 @@ fn initial_voters_must_match_the_settings_until_first_start() {
     wanted.initial_voters = voters();
     // Once it has run, its log says who votes. It is worth a line, and so is the lost memory of votes.
     let notes = make_plan(&wanted, &[], &mut TestDirectoryIds(9)).unwrap().notes;
-    let notes: Vec<_> = notes.iter().map(|note| note.reason()).collect();
+    let notes: Vec<_> = notes.iter().map(|note| note.reason().name()).collect();
     assert_eq!(notes, ["QuorumStateFileMissing", "VoterDirectoryIdMismatch"]);
 }
 
@@ -550,7 +550,7 @@ fn failing_disk_is_skipped_unless_it_has_the_metadata_log() {
     let note = plan.notes[0].to_string().replace(root.path().to_str().unwrap(), "<root>");
     let want =
         "log directory <root>/data-1 is skipped, and Kafka continues without it: Input/output error (os error 5)";
-    assert_eq!((note.as_str(), plan.notes[0].reason()), (want, "LogDirFailing"));
+    assert_eq!((note.as_str(), plan.notes[0].reason().name()), (want, "LogDirFailing"));
     assert_eq!(reasons(broken(0)), ["LogDirUnreadable"]);
 }
 
@@ -561,7 +561,7 @@ fn all_refusals_are_reported_together() {
     wanted.formation = ClusterFormation::Formed;
     meta(root.path(), "data-1", "version=1\ncluster.id=other\nnode.id=2\n");
     let refusals = make_plan(&wanted, &[], &mut TestDirectoryIds(0)).unwrap_err();
-    let all: Vec<_> = refusals.iter().map(StorageRefusal::reason).collect();
+    let all: Vec<_> = refusals.iter().map(|one| one.reason().name()).collect();
     assert_eq!(all, ["LogDirClusterIdMismatch", "LogDirNodeIdMismatch", "EmptyDiskLeaderMissing"]);
     let may_pass: Vec<_> = refusals.iter().map(StorageRefusal::is_retryable).collect();
     assert_eq!(may_pass, [false, false, true]);
@@ -574,10 +574,10 @@ fn plan_for_empty_disk(
 ) -> (bool, Vec<&'static str>, Option<DirectoryType>) {
     let asks = needs_quorum_query(&observe_disk(wanted), wanted);
     match make_plan(wanted, answers, &mut TestDirectoryIds(0)) {
-        Err(refusals) => (asks, refusals.iter().map(StorageRefusal::reason).collect(), None),
+        Err(refusals) => (asks, refusals.iter().map(|one| one.reason().name()).collect(), None),
         Ok(plan) => match plan.directories[0].outcome {
             LogDirOutcome::Formatted { directory_type: kind, .. } => {
-                (asks, plan.notes.iter().map(|note| note.reason()).collect(), Some(kind))
+                (asks, plan.notes.iter().map(|note| note.reason().name()).collect(), Some(kind))
             }
             LogDirOutcome::Kept { .. } | LogDirOutcome::Skipped => (asks, vec![], None),
         },

@@ -1,0 +1,73 @@
+//! Which findings explain which others.
+
+use FaultStage::{Absent, Agent, Certificates, Cluster, Disk, Down, Engine, Files, Isolated, Leaf, NotReady, Renewal};
+
+use crate::doctor::checks::finding::DoctorArea;
+use crate::reason::Reason;
+
+/// Findings with the same causes and the same consequences.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultStage {
+    Disk,
+    /// `init` writes these files, unless it refuses the disk. Kafka does not start without them.
+    Files,
+    Renewal,
+    Certificates,
+    /// Kafka has not loaded the installed certificate.
+    Engine,
+    /// Kafka and its peers do not accept each other's certificates.
+    Leaf,
+    Down,
+    /// Kafka runs, but cannot work with its peers.
+    Isolated,
+    NotReady,
+    /// The cluster, or the agent, has to do without this Kafka.
+    Absent,
+    Cluster,
+    Agent,
+}
+
+/// Each chain leads from causes to consequences. A finding explains those of all later stages about the same pod, and
+/// those of the stage `Cluster` about any pod.
+pub const CHAINS: [&[FaultStage]; 3] = [
+    &[Disk, Files, Down, Isolated, NotReady, Absent, Cluster],
+    &[Disk, Files, Down, NotReady, Agent],
+    &[Renewal, Certificates, Engine, Leaf, Down, Isolated, NotReady, Absent, Cluster],
+];
+
+impl FaultStage {
+    pub fn of_area(area: DoctorArea) -> Option<Self> {
+        match area {
+            DoctorArea::Disk => Some(Disk),
+            DoctorArea::Renewal => Some(Renewal),
+            DoctorArea::Certificates => Some(Certificates),
+            _ => None,
+        }
+    }
+
+    /// A finding without a stage explains nothing, and is always shown.
+    #[rustfmt::skip]
+    pub fn of_reason(reason: Reason) -> Option<Self> {
+        use Reason::*;
+        Some(match reason {
+            EngineJarMissing | PropertiesInvalid | PropertiesMismatch | PropertiesMissing | PropertiesTooLarge
+            | PropertiesUnreadable | StoreMissing => Files,
+            EngineNotConfigured | EngineStoresOutdated | EngineStoresRejected => Engine,
+            LeafAlreadyDue | LeafExpired | LeafInvalid | LeafIsCa | LeafNamesMissing | LeafNotPresented
+            | LeafNotYetValid | LeafOutdated | LeafRejected | LeafReloadIncomplete | LeafSubjectChanged | LeafUnexpected
+            | NewLeafHandshakeFailed | TruststoreMismatch => Leaf,
+            KafkaNotResponding | KafkaNotRunning => Down,
+            BrokerFrozen | ClusterIdMismatch | ControllerWedged | NodeIdDuplicate => Isolated,
+            PodNotReady => NotReady,
+            BrokerFenced | BrokerMetadataStale | ControllerBehind | ControllerDirectoryIdMismatch
+            | ControllerNotFetching | ControllerNotListed | ControllerNotVoter | EngineReportMissing
+            | ListenerNotResponding | ListenerNotVerified | ListenerUnreachable | ListenersOutdated | PeerUnreachable
+            | PodsMissing => Absent,
+            ControllerRequestRejected | OtherReplicasNotInSync | PartitionsUnderMinIsr | QuorumDegraded | QuorumForming
+            | QuorumLeaderless | QuorumMajorityLost | QuorumNotQueried | QuorumReportsMismatch | QuorumUnknown
+            | QuorumUnstable | QuorumWedged => Cluster,
+            AgentNotResponding | AgentNotRunning => Agent,
+            _ => return None,
+        })
+    }
+}
