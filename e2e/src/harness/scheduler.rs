@@ -1,8 +1,11 @@
-//! Runs jobs in parallel, limited by their weights.
+//! Runs jobs in parallel, limited by their weights and by the load of the machine.
 
 use std::collections::BTreeSet;
-use std::sync::{Condvar, Mutex, PoisonError};
-use std::thread;
+use std::thread::ScopedJoinHandle;
+use std::time::Duration;
+use std::{fs, thread};
+
+use crate::wait;
 
 /// The total weight of jobs that run at the same time, in units of one Kafka node's JVM.
 ///
@@ -38,38 +41,51 @@ struct SchedulerState<'a> {
 /// A heavy job would never start otherwise, as long as lighter ones take each free part of the capacity.
 const MAX_OVERTAKEN: u32 = 4;
 
-/// Runs all jobs in order. If a job does not fit yet, a few later jobs that fit can start before it.
-pub fn run(jobs: Vec<ScheduledJob<'_>>, capacity: MachineCapacity) {
-    let state =
-        Mutex::new(SchedulerState { waiting: jobs, overtaken: 0, free: capacity.0, resources_in_use: BTreeSet::new() });
-    let changed = Condvar::new();
+/// With this many threads for each core that run or wait for one, no core is idle.
+const MAX_RUNNABLE_PER_CORE: usize = 2;
+
+/// The samples of one measurement span two seconds. By then the JVMs of the last job are starting.
+const LOAD_SAMPLES: usize = 20;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs all jobs in order. If a job does not fit yet, a few later jobs that fit can start before it. While a job runs,
+/// another one starts only after `has_spare_cpu` has returned true; it takes time to measure.
+pub fn run(jobs: Vec<ScheduledJob<'_>>, capacity: MachineCapacity, mut has_spare_cpu: impl FnMut() -> bool) {
+    let mut state = SchedulerState { waiting: jobs, overtaken: 0, free: capacity.0, resources_in_use: BTreeSet::new() };
     thread::scope(|scope| {
-        for _ in 0..capacity.0 {
-            scope.spawn(|| run_worker(&state, &changed, capacity));
+        let mut running: Vec<(ScopedJoinHandle<'_, ()>, u32, BTreeSet<&'static str>)> = Vec::new();
+        while !state.waiting.is_empty() {
+            let has_spare_cpu = running.is_empty() || has_spare_cpu();
+            for (_, weight, exclusive) in running.extract_if(.., |(thread, ..)| thread.is_finished()) {
+                state.release(weight.min(capacity.0), &exclusive);
+            }
+            if (has_spare_cpu || running.is_empty())
+                && let Some(ScheduledJob { weight, exclusive, run }) = state.take_job(capacity)
+            {
+                running.push((scope.spawn(run), weight, exclusive));
+            }
         }
     });
 }
 
-fn run_worker(state: &Mutex<SchedulerState<'_>>, changed: &Condvar, capacity: MachineCapacity) {
-    loop {
-        let mut guard = state.lock().unwrap_or_else(PoisonError::into_inner);
-        let job = loop {
-            if guard.waiting.is_empty() {
-                return;
-            }
-            if let Some(job) = guard.take_job(capacity) {
-                break job;
-            }
-            guard = changed.wait(guard).unwrap_or_else(PoisonError::into_inner);
-        };
-        drop(guard);
-        let ScheduledJob { weight, exclusive, run } = job;
-        run();
-        let mut guard = state.lock().unwrap_or_else(PoisonError::into_inner);
-        guard.free += weight.min(capacity.0);
-        guard.resources_in_use.retain(|resource| !exclusive.contains(resource));
-        changed.notify_all();
-    }
+/// Whether few threads wait for a core, on average over two seconds.
+///
+/// The weights alone are not enough: cases need more CPU in some phases than in others, and other programs may use the
+/// machine too. With a core less, the full capacity made a Kafka node wait for seconds, and its agent reported that.
+pub fn has_spare_cpu() -> bool {
+    let sample = |_| {
+        wait::pause(SAMPLE_INTERVAL);
+        cores_and_runnable(&fs::read_to_string("/proc/stat").unwrap_or_default())
+    };
+    let (cores, runnable): (Vec<usize>, Vec<usize>) = (0..LOAD_SAMPLES).map(sample).unzip();
+    runnable.iter().sum::<usize>() <= MAX_RUNNABLE_PER_CORE * cores.iter().sum::<usize>()
+}
+
+/// From the text of `/proc/stat` (proc_stat(5)). The thread that has read it is not counted.
+fn cores_and_runnable(stat: &str) -> (usize, usize) {
+    let cores = stat.lines().filter(|line| line.starts_with("cpu") && !line.starts_with("cpu ")).count();
+    let runnable = stat.lines().find_map(|line| line.strip_prefix("procs_running ")?.parse::<usize>().ok());
+    (cores, runnable.unwrap_or_default().saturating_sub(1))
 }
 
 impl<'a> SchedulerState<'a> {
@@ -86,6 +102,11 @@ impl<'a> SchedulerState<'a> {
         self.resources_in_use.extend(&job.exclusive);
         Some(job)
     }
+
+    fn release(&mut self, weight: u32, exclusive: &BTreeSet<&'static str>) {
+        self.free += weight;
+        self.resources_in_use.retain(|resource| !exclusive.contains(resource));
+    }
 }
 
 #[cfg(test)]
@@ -96,6 +117,16 @@ mod tests {
 
     /// Verifies that all jobs run and that the weight of parallel jobs is never above `max_weight`.
     fn check(weights: &[u32], capacity: u32, exclusive: Option<&'static str>, max_weight: u32) {
+        check_with_load(weights, capacity, exclusive, true, max_weight);
+    }
+
+    fn check_with_load(
+        weights: &[u32],
+        capacity: u32,
+        exclusive: Option<&'static str>,
+        is_idle: bool,
+        max_weight: u32,
+    ) {
         let (current, max, done) = (AtomicU32::new(0), AtomicU32::new(0), AtomicU32::new(0));
         let jobs = weights.iter().map(|weight| {
             let (current, max, done) = (&current, &max, &done);
@@ -107,7 +138,7 @@ mod tests {
             });
             ScheduledJob { weight: *weight, exclusive: exclusive.into_iter().collect(), run }
         });
-        run(jobs.collect(), MachineCapacity(capacity));
+        run(jobs.collect(), MachineCapacity(capacity), || is_idle);
         assert_eq!(done.load(Ordering::SeqCst) as usize, weights.len());
         assert!(max.load(Ordering::SeqCst) <= max_weight, "{weights:?}: {max:?} at the same time");
     }
@@ -130,6 +161,17 @@ mod tests {
         assert!(state.take_job(MachineCapacity(3)).is_none());
         state.free = 3;
         assert_eq!(state.take_job(MachineCapacity(3)).map(|job| job.weight), Some(3));
+    }
+
+    #[test]
+    fn jobs_run_in_sequence_on_a_busy_machine() {
+        check_with_load(&[1; 40], 4, None, false, 1);
+    }
+
+    #[test]
+    fn load_is_read_from_proc_stat() {
+        assert_eq!(cores_and_runnable("cpu  9 9\ncpu0 4 4\ncpu1 5 5\nprocs_running 7\nprocs_blocked 1\n"), (2, 6));
+        assert_eq!(cores_and_runnable(""), (0, 0));
     }
 
     #[test]
