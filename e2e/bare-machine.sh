@@ -63,7 +63,7 @@ mount_rust() {
     mkdir -p "$ROOT/root/.cargo/bin" "$HOME/.cargo/registry" "$HOME/.m2"
     cp -a "$HOME/.cargo/bin/." "$ROOT/root/.cargo/bin/"
     mkdir -p "$ROOT/root/.rustup/toolchains"
-    cp "$HOME/.rustup/settings.toml" "$ROOT/root/.rustup/"
+    cp "$(rustup show home)/settings.toml" "$ROOT/root/.rustup/"
     bind_mount "$toolchain" "/root/.rustup/toolchains/$RUST_RELEASE-$(uname -m)-unknown-linux-gnu"
     bind_mount "$HOME/.cargo/registry" /root/.cargo/registry
     bind_mount "$HOME/.m2" /root/.m2

@@ -249,9 +249,12 @@ mod tests {
     }
 
     #[test]
-    fn surviving_child_does_not_delay_the_output() {
-        let output = output_within(Command::new("sh").args(["-c", "sleep 1000 & echo done"]), wait::DEADLINE);
-        assert_eq!(output.unwrap(), "done\n");
+    fn child_that_survives_a_command_is_killed() {
+        let output = output_within(Command::new("sh").args(["-c", "sleep 1000 & echo $!"]), wait::DEADLINE);
+        let stat = format!("/proc/{}/stat", output.unwrap().trim());
+        // A process that was killed is a zombie until its new parent waits for it.
+        let state = || std::fs::read_to_string(&stat).unwrap_or_default();
+        wait::until("the child has ended", || wait::holds(!state().contains(") S "), state)).unwrap();
     }
 
     #[test]

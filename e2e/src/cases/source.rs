@@ -20,7 +20,8 @@ pub fn cases() -> Vec<TestCase> {
     vec![
         cargo_case("source/tests", |context| context.run(&mut cargo(&["test", "--no-fail-fast"]))),
         cargo_case("source/lints", |context| {
-            context.run(cargo(&["clippy", "--workspace", "--all-targets"]).args(["--", "-D", "warnings"]))
+            context.run(cargo(&["clippy", "--workspace", "--all-targets"]).args(["--", "-D", "warnings"]))?;
+            context.run(cargo(&["doc", "--no-deps", "--lib"]).env("RUSTDOCFLAGS", "-D warnings"))
         }),
         cargo_case("source/tests-of-e2e", |context| {
             // One of the tests runs the binary.

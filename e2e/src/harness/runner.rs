@@ -49,7 +49,8 @@ pub fn run(options: &RunOptions, mut cases: Vec<TestCase>, run_folder: PathBuf) 
     let arguments = Arguments { list: options.list, test_threads: Some(trials.len().max(1)), ..Arguments::default() };
     let conclusion = thread::scope(|scope| {
         if !options.list {
-            scope.spawn(|| scheduler::run(run.jobs(remaining), MachineCapacity::of_machine(), scheduler::has_spare_cpu));
+            scope
+                .spawn(|| scheduler::run(run.jobs(remaining), MachineCapacity::of_machine(), scheduler::has_spare_cpu));
         }
         libtest_mimic::run(&arguments, trials)
     });
