@@ -42,6 +42,7 @@
 //! | [`kafka`] | Kafka's file formats, versions and protocol |
 //! | [`pod`] | the name, the ordinal and the metadata of a pod |
 //! | [`kubernetes`] | the client for the API server |
+//! | [`reporting`] | text that is safe to display, conditions, and their JSON |
 //! | [`cluster`] | the settings, the cluster that they describe, and the properties of each node |
 //! | [`storage`] | the observed and the desired log directories, and the steps that format them |
 //! | [`certificates`] | certificate sources, preflight checks, installation, renewal and CA rotation |
@@ -139,6 +140,7 @@ pub mod network;
 pub mod kafka;
 pub mod pod;
 pub mod kubernetes;
+pub mod reporting;
 pub mod cluster;
 pub mod storage;
 pub mod certificates;

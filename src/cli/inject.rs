@@ -8,7 +8,6 @@ use std::sync::Arc;
 use clap::Args;
 use zeroize::Zeroizing;
 
-use crate::health::text::BoundedText;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::manifests::{ManifestFileResult, ManifestInputs};
 use crate::inject::yaml::write;
@@ -17,6 +16,7 @@ use crate::pki::{chain, stores};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

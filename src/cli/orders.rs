@@ -17,10 +17,10 @@ use crate::cluster::certificate::parse_duration;
 use crate::health::client::io as client;
 use crate::health::client::io::AgentError;
 use crate::health::order::{OrderKind, OrderState, OrderStatus};
-use crate::health::text::BoundedText;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

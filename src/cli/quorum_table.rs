@@ -97,8 +97,8 @@ fn node_row(snapshot: &Snapshot, now: SystemTime) -> [Cell; 4] {
 mod tests {
     use super::*;
     use crate::health::testing::{at, full_snapshot};
-    use crate::health::text::BoundedText;
     use crate::quorum::status::{ControllerStatus, QuorumState};
+    use crate::reporting::text::BoundedText;
 
     fn named(pod: &str) -> Snapshot {
         let mut snapshot = full_snapshot();

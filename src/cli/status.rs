@@ -16,13 +16,13 @@ use crate::health::client::io::AgentError;
 use crate::health::page::health_label;
 use crate::health::probe::NodeHealth;
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, Snapshot};
-use crate::health::text::BoundedText;
 use crate::kubernetes::error::ApiError;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit, error_chain};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
 use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 use anstyle::Style;
 
 use crate::health::page::html::{DisplayLevel, StatusLabel};
-use crate::health::text::rfc3339;
 use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
+use crate::reporting::text::rfc3339;
 
 pub const NONE: &str = "-";
 

@@ -12,10 +12,10 @@ use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
 use crate::health::client::io::AgentError;
 use crate::health::snapshot::Snapshot;
-use crate::health::text::BoundedText;
 use crate::kafka::node_id::NodeId;
 use crate::program;
 use crate::program::command_error::CommandError;
+use crate::reporting::text::BoundedText;
 
 /// An agent responds from memory, so this time is for the network.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);

@@ -9,10 +9,10 @@ use serde_json::{Value as Json, json};
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
-use crate::health::text::BoundedText;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 pub struct DoctorView<'a> {
     pub report: &'a DoctorReport,

@@ -25,13 +25,13 @@ use crate::health::prestop::PrestopWait;
 use crate::health::probe::Probe;
 use crate::health::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::health::snapshot::Snapshot;
-use crate::health::text::{BoundedText, rfc3339};
 use crate::health::watchdog::Watchdog;
 use crate::health::{metrics, page, prestop, probe, routes, status_document};
 use crate::network::http_server::io as http_server;
 use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response};
 use crate::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
 use crate::reason::Reason;
+use crate::reporting::text::{BoundedText, rfc3339};
 
 #[derive(Debug)]
 pub struct AgentSockets {

@@ -5,16 +5,9 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use crate::health::snapshot::LogDirSnapshot;
-use crate::health::text::rfc3339;
 use crate::reason::Reason;
-
-#[derive(Debug, PartialEq, Eq)]
-pub struct LogDirCondition {
-    pub reason: Reason,
-    pub message: String,
-    /// When Kafka can no longer write there. A controller ends within seconds then.
-    pub deadline: SystemTime,
-}
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::rfc3339;
 
 /// The free bytes of a log directory in the last hours, oldest first.
 #[derive(Debug, Default)]
@@ -46,8 +39,9 @@ pub fn is_read_only(mountinfo: &str, device: &str) -> bool {
 }
 
 impl FreeSpaceHistory {
-    /// Adds an observation, and returns the condition of the log directory.
-    pub fn add(&mut self, path: &Path, found: &io::Result<LogDirSnapshot>, now: SystemTime) -> Option<LogDirCondition> {
+    /// Adds an observation, and returns the condition of the log directory. Its deadline is when Kafka can no longer
+    /// write there. A controller ends within seconds then.
+    pub fn add(&mut self, path: &Path, found: &io::Result<LogDirSnapshot>, now: SystemTime) -> Option<HealthCondition> {
         let path = path.display();
         let (reason, message, deadline) = match found {
             Err(error) => (Reason::LogDirUnreadable, format!("log directory {path} cannot be read: {error}"), now),
@@ -69,7 +63,7 @@ impl FreeSpaceHistory {
                 (Reason::LogDirNearlyFull, message, full_at.unwrap_or(now + FORECAST))
             }
         };
-        Some(LogDirCondition { reason, message, deadline })
+        Some(HealthCondition::new(reason, &message, now, deadline))
     }
 
     /// When the disk is full at the rate of the last hours, if that is within the forecast.
@@ -93,7 +87,7 @@ impl FreeSpaceHistory {
 mod tests {
     use super::*;
     use crate::health::testing::at;
-    use crate::health::text::BoundedText;
+    use crate::reporting::text::BoundedText;
 
     const HOUR: u64 = 60 * 60;
 
@@ -103,7 +97,7 @@ mod tests {
         Ok(LogDirSnapshot { path: BoundedText::new("/data"), free_bytes, size_bytes, read_only })
     }
 
-    fn record(history: &mut FreeSpaceHistory, free_mib: u64, second: u64) -> Option<LogDirCondition> {
+    fn record(history: &mut FreeSpaceHistory, free_mib: u64, second: u64) -> Option<HealthCondition> {
         history.add(Path::new("/data"), &log_dir(free_mib, false), at(second))
     }
 
@@ -141,7 +135,7 @@ mod tests {
         let condition = record(&mut history, 14_032, HOUR).unwrap();
         let want = "log directory /data has 14032 MiB free, 14 %; at the rate of the last hours it is full at \
                     2027-01-15T23:00:00Z";
-        assert_eq!((condition.reason.name(), condition.message.as_str()), ("LogDirNearlyFull", want));
+        assert_eq!((condition.reason.as_str(), condition.message.as_str()), ("LogDirNearlyFull", want));
     }
 
     #[test]
@@ -150,7 +144,7 @@ mod tests {
             [(log_dir(50_000, true), "LogDirReadOnly"), (Err(io::Error::from_raw_os_error(5)), "LogDirUnreadable")]
         {
             let condition = FreeSpaceHistory::default().add(Path::new("/data"), &found, at(0)).unwrap();
-            assert_eq!((condition.reason.name(), condition.deadline), (want, at(0)));
+            assert_eq!((condition.reason.as_str(), condition.deadline), (want, at(0)));
         }
     }
 

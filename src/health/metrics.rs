@@ -20,8 +20,9 @@ use prometheus_client::registry::{Registry, Unit};
 
 use crate::health::probe;
 use crate::health::probe::Probe;
-use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, HealthCondition, LogDirSnapshot, Snapshot};
+use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, LogDirSnapshot, Snapshot};
 use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
+use crate::reporting::condition::HealthCondition;
 
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -251,7 +252,7 @@ mod tests {
 
     use super::*;
     use crate::health::testing::{at, full_snapshot};
-    use crate::health::text::BoundedText;
+    use crate::reporting::text::BoundedText;
 
     fn record(probe_durations: &ProbeDurations, micros: u64) {
         let duration = Duration::from_micros(micros).as_secs_f64();

@@ -1,7 +1,5 @@
 //! The agent's snapshot of its node, and how it is published: status document, web page, probes, metrics and Events.
 
-pub use crate::quorum::text;
-
 pub mod log_level;
 pub mod order;
 pub mod snapshot;

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
 use crate::health::log_level::LogLevel;
-use crate::health::text::{BoundedText, ReasonText};
 use crate::named_enum::{NamedEnum, named_enum};
-use crate::quorum::json_format;
+use crate::reporting::json_format;
+use crate::reporting::text::{BoundedText, ReasonText};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcceptedOrder {

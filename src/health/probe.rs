@@ -36,12 +36,12 @@
 use std::time::SystemTime;
 
 use crate::health::snapshot::{ChannelSnapshot, Snapshot};
-use crate::health::text::rfc3339;
 use crate::network::http_server::io::PROBE_PATHS;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, StopFinding};
 use crate::quorum::stop::MAX_OBSERVATION_AGE;
 use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
+use crate::reporting::text::rfc3339;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Probe {
@@ -296,9 +296,9 @@ mod tests {
     use super::*;
     use crate::cluster::pool::ProcessRoles;
     use crate::health::testing::{at, full_snapshot};
-    use crate::health::text::BoundedText;
     use crate::named_enum::NamedEnum;
     use crate::quorum::status::{LogRecovery, QuorumEvaluation, StartupProgress};
+    use crate::reporting::text::BoundedText;
 
     const HEALTHY: (ControllerStatus, BrokerStatus) = (ControllerStatus::CaughtUp, BrokerStatus::Unfenced);
 

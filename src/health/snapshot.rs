@@ -11,14 +11,15 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::settings::ReloadSetting;
 use crate::health::order::OrderStatus;
-use crate::health::text::{BoundedText, ReasonText};
 use crate::kafka::node_id::NodeId;
 use crate::named_enum::named_enum;
 use crate::pki::certificate::{Certificate as X509, Fingerprint};
-use crate::quorum::json_format;
 use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, StartupProgress, StopDecision};
 use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::json_format;
+use crate::reporting::text::{BoundedText, ReasonText};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -234,21 +235,6 @@ pub struct LogDirSnapshot {
     pub read_only: bool,
 }
 
-/// A lasting state that needs attention.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct HealthCondition {
-    pub reason: ReasonText,
-    pub message: BoundedText,
-    #[serde(with = "json_format")]
-    pub since: SystemTime,
-    /// When it begins to affect the service. If this is not in the future, it already does.
-    #[serde(with = "json_format")]
-    pub deadline: SystemTime,
-    /// A command that is safe to run and may resolve the condition.
-    pub remedy: Option<BoundedText>,
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AgentEvent {
@@ -376,17 +362,6 @@ impl ChannelSnapshot {
     /// Whether it is the client for the controller listeners. It exists only if these use TLS.
     pub fn is_raft_client(&self) -> bool {
         self.name.as_str() == "raft client"
-    }
-}
-
-impl HealthCondition {
-    /// A condition without a remedy.
-    pub fn new(reason: Reason, message: &str, since: SystemTime, deadline: SystemTime) -> Self {
-        Self { reason: reason.into(), message: BoundedText::new(message), since, deadline, remedy: None }
-    }
-
-    pub fn affects_service(&self, now: SystemTime) -> bool {
-        self.deadline <= now
     }
 }
 

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::health::order::OrderStatus;
 use crate::health::snapshot::{Snapshot, StatusApiVersion};
-use crate::health::text::BoundedText;
 use crate::quorum::status::{QuorumEvaluation, StopDecision};
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]

@@ -17,12 +17,12 @@ use crate::cluster::{kafka_rules, server_properties};
 use crate::disk::io as disk_io;
 use crate::disk::io::DiskError;
 use crate::disk::step::DiskStep;
-use crate::health::text::rfc3339;
 use crate::init::certificates::{CertificateProvisioner, CheckedCertificate};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::reason::Reason;
+use crate::reporting::text::rfc3339;
 use crate::storage::file_names::META_PROPERTIES;
 use crate::storage::plan::{LogDirOutcome, PlannedLogDir, StoragePlan};
 

@@ -11,18 +11,8 @@ use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
 use crate::quorum::voters::join_ids;
 use crate::reason::Reason;
-
-/// A lasting state that needs attention.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct QuorumCondition {
-    pub reason: Reason,
-    pub message: String,
-    pub since: SystemTime,
-    /// When it begins to do harm. If that is in the past, it does harm now.
-    pub deadline: SystemTime,
-    /// A read-only command that shows more.
-    pub remedy: &'static str,
-}
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::BoundedText;
 
 /// Every command that a condition may name.
 pub const REMEDIES: [&str; 3] = [DOCTOR, STATUS, PODS];
@@ -55,7 +45,7 @@ const MAX_PARTITIONS_AGE: Duration = Duration::from_secs(2 * 60);
 const MAX_REPORT_DIFFERENCE_TIME: Duration = Duration::from_secs(30);
 
 /// All conditions, in a fixed order: the quorum, this node's controller, its broker, its partitions, and the rest.
-pub fn conditions(evaluator: &QuorumEvaluator) -> Vec<QuorumCondition> {
+pub fn conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
     let mut all = Vec::new();
     all.extend(quorum_condition(evaluator));
     all.extend(controller_condition(evaluator));
@@ -75,7 +65,7 @@ fn repair_time(evaluator: &QuorumEvaluator) -> Duration {
     if spare_voters.is_some_and(|spare| spare > 0) { DAY } else { MAX_RESTART_TIME }
 }
 
-fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
+fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let (quorum, history) = (evaluator.quorum.as_ref()?, &evaluator.history);
     let grace = evaluator.config.election_grace();
     let (after, remedy) = match quorum.state {
@@ -94,7 +84,7 @@ fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     Some(condition(quorum.state.reason(), &quorum.message, quorum.since, after, remedy))
 }
 
-fn controller_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
+fn controller_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     // A broker that does not fetch from the leader is fenced, and that is a condition of the broker.
     let controller = evaluator.controller.as_ref().filter(|_| evaluator.config.roles.is_controller())?;
     let after = match controller.status {
@@ -105,7 +95,7 @@ fn controller_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> 
     Some(condition(controller.status.reason()?, &controller.message, controller.since, after, DOCTOR))
 }
 
-fn broker_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
+fn broker_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let broker = evaluator.broker.as_ref()?;
     let reason = match broker.status {
         BrokerStatus::Unknown | BrokerStatus::Starting | BrokerStatus::Unfenced => return None,
@@ -116,7 +106,7 @@ fn broker_condition(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     Some(condition(reason, &broker.message, broker.since, Duration::ZERO, DOCTOR))
 }
 
-fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<QuorumCondition> {
+fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
     let age = |at| evaluator.history.timeline.observed_at?.duration_since(at).ok();
     let is_current = |isr: &&BrokerPartitions| age(isr.observed_at).unwrap_or_default() <= MAX_PARTITIONS_AGE;
     let Some(isr) = evaluator.partitions.as_ref().filter(is_current) else { return Vec::new() };
@@ -131,14 +121,14 @@ fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<QuorumCondition> {
     below.into_iter().chain(sole).collect()
 }
 
-fn metadata_lost(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
+fn metadata_lost(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let QuorumHistory { timeline, metadata_loss, .. } = &evaluator.history;
     // A loss is permanent. It is reported for a day, so that it is still visible the next morning.
     let (since, message) = metadata_loss.as_ref().filter(|(since, _)| timeline.age(*since) < DAY)?;
     Some(condition(Reason::MetadataLost, message, timeline.timestamp(*since), Duration::ZERO, DOCTOR))
 }
 
-fn two_leaders(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
+fn two_leaders(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let history = &evaluator.history;
     let (rival, report) = (history.rival_leader?, history.current_report()?);
     let message =
@@ -146,7 +136,7 @@ fn two_leaders(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     Some(condition(Reason::LeaderDuplicate, message, history.timeline.observed_at?, Duration::ZERO, DOCTOR))
 }
 
-fn voters_differ(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
+fn voters_differ(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let QuorumHistory { timeline, voters_differ_since, last_report, .. } = &evaluator.history;
     let since = voters_differ_since.filter(|since| timeline.age(*since) >= MAX_VOTER_CHANGE_TIME)?;
     let (listed, settings) = (last_report.as_ref()?.describe_voters(), join_ids(&evaluator.config.controllers));
@@ -155,14 +145,14 @@ fn voters_differ(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
     Some(condition(Reason::VotersMismatch, message, timeline.timestamp(since), DAY, STATUS))
 }
 
-fn nodes_disagree(evaluator: &QuorumEvaluator) -> Option<QuorumCondition> {
+fn nodes_disagree(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let timeline = &evaluator.history.timeline;
     let (since, message) =
         evaluator.disagreement.as_ref().filter(|(since, _)| timeline.age(*since) >= MAX_REPORT_DIFFERENCE_TIME)?;
     Some(condition(Reason::QuorumReportsMismatch, message, timeline.timestamp(*since), Duration::ZERO, STATUS))
 }
 
-fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = QuorumCondition> {
+fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = HealthCondition> {
     let history = &evaluator.history;
     // While a leader responds, only the observation of one controller is missing.
     let after = if history.current_report().is_some() { DAY } else { Duration::ZERO };
@@ -178,13 +168,16 @@ fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = Qu
 /// A condition that does harm `after` so much time.
 pub fn condition(
     reason: Reason,
-    message: impl Into<String>,
+    message: impl AsRef<str>,
     since: SystemTime,
     after: Duration,
     remedy: &'static str,
-) -> QuorumCondition {
+) -> HealthCondition {
     let deadline = since.checked_add(after).unwrap_or(since);
-    QuorumCondition { reason, message: message.into(), since, deadline, remedy }
+    HealthCondition {
+        remedy: Some(BoundedText::new(remedy)),
+        ..HealthCondition::new(reason, message.as_ref(), since, deadline)
+    }
 }
 
 #[cfg(test)]
@@ -217,8 +210,11 @@ mod tests {
             let controllers = observe(2 * i64::try_from(second).unwrap() + 100);
             evaluator.record_controllers(&QuorumObservation { at: at(second), controllers });
         }
-        let deadline = |condition: &QuorumCondition| condition.deadline.duration_since(at(0)).unwrap().as_secs();
-        conditions(&evaluator).iter().map(|condition| (condition.reason.name(), deadline(condition))).collect()
+        let deadline = |condition: &HealthCondition| condition.deadline.duration_since(at(0)).unwrap().as_secs();
+        conditions(&evaluator)
+            .iter()
+            .map(|condition| (condition.reason.known().unwrap().name(), deadline(condition)))
+            .collect()
     }
 
     #[test]
@@ -309,7 +305,7 @@ mod tests {
             assert_eq!(conditions(&here).len(), usize::from(second == 30), "{second}");
         }
         let reported = conditions(&here);
-        assert_eq!((reported[0].reason.name(), reported[0].since), ("QuorumReportsMismatch", at(0)));
+        assert_eq!((reported[0].reason.as_str(), reported[0].since), ("QuorumReportsMismatch", at(0)));
         here.record_peers(&[]);
         assert_eq!(conditions(&here), []);
     }
@@ -333,10 +329,13 @@ mod tests {
         };
         assert_eq!(reported_at(1, &[101, 102]).len(), 1);
         let reported = reported_at(2, &[101]);
-        let reasons: Vec<_> = reported.iter().map(|one| (one.reason.name(), one.since)).collect();
+        let reasons: Vec<_> = reported.iter().map(|one| (one.reason.as_str(), one.since)).collect();
         let want = [("BrokerFenced", at(1)), ("PartitionsUnderMinIsr", at(2)), ("OtherReplicasNotInSync", at(2))];
         assert_eq!(reasons, want);
-        assert_eq!(reported[1].message, "1 partition (orders-7): fewer replicas in sync than min.insync.replicas");
+        assert_eq!(
+            reported[1].message.as_str(),
+            "1 partition (orders-7): fewer replicas in sync than min.insync.replicas"
+        );
         let since: Vec<_> = reported_at(3, &[101]).iter().map(|one| one.since).collect();
         assert_eq!(since, [at(1), at(2), at(2)]);
         assert_eq!(reported_at(4, &[102]).len(), 2);

@@ -1,7 +1,5 @@
 //! The controller quorum: how it is observed, what its state is, and whether this node may stop now.
 
-pub mod text;
-pub mod json_format;
 pub mod status;
 pub mod observation;
 pub mod node_config;

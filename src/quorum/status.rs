@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
 use crate::named_enum::named_enum;
-use crate::quorum::json_format;
-use crate::quorum::text::ReasonText;
 use crate::reason::Reason;
+use crate::reporting::json_format;
+use crate::reporting::text::ReasonText;
 
 /// The quorum as this node observes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

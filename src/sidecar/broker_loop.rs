@@ -11,13 +11,13 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::time::sleep;
 
 use crate::error_chain::error_chain;
-use crate::health::snapshot::HealthCondition;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::membership::broker_removal::{DrainPlan, DrainPlanner, StoppedBrokers};
 use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::drain_throttle::DrainThrottle;

@@ -14,9 +14,8 @@ use tokio::task::spawn_blocking;
 
 use crate::disk::io as disk_io;
 use crate::health::log_dir_condition::{FreeSpaceHistory, is_read_only};
-use crate::health::snapshot::{HealthCondition, LogDirSnapshot};
-use crate::health::text::BoundedText;
-use crate::reason::Reason;
+use crate::health::snapshot::LogDirSnapshot;
+use crate::reporting::text::{BoundedText, ReasonText};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
@@ -26,7 +25,7 @@ type ObservedLogDirs = Vec<(PathBuf, io::Result<LogDirSnapshot>)>;
 pub struct LogDirObserver {
     task: BackgroundTask<ObservedLogDirs>,
     /// Each with the reason that was logged last.
-    histories: BTreeMap<PathBuf, (FreeSpaceHistory, Option<Reason>)>,
+    histories: BTreeMap<PathBuf, (FreeSpaceHistory, Option<ReasonText>)>,
 }
 
 /// Prometheus reads the metrics about as often.
@@ -50,13 +49,11 @@ impl LogDirObserver {
         for (log_dir, found) in observed {
             let (history, logged) = self.histories.entry(log_dir.clone()).or_default();
             let condition = history.add(&log_dir, &found, now);
-            let previous = std::mem::replace(logged, condition.as_ref().map(|one| one.reason));
-            if let Some(one) = condition {
-                if previous != Some(one.reason) {
-                    publisher.publish_warning(one.reason, &one.message);
-                }
-                conditions.push(HealthCondition::new(one.reason, &one.message, now, one.deadline));
+            let previous = std::mem::replace(logged, condition.as_ref().map(|one| one.reason.clone()));
+            if let Some(one) = condition.as_ref().filter(|one| previous.as_ref() != Some(&one.reason)) {
+                publisher.publish_warning(one.reason.clone(), one.message.as_str());
             }
+            conditions.extend(condition);
             snapshots.extend(found.ok());
         }
         publisher.set_conditions("log directories", conditions);

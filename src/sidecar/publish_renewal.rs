@@ -7,11 +7,12 @@ use crate::certificates::ca_rotation;
 use crate::certificates::renewal::RenewalState;
 use crate::certificates::renewal_task::{LastRenewal, RenewalPolicy, RenewalResult, RenewalTask};
 use crate::health::pod_events;
-use crate::health::snapshot::{AnchorSnapshot, HealthCondition, InstalledLeaf, RenewalOutcome, RenewalPhase};
-use crate::health::text::BoundedText;
+use crate::health::snapshot::{AnchorSnapshot, InstalledLeaf, RenewalOutcome, RenewalPhase};
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::program::log::LoggedReasons;
 use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::BoundedText;
 use crate::sidecar::renewal_executor::RenewalExecutor;
 
 /// The failures since the last successful renewal.

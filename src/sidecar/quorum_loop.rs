@@ -12,12 +12,10 @@ use tokio::task::{spawn_blocking, spawn_local};
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::cluster::io as cluster_io;
-use crate::health::snapshot::HealthCondition;
-use crate::health::text::BoundedText;
 use crate::kafka::meta_properties::MetaProperties;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
-use crate::quorum::conditions::{QuorumCondition, conditions};
+use crate::quorum::conditions::conditions;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::io::{BrokerPoller, ControllerEndpoint, QuorumPoller};
 use crate::quorum::observation::ListenerState;
@@ -27,6 +25,8 @@ use crate::quorum::startup::tracker::OwnListenerObservation;
 use crate::quorum::status::{BrokerStatus, QuorumEvaluation, QuorumState, StopDecision, StopFinding};
 use crate::quorum::stop::{PeerShutdown, StopInputs};
 use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::ReasonText;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, query_peer_agents, read_isr};
 use crate::sidecar::context::SidecarContext;
@@ -75,13 +75,13 @@ struct QuorumLoop {
 }
 
 #[derive(Default)]
-struct LoggedConditions(BTreeSet<Reason>);
+struct LoggedConditions(BTreeSet<ReasonText>);
 
 impl LoggedConditions {
     /// The conditions whose deadline has passed and that are not logged yet. One that ends and returns is logged again.
-    fn add_due<'a>(&mut self, conditions: &'a [QuorumCondition], now: SystemTime) -> Vec<&'a QuorumCondition> {
+    fn add_due<'a>(&mut self, conditions: &'a [HealthCondition], now: SystemTime) -> Vec<&'a HealthCondition> {
         self.0.retain(|reason| conditions.iter().any(|one| one.reason == *reason));
-        conditions.iter().filter(|one| one.deadline <= now && self.0.insert(one.reason)).collect()
+        conditions.iter().filter(|one| one.deadline <= now && self.0.insert(one.reason.clone())).collect()
     }
 }
 
@@ -272,14 +272,10 @@ impl QuorumLoop {
             log_quorum_change(publisher, previous.as_ref(), quorum);
         }
         for one in logged.add_due(&current, SystemTime::now()) {
-            let message = format!("{}; to find the cause: {}", one.message, one.remedy);
-            publisher.publish_warning(one.reason, &message);
+            let remedy = one.remedy.as_ref().map(|remedy| format!("; to find the cause: {remedy}"));
+            publisher.publish_warning(one.reason.clone(), &format!("{}{}", one.message, remedy.unwrap_or_default()));
         }
-        let condition = |one: QuorumCondition| HealthCondition {
-            remedy: Some(BoundedText::new(one.remedy)),
-            ..HealthCondition::new(one.reason, &one.message, one.since, one.deadline)
-        };
-        publisher.set_conditions("quorum", current.into_iter().map(condition));
+        publisher.set_conditions("quorum", current);
     }
 }
 
@@ -326,17 +322,11 @@ mod tests {
     #[test]
     fn condition_is_logged_once_at_its_deadline() {
         let at = |second| SystemTime::UNIX_EPOCH + Duration::from_secs(second);
-        let condition = |reason, second| QuorumCondition {
-            reason,
-            message: String::new(),
-            since: at(0),
-            deadline: at(second),
-            remedy: "",
-        };
+        let condition = |reason, second| HealthCondition::new(reason, "", at(0), at(second));
         let both = [condition(Reason::BrokerFenced, 0), condition(Reason::OtherReplicasNotInSync, 600)];
         let mut log = LoggedConditions::default();
-        let mut reasons = |conditions: &[QuorumCondition], second| -> Vec<&str> {
-            log.add_due(conditions, at(second)).into_iter().map(|one| one.reason.name()).collect()
+        let mut reasons = |conditions: &[HealthCondition], second| -> Vec<String> {
+            log.add_due(conditions, at(second)).into_iter().map(|one| one.reason.to_string()).collect()
         };
         assert_eq!(reasons(&both, 1), ["BrokerFenced"]);
         assert_eq!(reasons(&both, 2), [""; 0]);

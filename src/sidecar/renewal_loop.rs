@@ -158,9 +158,9 @@ mod tests {
     use crate::health::snapshot::RenewalPhase::Verifying;
     use crate::health::snapshot::Snapshot;
     use crate::health::testing::full_snapshot;
-    use crate::health::text::{BoundedText, ReasonText};
     use crate::pki::testing::now;
     use crate::reason::Reason;
+    use crate::reporting::text::{BoundedText, ReasonText};
     use crate::sidecar::orders::OrderProgress;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;
     use crate::sidecar::testing;

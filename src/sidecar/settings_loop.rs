@@ -17,14 +17,14 @@ use tokio::time::sleep;
 use crate::cluster::io as cluster_io;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::property_line::differences;
-use crate::health::snapshot::HealthCondition;
-use crate::health::text::BoundedText;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::properties;
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::status::QuorumVoter;
 use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::BoundedText;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 

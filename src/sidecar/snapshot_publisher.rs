@@ -8,10 +8,11 @@ use std::time::SystemTime;
 
 use tokio::sync::watch;
 
-use crate::health::snapshot::{AgentEvent, CertificateSnapshot, HealthCondition, Snapshot};
-use crate::health::text::BoundedText;
+use crate::health::snapshot::{AgentEvent, CertificateSnapshot, Snapshot};
 use crate::kafka::node_id::NodeId;
 use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::{BoundedText, ReasonText};
 
 /// The snapshot's only writer; each loop has a clone.
 #[derive(Clone)]
@@ -55,20 +56,20 @@ impl SnapshotPublisher {
     }
 
     /// Logs an expected event. Logged events are also in the snapshot.
-    pub fn publish_info(&self, reason: Reason, sentence: &str) {
-        let sentence = BoundedText::new(sentence);
-        tracing::info!(reason = reason.name(), "{sentence}");
-        self.add_event(reason, sentence);
+    pub fn publish_info(&self, reason: Reason, message: &str) {
+        let message = BoundedText::new(message);
+        tracing::info!(reason = reason.name(), "{message}");
+        self.add_event(reason.into(), message);
     }
 
-    pub fn publish_warning(&self, reason: Reason, sentence: &str) {
-        let sentence = BoundedText::new(sentence);
-        tracing::warn!(reason = reason.name(), "{sentence}");
-        self.add_event(reason, sentence);
+    pub fn publish_warning(&self, reason: impl Into<ReasonText>, message: &str) {
+        let (reason, message) = (reason.into(), BoundedText::new(message));
+        tracing::warn!(reason = reason.as_str(), "{message}");
+        self.add_event(reason, message);
     }
 
-    fn add_event(&self, reason: Reason, sentence: BoundedText) {
-        let event = AgentEvent { at: SystemTime::now(), reason: reason.into(), message: sentence };
+    fn add_event(&self, reason: ReasonText, message: BoundedText) {
+        let event = AgentEvent { at: SystemTime::now(), reason, message: message };
         self.update(|snapshot| snapshot.events.push(event));
     }
 

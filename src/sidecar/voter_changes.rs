@@ -18,8 +18,9 @@ use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
-use crate::quorum::conditions::{QuorumCondition, STATUS, condition};
+use crate::quorum::conditions::{STATUS, condition};
 use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -79,7 +80,7 @@ impl VoterChanges {
     }
 
     /// The condition that a change has been waiting for too long.
-    pub fn condition(&self, now: SystemTime) -> Option<QuorumCondition> {
+    pub fn condition(&self, now: SystemTime) -> Option<HealthCondition> {
         let (since, message) = self.waiting.as_ref()?;
         let is_blocked = now.duration_since(*since).is_ok_and(|waited| waited >= MAX_WAIT);
         let messages: Vec<&str> = once(message).chain(self.last_failures.values()).map(String::as_str).collect();
@@ -156,7 +157,7 @@ mod tests {
         }
         changes.last_failures.insert(node(3), "error 31".to_owned());
         let message = changes.condition(at(600)).unwrap().message;
-        assert_eq!(message, "controller 3 is not caught up; last failure: error 31");
+        assert_eq!(message.as_str(), "controller 3 is not caught up; last failure: error 31");
     }
 
     #[test]

@@ -5,9 +5,9 @@ use std::thread::JoinHandle;
 
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::status_document;
-use kraftlet::health::text::BoundedText;
 use kraftlet::kubernetes::io::ApiClient;
 use kraftlet::reason::Reason;
+use kraftlet::reporting::text::BoundedText;
 use kraftlet::sidecar::events_loop::publish_events;
 use serde_json::{Value, json};
 use tokio::sync::watch;

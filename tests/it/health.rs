@@ -20,10 +20,10 @@ use kraftlet::health::io::{AgentServerContext, AgentSockets};
 use kraftlet::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus};
 use kraftlet::health::routes::HostNames;
 use kraftlet::health::snapshot::{RecentItems, Snapshot};
-use kraftlet::health::text::{BoundedText, ReasonText};
 use kraftlet::health::watchdog::Watchdog;
 use kraftlet::health::{io as health_io, status_document};
 use kraftlet::quorum::status::ControllerStatus;
+use kraftlet::reporting::text::{BoundedText, ReasonText};
 
 use crate::program::{assert_exit, text};
 

@@ -11,9 +11,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value as Json, json};
 
-use kraftlet::health::snapshot::{HealthCondition, Snapshot};
+use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::status_document;
-use kraftlet::health::text::BoundedText;
 use kraftlet::kafka::properties;
 use kraftlet::pki::certificate::ExtendedKeyUsage;
 use kraftlet::pki::chain;
@@ -24,6 +23,8 @@ use kraftlet::pki::sign::CertificateAuthority;
 use kraftlet::pki::stores::certificate_pem;
 use kraftlet::quorum::status::{ControllerStatus, QuorumState};
 use kraftlet::reason::Reason;
+use kraftlet::reporting::condition::HealthCondition;
+use kraftlet::reporting::text::BoundedText;
 use kraftlet::signer::ca_secret::new_ca_secret;
 use kraftlet::signer::objects::CaSecret;
 

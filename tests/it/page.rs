@@ -6,10 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use kraftlet::health::page::{CONTENT_SECURITY_POLICY, cluster_page};
-use kraftlet::health::snapshot::{
-    AgentEvent, HealthCondition, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot,
-};
-use kraftlet::health::text::{BoundedText, ReasonText};
+use kraftlet::health::snapshot::{AgentEvent, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot};
 use kraftlet::health::{page, status_document};
 use kraftlet::quorum::status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, LogRecovery, QuorumEvaluation, QuorumState,
@@ -17,6 +14,8 @@ use kraftlet::quorum::status::{
 };
 use kraftlet::reason::Reason;
 use kraftlet::reload::channel_status::LeafStatus;
+use kraftlet::reporting::condition::HealthCondition;
+use kraftlet::reporting::text::{BoundedText, ReasonText};
 
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 const DAY: i64 = 86_400;

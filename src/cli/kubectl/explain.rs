@@ -14,7 +14,6 @@ use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::settings::StoreType;
 use crate::cluster::{kafka_rules, parse};
-use crate::health::text::BoundedText;
 use crate::init::explain;
 use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
@@ -23,6 +22,7 @@ use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::output_format::{BOLD, OutputFormat};
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

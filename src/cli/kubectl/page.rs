@@ -23,13 +23,13 @@ use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, R
 use crate::error_chain::error_chain;
 use crate::health::page;
 use crate::health::page::cluster_page;
-use crate::health::text::BoundedText;
 use crate::network::http_server::io as http_server;
 use crate::network::http_server::io::{HttpPort, HttpResponse};
 use crate::pki;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::https_server;
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 /// How long a page is cached, so that several browsers cause no more requests to the agents than one.
 const CACHE_TIME: Duration = Duration::from_secs(2);

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::health::text::BoundedText;
 use crate::inject::annotations;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::pod::name::PodName;
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]

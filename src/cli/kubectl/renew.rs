@@ -8,8 +8,8 @@ use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::cli::orders;
 use crate::cli::orders::parse_timeout;
 use crate::health::order::OrderKind;
-use crate::health::text::BoundedText;
 use crate::program::command_error::CommandError;
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

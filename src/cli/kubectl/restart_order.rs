@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use crate::cli::kubectl::pods::ClusterPod;
 use crate::error_chain::error_chain;
 use crate::health::snapshot::{AgentMode, Snapshot};
-use crate::health::text::BoundedText;
 use crate::kubernetes::error::ApiError;
 use crate::quorum::status::{ControllerStatus, QuorumState};
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 /// A pod, and the status that its agent reports.
 #[derive(Debug, Clone)]
@@ -128,9 +128,9 @@ mod tests {
     use super::*;
     use crate::cli::kubectl::pods::tests::{pod, ready};
     use crate::cluster::pool::ProcessRoles;
-    use crate::health::snapshot::HealthCondition;
     use crate::health::testing::full_snapshot;
-    use crate::health::text::ReasonText;
+    use crate::reporting::condition::HealthCondition;
+    use crate::reporting::text::ReasonText;
 
     fn found(name: &str, node_id: i32, roles: ProcessRoles, is_leader: bool) -> ObservedPod {
         let mut snapshot = full_snapshot();

@@ -20,7 +20,6 @@ use crate::doctor::checks::next_command::DoctorLocation;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
 use crate::health::snapshot::Snapshot;
-use crate::health::text::BoundedText;
 use crate::inject::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
@@ -28,6 +27,7 @@ use crate::kubernetes::resource::Resource;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Clone, Args)]
 pub struct ClusterArgs {

@@ -7,11 +7,11 @@ use clap::Subcommand;
 
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::cli::table::span;
-use crate::health::text::BoundedText;
 use crate::inject::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::output_format::OutputFormat;
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
 
 #[derive(Debug, Subcommand)]

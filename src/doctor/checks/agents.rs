@@ -9,11 +9,12 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, N
 use crate::doctor::checks::quorum::reported_state;
 use crate::error_chain::error_chain;
 use crate::health::client::io::AgentError;
-use crate::health::snapshot::{HealthCondition, Snapshot};
-use crate::health::text::{BoundedText, rfc3339};
+use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumState;
 use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::{BoundedText, rfc3339};
 
 #[derive(Debug)]
 pub struct AgentReport {
@@ -153,7 +154,7 @@ mod tests {
     use crate::doctor::checks::next_command::DoctorLocation;
     use crate::health::snapshot::RenewalOutcome;
     use crate::health::testing::{at, full_snapshot};
-    use crate::health::text::BoundedText;
+    use crate::reporting::text::BoundedText;
 
     fn agent_report(pod: &str, change: impl FnOnce(&mut Snapshot)) -> AgentReport {
         let mut snapshot = full_snapshot();

@@ -6,8 +6,8 @@
 use std::time::{Duration, SystemTime};
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::health::text::rfc3339;
 use crate::reason::Reason;
+use crate::reporting::text::rfc3339;
 
 /// A query to the leader. Two times are by this machine's clock.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use crate::health::text::{BoundedText, ReasonText};
 use crate::named_enum::named_enum;
+use crate::reporting::text::{BoundedText, ReasonText};
 
 /// Ordered from the most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

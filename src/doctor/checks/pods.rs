@@ -8,9 +8,9 @@ use crate::doctor::checks::properties::difference_reason;
 use crate::error_chain::error_chain;
 use crate::health::probe;
 use crate::health::snapshot::{NodeInfo, Snapshot};
-use crate::health::text::BoundedText;
 use crate::kubernetes::error::ApiError;
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 /// Checks all pods. `not_ready` has the pods that are not ready, each with the reason, and `missing` a message for each
 /// StatefulSet with too few pods. That the permission to read StatefulSets is missing is no finding.

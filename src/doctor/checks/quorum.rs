@@ -11,7 +11,6 @@
 use std::time::Duration;
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::health::text::ReasonText;
 use crate::named_enum::NamedEnum;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::RejectingController;
@@ -20,6 +19,7 @@ use crate::quorum::quorum_state::describe_voter;
 use crate::quorum::status::{ControllerEvaluation, ControllerStatus, QuorumState};
 use crate::quorum::voters::majority;
 use crate::reason::Reason;
+use crate::reporting::text::ReasonText;
 
 /// Whether a further observation would add nothing. `first` is the high watermark of the first response, `elapsed` the
 /// time since the first observation.

@@ -8,8 +8,8 @@ use std::fmt;
 
 use crate::doctor::checks::fault_stage::{CHAINS, FaultStage};
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
-use crate::health::text::{BoundedText, ReasonText};
 use crate::reason::Reason;
+use crate::reporting::text::{BoundedText, ReasonText};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DoctorReport {

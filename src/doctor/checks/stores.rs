@@ -11,10 +11,10 @@ use crate::certificates::truststore_check::subject_or_fingerprint;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::properties::{CheckedFile, exposed_secret};
 use crate::error_chain::error_chain;
-use crate::health::text::rfc3339;
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
 use crate::reason::Reason;
+use crate::reporting::text::rfc3339;
 
 pub struct CheckedStores {
     pub name: String,

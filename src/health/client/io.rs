@@ -13,7 +13,6 @@ use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus};
 use crate::health::probe::Probe;
 use crate::health::snapshot::Snapshot;
 use crate::health::status_document::{DocumentError, PeerStatus};
-use crate::health::text::BoundedText;
 use crate::health::{routes, status_document};
 use crate::kubernetes::error::ApiError;
 use crate::network::dial_error::DialError;
@@ -22,6 +21,7 @@ use crate::network::http_server::io::RefusalBody;
 use crate::network::io::{ByteStream, connect_tcp};
 use crate::quorum::conditions::REMEDIES;
 use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
 
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]

@@ -6,7 +6,7 @@ use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::page::{channels, health_label, node_status, page_start, quorum_tile, tile};
 use crate::health::probe::NodeHealth;
 use crate::health::snapshot::Snapshot;
-use crate::health::text::BoundedText;
+use crate::reporting::text::BoundedText;
 
 /// The name of a pod, and the snapshot of its agent or an error message.
 pub type PodResponse = (BoundedText, Result<Snapshot, BoundedText>);

@@ -9,7 +9,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::health::text::rfc3339;
+use crate::reporting::text::rfc3339;
 
 #[derive(Debug, Default)]
 pub struct Html(String);

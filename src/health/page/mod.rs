@@ -18,9 +18,9 @@ use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::probe;
 use crate::health::probe::{NodeHealth, ProbeResult};
 use crate::health::snapshot::Snapshot;
-use crate::health::text::BoundedText;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumEvaluation;
+use crate::reporting::text::BoundedText;
 
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 

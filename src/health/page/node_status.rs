@@ -5,9 +5,10 @@ use std::time::SystemTime;
 use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::probe;
 use crate::health::probe::ProbeResult;
-use crate::health::snapshot::{AgentEvent, HealthCondition, Snapshot};
-use crate::health::text::BoundedText;
+use crate::health::snapshot::{AgentEvent, Snapshot};
 use crate::quorum::status::{BrokerStatus, ControllerStatus, StartupProgress};
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::BoundedText;
 
 /// A person cannot deal with more at once. Those with the earliest deadline come first.
 const MAX_CONDITIONS: usize = 20;

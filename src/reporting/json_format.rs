@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::kafka::uuid::Uuid;
 use crate::named_enum::NamedEnum;
 use crate::pki::certificate::Fingerprint;
-use crate::quorum::text::{BoundedText, ReasonText, rfc3339};
+use crate::reporting::text::{BoundedText, ReasonText, rfc3339};
 
 /// A type that is written in JSON as a value of another type.
 pub trait JsonFormat: Sized {

@@ -1,0 +1,35 @@
+//! A condition of a node, of a certificate or of the quorum.
+
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use crate::reason::Reason;
+use crate::reporting::json_format;
+use crate::reporting::text::{BoundedText, ReasonText};
+
+/// A lasting state that needs attention.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HealthCondition {
+    pub reason: ReasonText,
+    pub message: BoundedText,
+    #[serde(with = "json_format")]
+    pub since: SystemTime,
+    /// When it begins to affect the service. If this is not in the future, it already does.
+    #[serde(with = "json_format")]
+    pub deadline: SystemTime,
+    /// A command that is safe to run and may resolve the condition.
+    pub remedy: Option<BoundedText>,
+}
+
+impl HealthCondition {
+    /// A condition without a remedy.
+    pub fn new(reason: Reason, message: &str, since: SystemTime, deadline: SystemTime) -> Self {
+        Self { reason: reason.into(), message: BoundedText::new(message), since, deadline, remedy: None }
+    }
+
+    pub fn affects_service(&self, now: SystemTime) -> bool {
+        self.deadline <= now
+    }
+}

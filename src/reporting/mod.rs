@@ -1,0 +1,5 @@
+//! The values in which an agent reports its state to people and to other agents.
+
+pub mod text;
+pub mod json_format;
+pub mod condition;
