@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use anstyle::Style;
+use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
@@ -79,22 +80,19 @@ impl DoctorView<'_> {
     }
 
     fn json(&self) -> Json {
-        let findings = self.report.findings().into_iter().map(|one| {
-            json!({
-                "severity": one.severity.to_string(),
-                "area": one.area.to_string(),
-                "reason": one.reason,
-                "thing": one.subject,
-                "cause": one.cause,
-                "evidence": one.evidence,
-                "next": self.next_command(&one),
-            })
-        });
+        #[derive(Serialize)]
+        struct FindingWithCommand {
+            next: Option<BoundedText>,
+            #[serde(flatten)]
+            finding: DoctorFinding,
+        }
+        let with_command = |finding| FindingWithCommand { next: self.next_command(&finding), finding };
+        let findings: Vec<FindingWithCommand> = self.report.findings().into_iter().map(with_command).collect();
         json!({
             "nodes": self.nodes,
             "checks": self.report.check_count,
-            "tookMs": u64::try_from(self.duration.as_millis()).unwrap_or(u64::MAX),
-            "findings": findings.collect::<Json>(),
+            "durationMs": u64::try_from(self.duration.as_millis()).unwrap_or(u64::MAX),
+            "findings": findings,
             "notChecked": self.report.unchecked,
         })
     }
@@ -134,7 +132,7 @@ mod tests {
     #[test]
     fn finding_has_cause_evidence_and_next_command() {
         let mut results = DoctorReport::default();
-        let down = CheckedObject::new(DoctorArea::Kafka, "demo-1: Kafka")
+        let down = CheckedObject::of_pod(DoctorArea::Kafka, "demo-1", "Kafka")
             .critical(Reason::KafkaNotRunning, "Kafka is not running")
             .with_evidence("listener A: refused");
         results.add_check([down.with_next(NextCommand::Describe)]);
@@ -145,8 +143,7 @@ mod tests {
              next: kubectl describe pod demo-1\n\nnot checked: the jar\n1 finding: 1 check of demo-0, demo-1 in 640 ms\n"
         );
         let location = DoctorLocation::Pod { pod: "demo-0".to_owned(), namespace: Some("prod".to_owned()) };
-        let json = view(&results, &location).json();
-        assert_eq!(json["findings"][0]["next"], "kubectl describe pod demo-1 --namespace prod");
-        assert_eq!((&json["findings"][0]["severity"], &json["checks"]), (&json!("critical"), &json!(1)));
+        let want: Json = serde_json::from_str(include_str!("../../tests/fixtures/doctor.json")).unwrap();
+        assert_eq!(view(&results, &location).json(), want);
     }
 }

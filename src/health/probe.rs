@@ -35,7 +35,7 @@
 
 use std::time::SystemTime;
 
-use crate::health::snapshot::{ChannelSnapshot, Snapshot};
+use crate::health::snapshot::{ChannelKind, ChannelSnapshot, Snapshot};
 use crate::network::http_server::io::PROBE_PATHS;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, StopFinding};
 use crate::quorum::stop::MAX_OBSERVATION_AGE;
@@ -222,9 +222,10 @@ fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> Probe
             Reason::ListenersNotObserved.with_message("no listener has been checked yet"),
         );
     }
-    let checked = snapshot.channels.iter().filter(|one| one.is_listener() && !one.certificate.as_str().is_empty());
+    let of_kind = |kind| snapshot.channels.iter().filter(move |one| one.kind == kind);
+    let checked = of_kind(ChannelKind::Listener).filter(|one| !one.certificate.as_str().is_empty());
     let results: Vec<Option<String>> = checked.map(|one| listener_failure(one, now)).collect();
-    let is_one_working = results.contains(&None) || !snapshot.channels.iter().any(ChannelSnapshot::is_raft_client);
+    let is_one_working = results.contains(&None) || of_kind(ChannelKind::RaftClient).next().is_none();
     let failures: Vec<String> = results.into_iter().flatten().collect();
     ProbeCheck::new("listeners", failures.is_empty() || (is_one_enough && is_one_working), failures.join("; "))
 }
@@ -428,7 +429,7 @@ mod tests {
             &format!("{unseen}; ListenerNotVerified: listener CONTROLLER has presented no leaf since Kafka started"),
         );
         // The controllers use no TLS, so their listener is not checked.
-        two.channels.retain(ChannelSnapshot::is_listener);
+        two.channels.retain(|one| one.kind == ChannelKind::Listener);
         check(&two, 60, "");
 
         let mut not_owned = served.clone();

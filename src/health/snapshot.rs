@@ -16,6 +16,7 @@ use crate::named_enum::named_enum;
 use crate::pki::certificate::{Certificate as X509, Fingerprint};
 use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, StartupProgress, StopDecision};
 use crate::reason::Reason;
+use crate::reload::channel::{ChannelName, NodeClient};
 use crate::reload::channel_status::LeafStatus;
 use crate::reporting::condition::HealthCondition;
 use crate::reporting::json_format;
@@ -197,6 +198,7 @@ pub struct AnchorSnapshot {
 pub struct ChannelSnapshot {
     /// Such as `listener CLIENT` or `raft client`.
     pub name: BoundedText,
+    pub kind: ChannelKind,
     pub certificate: BoundedText,
     /// `None` if it is unknown which leaf is in use.
     pub leaf: Option<LeafInUse>,
@@ -207,6 +209,15 @@ pub struct ChannelSnapshot {
     /// The deadline for a restart of Kafka, if the channel cannot reload its certificate.
     #[serde(default, with = "json_format")]
     pub restart_needed_by: Option<SystemTime>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ChannelKind {
+    Listener,
+    /// The client for the controller listeners. It is a channel only if these use TLS.
+    RaftClient,
+    OtherClient,
 }
 
 /// A leaf that a channel uses. If only the SSL engine has reported it, only its fingerprint may be known.
@@ -353,15 +364,13 @@ impl AnchorSnapshot {
     }
 }
 
-impl ChannelSnapshot {
-    /// Whether it is the server side of a listener, not a client of the node.
-    pub fn is_listener(&self) -> bool {
-        self.name.as_str().starts_with("listener ")
-    }
-
-    /// Whether it is the client for the controller listeners. It exists only if these use TLS.
-    pub fn is_raft_client(&self) -> bool {
-        self.name.as_str() == "raft client"
+impl From<&ChannelName> for ChannelKind {
+    fn from(name: &ChannelName) -> Self {
+        match name {
+            ChannelName::Listener(_) => Self::Listener,
+            ChannelName::Client(NodeClient::Raft) => Self::RaftClient,
+            ChannelName::Client(_) => Self::OtherClient,
+        }
     }
 }
 

@@ -170,6 +170,7 @@ impl ChannelRound<'_> {
             let anchor = owner.filter(|_| status.uses_installed_leaf()).and_then(|(_, bundle)| issuing_anchor(bundle));
             ChannelSnapshot {
                 name: BoundedText::new(&status.channel.name),
+                kind: (&status.channel.name).into(),
                 certificate: BoundedText::new(owner.map_or("", |(profile, _)| &profile.name)),
                 leaf: status.leaf.map(|fingerprint| LeafInUse { fingerprint, not_after: status.not_after, anchor }),
                 status: status.leaf_status,

@@ -47,7 +47,7 @@ pub fn evaluate(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -
 }
 
 fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
-    let agent = CheckedObject::new(DoctorArea::Agent, format_args!("{}: agent", report.pod));
+    let agent = CheckedObject::of_pod(DoctorArea::Agent, &report.pod, "agent");
     let snapshot = match &report.status {
         Ok(snapshot) => snapshot,
         Err(error) => return vec![evaluate_query_error(&agent, error)],
@@ -135,7 +135,7 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
     let HealthCondition { reason, message, since, deadline, .. } = condition;
     let is_renewal = snapshot.certificates.iter().any(|one| one.renewals_by_reason.contains_key(reason));
     let area = if is_renewal { DoctorArea::Renewal } else { DoctorArea::Agent };
-    let checked = CheckedObject::new(area, format_args!("{pod}: condition"));
+    let checked = CheckedObject::of_pod(area, pod, "condition");
     let report = format!("reported by the agent of {pod} since {:.0}", rfc3339(*since));
     let found = if condition.affects_service(now) {
         checked.critical(reason.clone(), message).with_evidence(report)
@@ -224,8 +224,8 @@ mod tests {
         let both = [with("demo-0"), with("demo-1")];
         let second = (DoctorSeverity::Warning, reason_text, "demo-1: condition");
         check(&both, &[], &[(DoctorSeverity::Warning, reason_text, "demo-0: condition"), second]);
-        let fresh = |area, thing: &str| CheckedObject::new(area, thing).critical(reason.clone(), "a fresh look");
-        check(&both, &[fresh(DoctorArea::Kafka, "demo-0: x")], &[second]);
+        let fresh = |area, pod| CheckedObject::of_pod(area, pod, "x").critical(reason.clone(), "a fresh look");
+        check(&both, &[fresh(DoctorArea::Kafka, "demo-0")], &[second]);
     }
 
     #[test]

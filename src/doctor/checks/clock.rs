@@ -50,7 +50,7 @@ pub fn evaluate(pod: &str, leader: &str, sample: &ClockSample) -> Option<DoctorF
     );
     let (own_at, leader_at, tolerance_ms) = (rfc3339(middle), rfc3339(sample.leader_at), tolerance.as_millis());
     let evidence = format!("this clock was at {own_at:.3}, the leader's at {leader_at:.3}, within {tolerance_ms} ms");
-    let clock = CheckedObject::new(DoctorArea::Clock, format_args!("{pod}: clock"));
+    let clock = CheckedObject::of_pod(DoctorArea::Clock, pod, "clock");
     Some(
         clock
             .finding(severity, Reason::ClockNotSynchronized, cause)

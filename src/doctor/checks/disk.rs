@@ -25,7 +25,8 @@ pub fn evaluate(
 ) -> Vec<DoctorFinding> {
     let mut findings = Vec::new();
     for dir in &found.dirs {
-        let log_dir = CheckedObject::new(DoctorArea::Disk, format_args!("{pod}: log directory {}", dir.path.display()));
+        let log_dir =
+            CheckedObject::of_pod(DoctorArea::Disk, pod, format_args!("log directory {}", dir.path.display()));
         let of_dir = evaluate_log_dir(&log_dir, StorageCheck::new(found, wanted, &[]), dir);
         findings.extend(of_dir.into_iter().map(|one| one.with_next(NextCommand::Explain)));
         if let LogDirState::Present(contents) = &dir.state {

@@ -18,7 +18,7 @@ pub type EngineReport = Result<Option<Vec<EngineState>>, ReportedError>;
 
 /// Checks the jar at `path`. `image` is the jar of this kraftlet release, if it is present.
 pub fn evaluate_jar(pod: &str, path: &Path, found: &CheckedFile, image: Option<&FileContent>) -> Option<DoctorFinding> {
-    let jar = CheckedObject::new(DoctorArea::Engine, format_args!("{pod}: {}", path.display()));
+    let jar = CheckedObject::of_pod(DoctorArea::Engine, pod, path.display());
     let found = match found {
         CheckedFile::Missing => jar
             .critical(Reason::EngineJarMissing, "the engine's jar is missing, and Kafka cannot start again without it"),
@@ -40,7 +40,7 @@ pub fn evaluate_loaded(
     installed: &[(&str, &CertificateBundle)],
     report: &EngineReport,
 ) -> Vec<DoctorFinding> {
-    let all_engines = CheckedObject::new(DoctorArea::Engine, format_args!("{pod}: engine"));
+    let all_engines = CheckedObject::of_pod(DoctorArea::Engine, pod, "engine");
     let states = match report {
         _ if installed.is_empty() => return Vec::new(),
         Ok(Some(states)) => states,
@@ -56,7 +56,7 @@ pub fn evaluate_loaded(
     };
     let mut findings = Vec::new();
     for (listener, bundle) in installed {
-        let engine = CheckedObject::new(DoctorArea::Engine, format_args!("{pod}: engine of listener {listener}"));
+        let engine = CheckedObject::of_pod(DoctorArea::Engine, pod, format_args!("engine of listener {listener}"));
         let states: Vec<_> = states.iter().filter(|state| state.listener.eq_ignore_ascii_case(listener)).collect();
         if states.is_empty() {
             let cause = "Kafka is running, but this engine has not reported since the start";

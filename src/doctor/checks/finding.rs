@@ -5,7 +5,10 @@
 
 use std::fmt;
 
+use serde::Serialize;
+
 use crate::named_enum::named_enum;
+use crate::reporting::json_format;
 use crate::reporting::text::{BoundedText, ReasonText};
 
 /// Ordered from the most severe.
@@ -17,7 +20,7 @@ pub enum DoctorSeverity {
     Critical,
     /// It could not be checked.
     Unknown,
-    /// It will fail later if nobody acts.
+    /// It will fail later unless it is repaired.
     Warning,
 }
 
@@ -73,26 +76,37 @@ pub enum NextCommand {
 /// An object that a check examines. It creates the findings about the object.
 pub struct CheckedObject {
     area: DoctorArea,
+    pod: Option<BoundedText>,
     name: BoundedText,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct DoctorFinding {
+    #[serde(with = "json_format")]
     pub severity: DoctorSeverity,
+    #[serde(with = "json_format")]
     pub area: DoctorArea,
     pub reason: ReasonText,
-    /// The affected object, for example `demo-1: listener CLIENT`. The name of a pod comes first.
+    /// `None` if the finding is about the cluster. Of several pods with the same cause, the first.
+    pub pod: Option<BoundedText>,
+    /// The affected object, for example `demo-1: listener CLIENT`.
     pub subject: BoundedText,
     pub cause: BoundedText,
     /// At most [`DoctorFinding::MAX_EVIDENCE`] lines, and in a report one for each reason that the finding explains.
     pub evidence: Vec<BoundedText>,
+    /// Its text depends on where the doctor runs.
+    #[serde(skip)]
     pub next: Option<NextCommand>,
 }
 
 impl CheckedObject {
-    /// `name` begins with the name of the pod, if the object belongs to one.
+    /// An object that belongs to no single pod.
     pub fn new(area: DoctorArea, name: impl fmt::Display) -> Self {
-        Self { area, name: BoundedText::new(name) }
+        Self { area, pod: None, name: BoundedText::new(name) }
+    }
+
+    pub fn of_pod(area: DoctorArea, pod: &str, name: impl fmt::Display) -> Self {
+        Self { pod: Some(BoundedText::new(pod)), ..Self::new(area, format_args!("{pod}: {name}")) }
     }
 
     pub fn critical(&self, reason: impl Into<ReasonText>, cause: impl fmt::Display) -> DoctorFinding {
@@ -117,6 +131,7 @@ impl CheckedObject {
             severity,
             area: self.area,
             reason: reason.into(),
+            pod: self.pod.clone(),
             subject: self.name.clone(),
             cause: BoundedText::new(cause),
             evidence: Vec::new(),
@@ -129,9 +144,8 @@ impl DoctorFinding {
     /// A finding should fit on a screen.
     pub const MAX_EVIDENCE: usize = 8;
 
-    /// The affected pod; `None` if the finding is about the cluster or about several pods.
     pub fn pod(&self) -> Option<&str> {
-        self.subject.as_str().split_once(": ").map(|(pod, _)| pod)
+        self.pod.as_ref().map(BoundedText::as_str)
     }
 
     /// Adds a line of evidence, up to the limit.

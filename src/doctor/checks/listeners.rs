@@ -129,17 +129,17 @@ fn group_finding(
     let of_pod: BTreeSet<&str> = all.iter().filter(|one| one.pod == pod).map(|one| one.listener.as_str()).collect();
     let is_whole_node = !is_client_fault && names == of_pod;
     let subject = match (is_client_fault, is_whole_node) {
-        (true, _) if kind == ListenerFinding::LeafInvalid => format!("{pod}: truststore"),
-        (true, _) => format!("{pod}: leaf"),
-        (false, true) => format!("{pod}: Kafka"),
-        (false, false) if names.len() == 1 => format!("{pod}: listener {}", join_names(&names)),
-        (false, false) => format!("{pod}: listeners {}", join_names(&names)),
+        (true, _) if kind == ListenerFinding::LeafInvalid => "truststore".to_owned(),
+        (true, _) => "leaf".to_owned(),
+        (false, true) => "Kafka".to_owned(),
+        (false, false) if names.len() == 1 => format!("listener {}", join_names(&names)),
+        (false, false) => format!("listeners {}", join_names(&names)),
     };
     let (reason, cause) = kind.reason_and_cause(is_client_fault, is_whole_node);
     let is_warning = kind == ListenerFinding::OldLeafPresented;
     let severity = if is_warning { DoctorSeverity::Warning } else { DoctorSeverity::Critical };
     let leaves: BTreeSet<String> = handshakes.iter().flat_map(|(one, _)| &one.leaf).map(describe_leaf).collect();
-    let found = CheckedObject::new(DoctorArea::Kafka, subject).finding(severity, reason, cause);
+    let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, subject).finding(severity, reason, cause);
     found.with_evidence_lines(leaves).with_evidence_lines(evidence(handshakes)).with_next(kind.next_command())
 }
 

@@ -36,8 +36,7 @@ pub fn evaluate(
     for (pod, message) in not_ready {
         let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == *pod);
         let failed = snapshot.map(|snapshot| failed_checks(snapshot, now)).unwrap_or_default();
-        let found =
-            CheckedObject::new(DoctorArea::Kafka, format_args!("{pod}: pod")).critical(Reason::PodNotReady, message);
+        let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "pod").critical(Reason::PodNotReady, message);
         findings.push(found.with_evidence_lines(failed).with_next(NextCommand::Describe));
     }
     // Pods with the same node id replace each other in the quorum.
@@ -79,11 +78,11 @@ fn different_cluster_ids(snapshots: &[&Snapshot]) -> Option<DoctorFinding> {
 }
 
 fn pending_restart(snapshot: &Snapshot) -> Option<DoctorFinding> {
-    let pod = &snapshot.node.pod;
+    let pod = snapshot.node.pod.as_str();
     let keys = snapshot.changed_keys.as_ref().filter(|keys| !keys.is_empty())?;
     let keys: Vec<&str> = keys.iter().map(BoundedText::as_str).collect();
     let cause = "the properties of Kafka differ from the settings; a restart applies the settings";
-    let found = CheckedObject::new(DoctorArea::Files, format_args!("{pod}: properties"))
+    let found = CheckedObject::of_pod(DoctorArea::Files, pod, "properties")
         .warning(difference_reason(keys.iter().copied()), cause)
         .with_evidence(format_args!("{pod}: {}", keys.join(", ")));
     Some(found.with_next(NextCommand::Restart))

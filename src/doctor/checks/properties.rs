@@ -41,8 +41,7 @@ const IDENTITY_KEYS: [&str; 6] = [
 const ENGINE_KEY: &str = ".ssl.engine.factory.class";
 
 pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
-    let subject = format!("{pod}: {}", file.path.display());
-    let checked = CheckedObject::new(DoctorArea::Files, &subject);
+    let checked = CheckedObject::of_pod(DoctorArea::Files, pod, file.path.display());
     let (content, mode) = match &file.found {
         CheckedFile::Missing => {
             let cause = "the file is missing: `kraftlet init` has not run here, or the folder was emptied";
@@ -54,7 +53,7 @@ pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
         }
         CheckedFile::Present { content, mode } => (content, *mode),
     };
-    let mut findings = Vec::from_iter(exposed_secret(subject, mode).filter(|_| file.holds_passwords));
+    let mut findings = Vec::from_iter(exposed_secret(pod, file.path.display(), mode).filter(|_| file.holds_passwords));
     let current = match properties::parse(content.bytes()) {
         Ok(current) => current,
         Err(error) => {
@@ -94,10 +93,10 @@ pub fn difference_reason<'a>(mut keys: impl Iterator<Item = &'a str>) -> Reason 
 }
 
 /// The finding if all users have a permission for a file with a key or a password.
-pub fn exposed_secret(file: impl fmt::Display, mode: u32) -> Option<DoctorFinding> {
+pub fn exposed_secret(pod: &str, file: impl fmt::Display, mode: u32) -> Option<DoctorFinding> {
     let is_accessible_by_others = mode & 0o007 != 0;
     is_accessible_by_others.then(|| {
-        CheckedObject::new(DoctorArea::Files, file)
+        CheckedObject::of_pod(DoctorArea::Files, pod, file)
             .critical(Reason::SecretFileExposed, "the file holds a secret, and all users can read it")
             .with_evidence(format_args!("mode {:04o}; want no permission for others", mode & 0o7777))
     })

@@ -86,14 +86,14 @@ pub fn evaluate_controller(pod: &str, member: &ControllerEvaluation) -> Option<D
     let reason = member.status.reason()?;
     let severity =
         if member.status == ControllerStatus::Behind { DoctorSeverity::Warning } else { DoctorSeverity::Critical };
-    let controller = CheckedObject::new(DoctorArea::Quorum, format_args!("{pod}: controller"));
+    let controller = CheckedObject::of_pod(DoctorArea::Quorum, pod, "controller");
     Some(controller.finding(severity, reason, &member.message).with_next(NextCommand::Describe))
 }
 
 /// The finding about a controller that rejects queries of `pod`. If a leader responds, this is only a warning.
 pub fn evaluate_rejection(pod: &str, rejection: &RejectingController, has_leader: bool) -> DoctorFinding {
     let severity = if has_leader { DoctorSeverity::Warning } else { DoctorSeverity::Unknown };
-    CheckedObject::new(DoctorArea::Quorum, format_args!("{pod}: query to controller {}", rejection.name))
+    CheckedObject::of_pod(DoctorArea::Quorum, pod, format_args!("query to controller {}", rejection.name))
         .finding(severity, Reason::ControllerRequestRejected, &rejection.message)
         .with_next(NextCommand::Status)
 }

@@ -140,7 +140,11 @@ mod tests {
                 let words: Vec<&str> = line.splitn(4, ' ').collect();
                 let (severity, area) = (DoctorSeverity::from_name(words[0]), DoctorArea::from_name(words[1]));
                 let reason: ReasonText = words[2].parse().unwrap();
-                CheckedObject::new(area.unwrap(), words[3]).finding(severity.unwrap(), reason, "cause")
+                let object = match words[3].split_once(": ") {
+                    Some((pod, name)) => CheckedObject::of_pod(area.unwrap(), pod, name),
+                    None => CheckedObject::new(area.unwrap(), words[3]),
+                };
+                object.finding(severity.unwrap(), reason, "cause")
             }),
         );
         report
@@ -303,8 +307,7 @@ mod tests {
     fn consequences_are_evidence_with_their_reason() {
         let mut report = report(&["critical kafka KafkaNotRunning demo-1: Kafka"]);
         let finding = |pod: &str, reason: &'static str, cause: &str| {
-            CheckedObject::new(DoctorArea::Agent, format_args!("{pod}: x"))
-                .critical(reason.parse::<ReasonText>().unwrap(), cause)
+            CheckedObject::of_pod(DoctorArea::Agent, pod, "x").critical(reason.parse::<ReasonText>().unwrap(), cause)
         };
         report.add_check([
             finding("demo-0", "PartitionsUnderMinIsr", "7 partitions").with_evidence("not shown"),

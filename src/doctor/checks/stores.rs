@@ -36,7 +36,7 @@ const LATE_FRACTION: u32 = 4;
 
 pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<DoctorFinding> {
     let CheckedStores { name, files, bundle, preflight, schedule, .. } = stores;
-    let certificate = CheckedObject::new(DoctorArea::Certificates, format_args!("{pod}: certificate {name}"));
+    let certificate = CheckedObject::of_pod(DoctorArea::Certificates, pod, format_args!("certificate {name}"));
     let mut findings = Vec::new();
     for (path, found) in files {
         let path = path.display();
@@ -54,7 +54,7 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
         }
     }
     if let [(path, CheckedFile::Present { mode, .. }), _] = files {
-        findings.extend(exposed_secret(format_args!("{pod}: {}", path.display()), *mode));
+        findings.extend(exposed_secret(pod, path.display(), *mode));
     }
     let [(keystore, _), (truststore, _)] = files;
     let Some(bundle) = bundle else {
