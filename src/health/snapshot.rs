@@ -323,6 +323,18 @@ impl CertificateSnapshot {
         }
     }
 
+    pub fn set_phase(&mut self, phase: RenewalPhase) {
+        self.phase = phase;
+        let needed = self.trust.needed_anchors.take();
+        self.set_needed_anchors(needed);
+    }
+
+    /// They are unknown during a renewal: peers must remove neither the CA of the next leaf, nor that of the former
+    /// one, which a rollback may restore.
+    pub fn set_needed_anchors(&mut self, needed: Option<Vec<Fingerprint>>) {
+        self.trust.needed_anchors = needed.filter(|_| self.phase == RenewalPhase::Serving);
+    }
+
     pub fn record_renewal(&mut self, outcome: RenewalOutcome) {
         let count = self.renewals_by_reason.entry(outcome.reason.clone()).or_default();
         *count = count.saturating_add(1);

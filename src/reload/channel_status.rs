@@ -58,6 +58,25 @@ pub fn channel_statuses<'a>(node: &'a NodeChannels, observed: &'a ChannelObserva
     node.channels.iter().map(|channel| TlsChannelEvaluator { node, observed, channel }.evaluate()).collect()
 }
 
+/// Whether the channels of a certificate all use its installed leaf.
+pub fn all_use_leaf(channels: &[&TlsChannelStatus<'_>]) -> bool {
+    !channels.is_empty() && channels.iter().all(|one| one.uses_installed_leaf())
+}
+
+/// Whether they all use its installed trust anchors. `is_reloaded`: handshakes have verified the leaf since these were
+/// installed.
+pub fn all_use_trust(channels: &[&TlsChannelStatus<'_>], is_reloaded: bool) -> bool {
+    // The engines of a node reload together. One without connections does not exist yet, and loads the current
+    // files later: a broker that rejects the leaves of its peers opens no listener for clients.
+    let is_engine_current = channels.iter().any(|one| one.trust_status == TrustStatus::Current);
+    !channels.is_empty()
+        && channels.iter().all(|one| match one.channel.trust_reload {
+            ReloadMethod::AdminApi => is_reloaded,
+            ReloadMethod::Engine if one.trust_status == TrustStatus::Unknown => is_engine_current,
+            ReloadMethod::Engine | ReloadMethod::NotReloadable(_) => one.trust_status == TrustStatus::Current,
+        })
+}
+
 impl TlsChannelStatus<'_> {
     pub fn uses_installed_leaf(&self) -> bool {
         self.leaf.is_some() && self.leaf == self.installed

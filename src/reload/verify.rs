@@ -108,6 +108,11 @@ fn failure(error: &ConnectionError, has_leaf: bool) -> HandshakeOutcome {
     }
 }
 
+/// The first listener that does not present the wanted leaf; `None` if all do.
+pub fn first_not_served(reports: &[ListenerReport]) -> Option<&ListenerReport> {
+    reports.iter().find(|report| report.verdict != ListenerVerdict::Served)
+}
+
 /// Combines handshakes in their order. No handshakes count as a timeout.
 pub fn evaluate(wanted: &ExpectedLeaf, observations: &[ListenerHandshake]) -> ListenerVerdict {
     let verdicts = observations.iter().map(|handshake| evaluate_handshake(wanted, handshake));

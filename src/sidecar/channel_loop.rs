@@ -1,6 +1,7 @@
 //! The loop that observes the node's TLS channels and publishes them: which leaf each channel uses, and by when Kafka
 //! has to be restarted.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
@@ -16,6 +17,7 @@ use crate::kafka::io::KafkaConnection;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::reason::Reason;
 use crate::reload::channel::{ChannelName, ReloadMethod};
+use crate::reload::channel_status;
 use crate::reload::channel_status::{LeafStatus, TlsChannelStatus, TrustStatus, channel_statuses};
 use crate::reload::engine::{EngineState, EngineUsage};
 use crate::reload::io as reload_io;
@@ -27,7 +29,7 @@ use crate::reload::verify::{ListenerReport, ListenerVerdict};
 use crate::reporting::condition::HealthCondition;
 use crate::reporting::text::BoundedText;
 use crate::sidecar::certificate_stores::CertificateProfile;
-use crate::sidecar::context::SidecarContext;
+use crate::sidecar::context::{LastVerification, SidecarContext};
 use crate::sidecar::publish_renewal::issuing_anchor;
 use crate::sidecar::reload::listener_checks;
 
@@ -57,6 +59,7 @@ const NOTE_MODE: u32 = 0o644;
 pub async fn run(context: Rc<SidecarContext>) {
     let mut observed = ChannelObservations::new(context.read_start_note().unwrap_or_default());
     let mut written_note = Vec::new();
+    let (mut verifications, mut last_number) = (context.state.verifications.subscribe(), 0);
     let mut connection: Option<KafkaConnection> = None;
     let heartbeat = context.state.watchdog.watch_loop("channels", HEARTBEAT_TIMEOUT, std::time::Instant::now());
     loop {
@@ -72,7 +75,7 @@ pub async fn run(context: Rc<SidecarContext>) {
         }
         // Before the handshakes, which take some time: the stores may be replaced meanwhile.
         write_start_note(&context, &observed, &mut written_note);
-        let mut reports: Vec<ListenerReport> = context.state.reports.take().into_values().flatten().collect();
+        let mut reports = new_handshakes(&verifications.borrow_and_update(), &mut last_number);
         if reports.is_empty() {
             reports = round.perform_handshakes().await;
         }
@@ -87,9 +90,16 @@ pub async fn run(context: Rc<SidecarContext>) {
         let pause = if is_idle { IDLE_INTERVAL } else { DISCONNECTED_INTERVAL };
         tokio::select! {
             () = connection_ended(&mut connection, Instant::now() + DISCONNECTED_INTERVAL) => connection = None,
-            _ = timeout(pause, context.state.verified.notified()) => {}
+            _ = timeout(pause, verifications.changed()) => {}
         }
     }
+}
+
+/// The handshakes of the verifications after `last_number`, which is advanced.
+fn new_handshakes(verifications: &BTreeMap<String, LastVerification>, last_number: &mut u64) -> Vec<ListenerReport> {
+    let new: Vec<&LastVerification> = verifications.values().filter(|one| one.number > *last_number).collect();
+    *last_number = new.iter().map(|one| one.number).fold(*last_number, u64::max);
+    new.iter().flat_map(|one| one.handshakes.clone()).collect()
 }
 
 impl ChannelRound<'_> {
@@ -198,17 +208,8 @@ impl ChannelRound<'_> {
 
     fn publish_trust(&self, name: &str, bundle: &CertificateBundle, channels: &[&TlsChannelStatus<'_>]) {
         let trust = StoreFingerprint::of_trust(bundle.anchors()).map(|trust| trust.fingerprint);
-        let is_reloaded = self.context.state.reloaded_trust.borrow().get(name).copied() == trust;
-        // The engines of a node reload together. One without connections does not exist yet, and loads the current
-        // files later: a broker that rejects the leaves of its peers opens no listener for clients.
-        let is_engine_current = channels.iter().any(|one| one.trust_status == TrustStatus::Current);
-        let is_current = !channels.is_empty()
-            && channels.iter().all(|one| match one.channel.trust_reload {
-                ReloadMethod::AdminApi => is_reloaded,
-                ReloadMethod::Engine if one.trust_status == TrustStatus::Unknown => is_engine_current,
-                ReloadMethod::Engine | ReloadMethod::NotReloadable(_) => one.trust_status == TrustStatus::Current,
-            });
-        let is_leaf_used = !channels.is_empty() && channels.iter().all(|one| one.uses_installed_leaf());
+        let reloaded = self.context.state.verifications.borrow().get(name).and_then(|one| one.reloaded_trust);
+        let is_current = channel_status::all_use_trust(channels, reloaded == trust);
         let at = bundle.valid_time(SystemTime::now());
         let issuers = ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at);
         self.context.publisher.update_certificate(name, |status| {
@@ -219,9 +220,7 @@ impl ChannelRound<'_> {
                 // While channels load added anchors, the anchors that they had before remain proven.
                 status.trust.loaded_anchors.retain(|one| anchors.contains(one));
             }
-            // During a renewal, a rollback may restore the former leaf.
-            let is_served = is_leaf_used && status.phase == RenewalPhase::Serving;
-            status.trust.needed_anchors = is_served.then(|| issuers.into_iter().collect());
+            status.set_needed_anchors(channel_status::all_use_leaf(channels).then(|| issuers.into_iter().collect()));
         });
     }
 }

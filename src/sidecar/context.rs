@@ -1,6 +1,5 @@
 //! The node's configuration, with the state that the sidecar's loops share beside the snapshot.
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -8,7 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use rustls::ServerConfig;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::RenewalError;
@@ -28,7 +27,8 @@ use crate::reload::channel::{NodeChannels, TlsChannel};
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::ListenerName;
 use crate::reload::start_note::{StartNote, StoreFingerprint};
-use crate::reload::verify::{ListenerReport, ListenerVerdict};
+use crate::reload::verify;
+use crate::reload::verify::ListenerReport;
 use crate::sidecar::certificate_stores::CertificateStores;
 use crate::sidecar::controllers::Controllers;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -40,8 +40,6 @@ pub struct SidecarContext {
     pub channels: NodeChannels,
     pub reload: ReloadSetting,
     pub kafka_version: Option<KafkaVersion>,
-    /// The settings loop replaces them when the nodes in the settings change.
-    pub controllers: RefCell<Rc<Controllers>>,
     /// Where the engines in Kafka write which files they have loaded.
     pub engine_report: Option<PathBuf>,
     /// Where the agent notes which files Kafka was started with.
@@ -52,39 +50,57 @@ pub struct SidecarContext {
     pub shutdown_timeouts: ShutdownTimeouts,
 }
 
-/// The state that the loops share. They run on one thread.
-#[derive(Default)]
+/// What one loop passes to others, beside the snapshot. Each part has one writer.
 pub struct NodeState {
-    /// The handshakes of the last verification, by the name of the certificate, until the channel loop takes them.
-    pub reports: RefCell<BTreeMap<String, Vec<ListenerReport>>>,
-    /// Wakes the channel loop after a verification.
-    pub verified: Notify,
-    /// The trust anchors that Kafka has verifiably reloaded ([`StoreFingerprint::of_trust`]), also by certificate.
-    pub reloaded_trust: RefCell<BTreeMap<String, Fingerprint>>,
+    /// From the settings loop, which replaces it when the nodes in the settings change.
+    pub controllers: watch::Sender<Rc<Controllers>>,
+    /// By the name of the certificate; each from its renewal loop, for the channel loop.
+    pub verifications: watch::Sender<BTreeMap<String, LastVerification>>,
     /// The last response of the node's own listener, from the quorum loop for the startup loop.
-    pub own_listener: Cell<Option<OwnListenerObservation>>,
+    pub own_listener: watch::Sender<Option<OwnListenerObservation>>,
     /// The TLS configuration of the read port, from the quorum loop for the HTTP server. It presents the controller
     /// listener's certificate, which every node has.
     pub peer_tls: watch::Sender<Option<Arc<ServerConfig>>>,
+    /// Each loop has its own heartbeat in it.
     pub watchdog: Watchdog,
 }
 
+#[derive(Default)]
+pub struct LastVerification {
+    /// Counts the verifications of all certificates, from 1.
+    pub number: u64,
+    pub handshakes: Vec<ListenerReport>,
+    /// The trust anchors of the last successful verification ([`StoreFingerprint::of_trust`]). Kafka reloads leaf and
+    /// trust anchors together, so a verified leaf proves both.
+    pub reloaded_trust: Option<Fingerprint>,
+}
+
 impl NodeState {
-    /// Passes the handshakes that have verified `bundle` to the channel loop. Kafka reloads leaf and trust anchors
-    /// together, so a verified leaf proves both.
-    pub fn record_verification(&self, certificate: &str, bundle: &CertificateBundle, reports: &[ListenerReport]) {
-        let is_verified = reports.iter().all(|one| one.verdict == ListenerVerdict::Served);
-        if let Some(trust) = StoreFingerprint::of_trust(bundle.anchors()).filter(|_| is_verified) {
-            self.reloaded_trust.borrow_mut().insert(certificate.to_owned(), trust.fingerprint);
+    pub fn new(controllers: Controllers) -> Self {
+        Self {
+            controllers: watch::Sender::new(Rc::new(controllers)),
+            verifications: watch::Sender::default(),
+            own_listener: watch::Sender::default(),
+            peer_tls: watch::Sender::default(),
+            watchdog: Watchdog::default(),
         }
-        self.reports.borrow_mut().insert(certificate.to_owned(), reports.to_vec());
-        self.verified.notify_one();
+    }
+
+    pub fn record_verification(&self, certificate: &str, bundle: &CertificateBundle, handshakes: &[ListenerReport]) {
+        self.verifications.send_modify(|all| {
+            let number = all.values().map(|one| one.number).max().unwrap_or_default() + 1;
+            let last = all.entry(certificate.to_owned()).or_default();
+            (last.number, last.handshakes) = (number, handshakes.to_vec());
+            if verify::first_not_served(handshakes).is_none() {
+                last.reloaded_trust = StoreFingerprint::of_trust(bundle.anchors()).map(|trust| trust.fingerprint);
+            }
+        });
     }
 }
 
 impl SidecarContext {
     pub fn controllers(&self) -> Rc<Controllers> {
-        Rc::clone(&self.controllers.borrow())
+        Rc::clone(&self.state.controllers.borrow())
     }
 
     pub fn channels_of<'a>(&'a self, prefixes: &'a [ListenerName]) -> impl Iterator<Item = &'a TlsChannel> {

@@ -47,11 +47,7 @@ pub fn publish(
         status.installed = installed.map(|bundle| InstalledLeaf::new(bundle.leaf(), issuing_anchor(bundle)));
         let anchors = installed.iter().flat_map(|bundle| bundle.anchors());
         status.trust.anchors = anchors.map(AnchorSnapshot::new).collect();
-        status.phase = renewal_phase(state);
-        if status.phase != RenewalPhase::Serving {
-            // Peers must not remove the CA of the next leaf. The channel loop determines the needed CAs afterwards.
-            status.trust.needed_anchors = None;
-        }
+        status.set_phase(renewal_phase(state));
         status.next_renewal_at = state.next_at(policy);
         if let Some(outcome) = outcome {
             status.record_renewal(outcome);
@@ -77,7 +73,7 @@ fn renewal_phase(state: &RenewalState) -> RenewalPhase {
         Some(RenewalTask::Reload(_)) => RenewalPhase::Reloading,
         Some(RenewalTask::Verify(_)) => RenewalPhase::Verifying,
         Some(RenewalTask::RollBack(_)) => RenewalPhase::RollingBack,
-        None if state.is_serving() => RenewalPhase::Serving,
+        None if state.has_settled_leaf() => RenewalPhase::Serving,
         None => RenewalPhase::Waiting,
     }
 }

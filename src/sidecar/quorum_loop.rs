@@ -170,7 +170,7 @@ impl QuorumLoop {
             self.kafka = own_listener.state;
         }
         if !roles.is_broker() {
-            context.state.own_listener.set(Some(own_listener));
+            context.state.own_listener.send_replace(Some(own_listener));
         }
         self.evaluator.record_controllers(&observation);
         let leader = own_index.and_then(|index| {
@@ -189,7 +189,7 @@ impl QuorumLoop {
             if !roles.is_controller() {
                 self.kafka = own_listener.state;
             }
-            context.state.own_listener.set(Some(own_listener));
+            context.state.own_listener.send_replace(Some(own_listener));
             self.evaluator.record_broker(&observation);
         }
     }

@@ -25,7 +25,7 @@ use crate::reload::io as reload_io;
 use crate::reload::io::ListenerCheck;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::ListenerName;
-use crate::reload::verify::{ExpectedLeaf, ListenerReport, ListenerVerdict};
+use crate::reload::verify::{ExpectedLeaf, ListenerReport, ListenerVerdict, first_not_served};
 use crate::sidecar::certificate_stores::CertificateProfile;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::renewal_executor::RenewalExecutor;
@@ -96,8 +96,7 @@ impl RenewalExecutor {
         let reports = reload_io::verify(&checks, deadline).await;
         self.context.state.record_verification(self.name(), &bundle, &reports);
         let rejected = reports.iter().find(|report| matches!(report.verdict, ListenerVerdict::NewLeafBroken(_)));
-        let unverified = reports.iter().find(|report| report.verdict != ListenerVerdict::Served);
-        if let Some(report) = rejected.or(unverified) {
+        if let Some(report) = rejected.or(first_not_served(&reports)) {
             // An old leaf may be rejected during a CA rotation. Only a new one is rolled back.
             let unverified_error = || RenewalError::new(report.verdict.reason(), report.to_string());
             let error = self.restart_error(report).unwrap_or_else(unverified_error);

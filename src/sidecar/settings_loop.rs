@@ -94,7 +94,7 @@ fn update_nodes(
         }
     };
     if updated != *known {
-        context.controllers.replace(Rc::new(updated));
+        context.state.controllers.send_replace(Rc::new(updated));
     }
     present.map(drop)
 }
@@ -170,7 +170,7 @@ mod tests {
         let started_with = read("kafka", 3, 0);
         let (publisher, _snapshots) = SnapshotPublisher::new(full_snapshot());
         let context = context(publisher, &memory_stores([]));
-        context.controllers.replace(Rc::new(controllers(&started_with)));
+        context.state.controllers.send_replace(Rc::new(controllers(&started_with)));
         let present = read("kafka", 3, 0).cluster;
         let refusal = update_nodes(&context, &started_with, Ok(present)).unwrap_err();
         assert_eq!(refusal, "the quorum is static; first run kubectl kraftlet upgrade --dynamic-quorum");

@@ -1,6 +1,5 @@
 //! Sets up the sidecar: for a node that `kraftlet init` has configured, or attached to any other Kafka.
 
-use std::cell::RefCell;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -111,12 +110,11 @@ impl SidecarSetup {
             channels,
             reload,
             kafka_version: Some(inputs.cluster.kafka_version),
-            controllers: RefCell::new(Rc::new(controllers)),
             engine_report: (reload == ReloadSetting::Engine).then(|| ssl_engine::report_path(&inputs.run_folder)),
             start_note: Some(inputs.run_folder.join(START_NOTE_FILE)),
             inputs: Some(Rc::clone(&inputs)),
             certificate_stores,
-            state: NodeState::default(),
+            state: NodeState::new(controllers),
             shutdown_timeouts: shutdown_timeouts(inputs.cluster.settings.agent.termination_grace_period_seconds),
         };
         let listen_addresses = address::listen_addresses(&inputs.cluster, &inputs.node)?;
@@ -143,7 +141,6 @@ impl SidecarSetup {
         let context = SidecarContext {
             publisher,
             pod,
-            controllers: RefCell::new(Rc::new(controllers)),
             channels: attached.node,
             reload: ReloadSetting::AdminApi,
             kafka_version: args.kafka_version,
@@ -151,7 +148,7 @@ impl SidecarSetup {
             start_note: args.state.as_ref().map(|folder| folder.join(START_NOTE_FILE)),
             inputs: None,
             certificate_stores,
-            state: NodeState::default(),
+            state: NodeState::new(controllers),
             shutdown_timeouts: shutdown_timeouts(args.termination_grace_period_seconds),
         };
         let namespace = std::env::var("POD_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());

@@ -40,7 +40,7 @@ pub async fn run(context: Rc<SidecarContext>) {
         heartbeat.record(Instant::now());
         log_dir_observer.advance(&context.publisher, &paths).await;
         if let Some((at, log_dirs)) = lock_task.take_result().await {
-            start.record(log_dirs, context.state.own_listener.get(), at);
+            start.record(log_dirs, *context.state.own_listener.borrow(), at);
         }
         if let Some((used_scanner, since, recovery)) = count_task.take_result().await {
             start.record_recovery(since, recovery);

@@ -123,7 +123,7 @@ fn leaf_is_renewed_when_it_is_due() {
     let second = leaf("second", bench.now.duration_since(start_time()).unwrap().as_secs() / days(1).as_secs());
     assert_eq!(bench.install(second), "Reload(Keystore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
-    assert_eq!((bench.last_reason(), bench.state.is_serving()), ("LeafRenewed", true));
+    assert_eq!((bench.last_reason(), bench.state.has_settled_leaf()), ("LeafRenewed", true));
     assert_eq!(bench.state.last_verified, Some(second));
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
 }
@@ -178,7 +178,7 @@ fn unverified_leaf_is_reloaded_and_not_fetched_again() {
     assert_eq!(bench.complete_tasks([failed("KafkaNotRunning")]), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Reload(Keystore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, failed("NewLeafHandshakeFailed")]), "Wait");
-    assert!(bench.state.running().is_none() && !bench.state.is_serving());
+    assert!(bench.state.running().is_none() && !bench.state.has_settled_leaf());
     assert_eq!(bench.advance_to_wait_end(), "Reload(Keystore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
     assert_eq!(bench.last_reason(), "LeafRenewed");
@@ -312,7 +312,7 @@ fn broken_truststore_is_rolled_back() {
     assert_eq!(bench.last_reason(), "NewLeafHandshakeFailed");
     assert_eq!(bench.advance_to_wait_end(), "Install(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::Installed, TaskResult::Reloaded, TaskResult::Verified]), "Wait");
-    assert!(bench.state.is_serving());
+    assert!(bench.state.has_settled_leaf());
 }
 
 #[test]
@@ -376,7 +376,7 @@ fn truststore_that_is_due_again_is_installed_after_the_wait() {
     // What is wanted is there, and not shown.
     assert_eq!(bench.complete_tasks([TaskResult::NothingToInstall]), "Reload(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
-    assert!(bench.state.is_serving());
+    assert!(bench.state.has_settled_leaf());
 }
 
 #[test]
@@ -530,7 +530,7 @@ fn source_changed_before_start_is_fetched_after_verification() {
         assert_eq!(bench.advance_to_wait_end(), "Fetch");
         assert_eq!(bench.complete_tasks([same.clone()]), "Wait");
         assert_eq!(bench.state.last_renewal, verified);
-        assert_eq!((bench.state.is_serving(), bench.state.failures), (true, 0));
+        assert_eq!((bench.state.has_settled_leaf(), bench.state.failures), (true, 0));
         // A newer one; there is little time left to be alone.
         let (mut bench, word) = started_bench(80, rollback, TaskResult::Verified);
         assert_eq!((word.as_str(), bench.last_reason()), ("Fetch", "LeafVerified"));

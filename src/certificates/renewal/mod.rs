@@ -76,8 +76,8 @@ impl RenewalState {
         self.running.map(|(task, _)| (self.task_number, task))
     }
 
-    /// Whether every channel presents the installed leaf, and no other leaf was fetched.
-    pub fn is_serving(&self) -> bool {
+    /// Whether the installed leaf was verified, and no other leaf was fetched.
+    pub fn has_settled_leaf(&self) -> bool {
         !self.has_pending_leaf() && self.installed.is_some()
     }
 

@@ -235,7 +235,10 @@ impl RenewalState {
     }
 
     fn settle_truststore(&mut self, policy: &RenewalPolicy, now: SystemTime) {
-        if self.unverified_truststore == UnverifiedTruststore::Nothing && self.is_serving() && self.retry_at.is_none() {
+        if self.unverified_truststore == UnverifiedTruststore::Nothing
+            && self.has_settled_leaf()
+            && self.retry_at.is_none()
+        {
             self.settle(policy, now);
         }
     }
@@ -307,7 +310,7 @@ mod tests {
         assert_eq!(next, Some(RenewalTask::Reload(StoreRole::Keystore)));
         let verify = RenewalTask::Verify(StoreRole::Keystore);
         assert_eq!(state.handle_result(&policy, verify, TaskResult::Verified, now()), None);
-        assert!(state.is_serving() && state.source_fetch_at.is_some());
+        assert!(state.has_settled_leaf() && state.source_fetch_at.is_some());
     }
 
     #[test]

@@ -162,9 +162,11 @@ impl<'a> SimulatedNode<'a> {
     fn run(&mut self) {
         let mut event = RenewalEvent::Tick;
         // A renewal that has begun before the end is completed.
-        while self.now < self.plan.duration || (self.now < self.plan.duration + MINUTE && !self.state.is_serving()) {
+        while self.now < self.plan.duration
+            || (self.now < self.plan.duration + MINUTE && !self.state.has_settled_leaf())
+        {
             let state = std::mem::replace(&mut self.state, RenewalState::new(None, None));
-            let was_calm = state.failures == 0 && state.is_serving();
+            let was_calm = state.failures == 0 && state.has_settled_leaf();
             let (state, action) = renewal::step(&self.policy, state, event, self.clock());
             self.state = state;
             event = match action {
@@ -367,7 +369,7 @@ fn simulate_cluster(plan: &FleetPlan, cluster: u64, counted: &mut FleetCounts) {
         let mut node = SimulatedNode::new(plan, cluster * plan.cluster_size + rank, counted);
         node.run();
         node.check_leaf();
-        let calm = node.state.is_serving() && node.state.failures == 0;
+        let calm = node.state.has_settled_leaf() && node.state.failures == 0;
         assert!(calm, "{plan:?}: faults are over and it does not serve: {:?}", node.state);
         if rank < 3 {
             begun.extend(node.renewals_started_at.iter().map(|at| (*at, rank)));
