@@ -51,6 +51,7 @@
 //! | [`membership`] | the changes that make voters and brokers match the settings |
 //! | [`health`] | the snapshot of a node, and its probes, metrics, status and orders |
 //! | [`inject`] | the changes to pods and manifests |
+//! | [`operations`] | the health of a whole cluster, the order of a rolling restart, and the access of clients |
 //! | [`events`] | Kubernetes Events |
 //! | [`program`] | exit codes, inputs and log, which all programs share |
 //! | [`init`] | `kraftlet init` and `kraftlet explain` |
@@ -149,6 +150,7 @@ pub mod quorum;
 pub mod membership;
 pub mod health;
 pub mod inject;
+pub mod operations;
 pub mod events;
 pub mod program;
 pub mod init;

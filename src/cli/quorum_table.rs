@@ -5,13 +5,13 @@ use std::time::SystemTime;
 
 use crate::cli::table;
 use crate::cli::table::{Cell, NONE, date, span, style_of};
-use crate::doctor::checks::pods::failed_checks;
 use crate::doctor::output::pluralize;
 use crate::health::page::node_status::{broker_label, controller_label};
 use crate::health::page::quorum::{state_label, voter_label};
+use crate::health::probe;
 use crate::health::snapshot::Snapshot;
+use crate::operations::cluster_health::{disagreements, reports};
 use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
-use crate::quorum::evaluator::describe_disagreement;
 use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
 
 pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
@@ -42,26 +42,9 @@ pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
     text
 }
 
-/// Returns a message if nodes report different quorums, and one for each node without a leader if another node
-/// reports one. During an election the reports can differ for about a second.
-pub fn disagreements(snapshots: &[&Snapshot]) -> Vec<String> {
-    let by_node_id = reports(snapshots).map(|(one, quorum)| (one.node.node_id, quorum));
-    let mut messages = Vec::from_iter(describe_disagreement(by_node_id));
-    if reports(snapshots).any(|(_, quorum)| quorum.spare_voters.is_some()) {
-        for (snapshot, quorum) in reports(snapshots).filter(|(_, quorum)| quorum.spare_voters.is_none()) {
-            messages.push(format!("{} reports no leader: {}: {}", snapshot.node.pod, quorum.state, quorum.message));
-        }
-    }
-    messages
-}
-
-/// Whether the agent reports the quorum. Agents of the first version do not, and then the readiness is unknown.
+/// Whether the agent has observed anything. Until then, the readiness is unknown.
 pub fn reports_quorum(snapshot: &Snapshot) -> bool {
     snapshot.quorum.is_some() || snapshot.broker.is_some() || snapshot.startup.is_some()
-}
-
-fn reports<'a>(snapshots: &[&'a Snapshot]) -> impl Iterator<Item = (&'a Snapshot, &'a QuorumEvaluation)> {
-    snapshots.iter().filter_map(|one| Some((*one, one.quorum.as_ref()?)))
 }
 
 fn voter_summary(quorum: &QuorumEvaluation) -> String {
@@ -85,7 +68,7 @@ fn voter_row(voter: &QuorumVoter) -> [Cell; 4] {
 fn node_row(snapshot: &Snapshot, now: SystemTime) -> [Cell; 4] {
     let controller = snapshot.controller.as_ref().map(|one| Cell::status(one.status, controller_label(one.status)));
     let broker = snapshot.broker.as_ref().map(|one| Cell::status(one.status, broker_label(one.status)));
-    let ready = match failed_checks(snapshot, now).as_slice() {
+    let ready = match probe::readyz(snapshot, now).failures().as_slice() {
         [] => Cell::styled("yes", GREEN),
         failed => Cell::styled(format!("no: {}", failed.join("; ")), RED),
     };

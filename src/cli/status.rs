@@ -11,16 +11,16 @@ use crate::cli::agents::{AgentArgs, SelectedAgent};
 use crate::cli::table::{Cell, NONE, date, span, style_of};
 use crate::cli::{agents, quorum_table, table};
 use crate::doctor::agents::{MAX_CONCURRENT, fetch_status};
-use crate::doctor::checks::pods::failed_checks;
 use crate::health::client::io::AgentError;
+use crate::health::node_health::NodeHealth;
 use crate::health::page::health_label;
-use crate::health::probe::NodeHealth;
+use crate::health::probe;
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, Snapshot};
-use crate::kubernetes::error::ApiError;
+use crate::operations::cluster_health;
+use crate::operations::cluster_health::{MissingPods, missing_pods_unknown};
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit, error_chain};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
-use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
 use crate::reporting::text::BoundedText;
 
@@ -51,13 +51,10 @@ pub fn run(args: &StatusArgs) -> Result<CommandOutput, CommandError> {
 
 pub type AgentResponse = (SelectedAgent, Result<Snapshot, AgentError>);
 
-/// A message for each StatefulSet that has too few pods.
-pub type MissingPods = Result<Vec<String>, ApiError>;
-
 /// `missing` is `None` if there is no API server to query.
 pub fn show(responses: Vec<AgentResponse>, missing: Option<MissingPods>, output: OutputFormat) -> CommandOutput {
     let view = StatusView { responses, missing, now: SystemTime::now() };
-    CommandOutput { text: output.render(|| view.table(), || view.json()), exit_error: view.failure() }
+    CommandOutput { text: output.render(|| view.table(), || view.json()), exit_error: view.evaluate().1 }
 }
 
 /// Reads the status of all agents. The responses are in the order of the agents.
@@ -81,30 +78,11 @@ impl StatusView {
         self.responses.iter().filter_map(|(_, status)| status.as_ref().ok()).collect()
     }
 
-    /// If one node is not healthy and another one is unknown, the exit code is that of the first, which is certain.
-    pub fn failure(&self) -> Option<CommandError> {
-        let (mut unhealthy, mut unknown) = (Vec::new(), Vec::new());
-        for (agent, status) in &self.responses {
-            match status {
-                Err(error) => unknown.push((format!("{}: {}", agent.name, error_chain(error)), error.reason())),
-                Ok(snapshot) if snapshot.health(self.now) == NodeHealth::Unhealthy => {
-                    let reasons = unhealthy_reasons(snapshot, self.now).join(", ");
-                    let message = BoundedText::new(format_args!("{} is not healthy: {reasons}", snapshot.node.pod));
-                    unhealthy.push((message.to_string(), Reason::HealthCheckFailed));
-                }
-                Ok(_) => {}
-            }
-        }
-        match &self.missing {
-            // Without permission to read StatefulSets, the table has a note. That does not affect the exit code.
-            Some(Err(error)) if error.is_forbidden() => {}
-            Some(Err(error)) => unknown.push((missing_pods_unknown(error), error.reason())),
-            Some(Ok(missing)) => unhealthy.extend(missing.iter().map(|one| (one.clone(), Reason::PodsMissing))),
-            None => {}
-        }
-        let exit = if unhealthy.is_empty() { Exit::Undetermined } else { Exit::NotHealthy };
-        unknown.append(&mut unhealthy);
-        CommandError::from_messages(exit, unknown)
+    /// The health of the cluster, and the error for the exit code.
+    pub fn evaluate(&self) -> (NodeHealth, Option<CommandError>) {
+        let nodes = self.responses.iter().map(|(agent, status)| (agent.name.as_str(), status));
+        let (health, messages) = cluster_health::evaluate(nodes, self.missing.as_ref(), self.now);
+        (health, CommandError::from_messages(exit_for(health), messages))
     }
 
     fn table(&self) -> String {
@@ -204,11 +182,12 @@ impl StatusView {
     pub fn json(&self) -> Json {
         let nodes = self.responses.iter().map(|(agent, status)| match status {
             Ok(snapshot) => {
-                let not_ready = quorum_table::reports_quorum(snapshot).then(|| failed_checks(snapshot, self.now));
+                let not_ready =
+                    quorum_table::reports_quorum(snapshot).then(|| probe::readyz(snapshot, self.now).failures());
                 json!({
                     "agent": agent.name,
                     "address": agent.address.to_string(),
-                    "verdict": verdict(Some(snapshot.health(self.now))),
+                    "verdict": snapshot.health(self.now).name(),
                     "ready": not_ready.as_ref().map(Vec::is_empty),
                     "notReady": not_ready,
                     "status": snapshot,
@@ -217,7 +196,7 @@ impl StatusView {
             Err(error) => json!({
                 "agent": agent.name,
                 "address": agent.address.to_string(),
-                "verdict": verdict(None),
+                "verdict": NodeHealth::Unknown.name(),
                 "error": {"reason": error.reason(), "message": error_chain(error)},
             }),
         });
@@ -227,23 +206,14 @@ impl StatusView {
             "nodes": nodes.collect::<Json>(),
             "missing": missing.and_then(Result::ok),
             "missingError": error.map(|one| json!({"reason": one.reason(), "message": missing_pods_unknown(one)})),
-            "disagreements": quorum_table::disagreements(&self.snapshots()),
+            "disagreements": cluster_health::disagreements(&self.snapshots()),
         })
     }
 }
 
-/// The word for a health in JSON; `None` is unknown.
-pub fn verdict(health: Option<NodeHealth>) -> &'static str {
-    match health {
-        Some(NodeHealth::Healthy) => "healthy",
-        Some(NodeHealth::HealthyWithWarnings) => "warned",
-        Some(NodeHealth::Unhealthy) => "notHealthy",
-        None => "unknown",
-    }
-}
-
-fn missing_pods_unknown(error: &ApiError) -> String {
-    BoundedText::new(format_args!("cannot check whether pods are missing: {}", error_chain(error))).to_string()
+/// The exit code if the health is not good.
+pub fn exit_for(health: NodeHealth) -> Exit {
+    if health == NodeHealth::Unhealthy { Exit::NotHealthy } else { Exit::Undetermined }
 }
 
 fn leaf_style(status: LeafStatus) -> Style {
@@ -252,16 +222,4 @@ fn leaf_style(status: LeafStatus) -> Style {
         LeafStatus::InUseUntilReconnect | LeafStatus::InUseUntilRestart => Style::new(),
         LeafStatus::Unknown => YELLOW,
     }
-}
-
-fn unhealthy_reasons(snapshot: &Snapshot, now: SystemTime) -> Vec<String> {
-    let Snapshot { conditions, channels, certificates, .. } = snapshot;
-    let is_expired = |not_after: Option<SystemTime>| not_after.is_some_and(|at| at <= now);
-    let conditions = conditions.iter().filter(|one| one.affects_service(now));
-    let channels = channels.iter().filter(|one| is_expired(one.leaf.and_then(|leaf| leaf.not_after)));
-    let certificates = certificates.iter().filter(|one| is_expired(one.installed.as_ref().map(|leaf| leaf.not_after)));
-    let mut reasons: Vec<String> = conditions.map(|one| one.reason.to_string()).collect();
-    reasons.extend(channels.map(|one| format!("{} uses an expired leaf", one.name)));
-    reasons.extend(certificates.map(|one| format!("certificate {} has expired", one.name)));
-    if reasons.is_empty() { failed_checks(snapshot, now) } else { reasons }
 }

@@ -7,6 +7,7 @@ pub mod log_dir_condition;
 pub mod status_document;
 pub mod pod_events;
 pub mod probe;
+pub mod node_health;
 pub mod watchdog;
 pub mod metrics;
 pub mod routes;

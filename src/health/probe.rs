@@ -10,7 +10,7 @@
 //! | majority lost, leaderless, wedged or unknown | never ready | unfenced | unfenced |
 //! | no leader, and a majority needs pods without a DNS name | one listener | unfenced | one listener |
 //!
-//! In addition, its listeners must present a leaf that is valid now.
+//! In addition, its listeners must present a leaf that is valid now, and the last observation must be recent.
 //!
 //! - While the quorum forms, a controller must be ready early. With the pod management policy OrderedReady, the other
 //!   pods of its StatefulSet would never start otherwise. The same applies after a complete stop, when the other pods do
@@ -33,6 +33,7 @@
 //! The text format is that of the Kubernetes API server (`[+]name ok`). Unlike there, messages of failed checks are
 //! always included: during an incident they may be the only information at hand.
 
+use std::fmt;
 use std::time::SystemTime;
 
 use crate::health::snapshot::{ChannelKind, ChannelSnapshot, Snapshot};
@@ -54,9 +55,17 @@ pub enum Probe {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProbeCheck {
     pub name: &'static str,
-    pub ok: bool,
+    pub result: CheckResult,
     /// Why it failed, or a remark; may be empty.
     pub message: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckResult {
+    Passed,
+    Failed,
+    /// There is no recent observation. The probe fails, but the node may be healthy.
+    Unknown,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,16 +73,6 @@ pub struct ProbeResult {
     /// The name of the probe, such as `readyz`.
     pub probe: &'static str,
     pub checks: Vec<ProbeCheck>,
-}
-
-/// The overall health of a node, as shown by `kraftlet status` and its exit code.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NodeHealth {
-    Healthy,
-    /// A condition will affect the service at a later date, and can be resolved until then.
-    HealthyWithWarnings,
-    /// A condition affects the service, a leaf has expired, or the node is not ready, for example because Kafka is down.
-    Unhealthy,
 }
 
 impl Probe {
@@ -97,11 +96,19 @@ impl ProbeCheck {
     }
 
     pub fn ok(name: &'static str, remark: impl Into<String>) -> Self {
-        Self { name, ok: true, message: remark.into() }
+        Self { name, result: CheckResult::Passed, message: remark.into() }
     }
 
     pub fn failed(name: &'static str, message: impl Into<String>) -> Self {
-        Self { name, ok: false, message: message.into() }
+        Self { name, result: CheckResult::Failed, message: message.into() }
+    }
+
+    fn unknown(name: &'static str, reason: Reason, message: impl fmt::Display) -> Self {
+        Self { name, result: CheckResult::Unknown, message: reason.with_message(message) }
+    }
+
+    pub fn passes(&self) -> bool {
+        self.result == CheckResult::Passed
     }
 }
 
@@ -110,20 +117,24 @@ impl ProbeResult {
         self.failed().next().is_none()
     }
 
+    /// `name: message` for each failed check.
+    pub fn failures(&self) -> Vec<String> {
+        self.failed().map(|check| format!("{}: {}", check.name, check.message)).collect()
+    }
+
     pub fn failed(&self) -> impl Iterator<Item = &ProbeCheck> {
-        self.checks.iter().filter(|check| !check.ok)
+        self.checks.iter().filter(|check| !check.passes())
     }
 
     /// `ok`, or one line for each failed check.
     pub fn brief(&self) -> String {
-        let lines = self.failed().map(|check| format!("{}: {}\n", check.name, check.message));
-        if self.passes() { "ok\n".to_owned() } else { lines.collect() }
+        if self.passes() { "ok\n".to_owned() } else { self.failures().join("\n") + "\n" }
     }
 
     /// One line for each check, and one for the overall result.
     pub fn verbose(&self) -> String {
-        let lines = self.checks.iter().map(|ProbeCheck { name, ok, message }| {
-            let (mark, result) = if *ok { ('+', "ok") } else { ('-', "failed") };
+        let lines = self.checks.iter().map(|check @ ProbeCheck { name, message, .. }| {
+            let (mark, result) = if check.passes() { ('+', "ok") } else { ('-', "failed") };
             let colon = if message.is_empty() { "" } else { ": " };
             format!("[{mark}]{name} {result}{colon}{message}\n")
         });
@@ -133,6 +144,14 @@ impl ProbeResult {
 }
 
 pub fn readyz(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
+    // Both times are from the agent's clock. `now` may be from another machine.
+    let age = snapshot.observed_at.and_then(|at| snapshot.taken_at.duration_since(at).ok()).unwrap_or_default();
+    if age > MAX_OBSERVATION_AGE {
+        let (seconds, most) = (age.as_secs(), MAX_OBSERVATION_AGE.as_secs());
+        let message = format_args!("the quorum was last observed {seconds} s ago; want at most {most} s");
+        let outdated = ProbeCheck::unknown("observation", Reason::ObservationOutdated, message);
+        return ProbeResult { probe: "readyz", checks: vec![outdated] };
+    }
     let (is_controller, is_broker) = (snapshot.node.roles.is_controller(), snapshot.node.roles.is_broker());
     // By the table above: whether the controller and the broker must work; `None` if the node is never ready.
     let required = match snapshot.quorum.as_ref().map(|quorum| (quorum.state, quorum.awaits_pods)) {
@@ -155,8 +174,11 @@ pub fn readyz(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
 
 pub fn startupz(snapshot: &Snapshot) -> ProbeResult {
     let Some(startup) = &snapshot.startup else {
-        let message = Reason::StorageNotObserved.with_message("the log directories have not been checked yet");
-        return ProbeResult { probe: "startupz", checks: vec![ProbeCheck::failed("storage", message)] };
+        let message = "the log directories have not been checked yet";
+        return ProbeResult {
+            probe: "startupz",
+            checks: vec![ProbeCheck::unknown("storage", Reason::StorageNotObserved, message)],
+        };
     };
     let not_formatted = Reason::LogDirNotFormatted.with_message("a log directory has no meta.properties yet");
     let mut all = vec![ProbeCheck::new("storage", startup.formatted, not_formatted)];
@@ -178,7 +200,7 @@ pub fn safe_to_stop(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     // If the clock was set back, the last check seems to be in the future. Then it counts as recent.
     let age = stop.and_then(|stop| stop.observed_at).map(|at| now.duration_since(at).unwrap_or_default());
     let mut all = vec![match age {
-        None => ProbeCheck::failed("observation", Reason::StopCheckMissing.with_message("no stop check has run yet")),
+        None => ProbeCheck::unknown("observation", Reason::StopCheckMissing, "no stop check has run yet"),
         Some(age) => {
             let (seconds, most) = (age.as_secs(), MAX_OBSERVATION_AGE.as_secs());
             let outdated = Reason::StopCheckOutdated
@@ -192,23 +214,6 @@ pub fn safe_to_stop(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     ProbeResult { probe: "safe-to-stop", checks: all }
 }
 
-impl Snapshot {
-    /// The health at `now`. A node with an expired leaf is unhealthy even if it has no condition.
-    pub fn health(&self, now: SystemTime) -> NodeHealth {
-        let mut in_use = self.channels.iter().filter_map(|channel| channel.leaf?.not_after);
-        let mut installed = self.certificates.iter().filter_map(|one| Some(one.installed.as_ref()?.not_after));
-        let expired = in_use.any(|not_after| not_after <= now) || installed.any(|not_after| not_after <= now);
-        let is_ready = readyz(self, now).passes();
-        if expired || !is_ready || self.conditions.iter().any(|condition| condition.affects_service(now)) {
-            NodeHealth::Unhealthy
-        } else if self.conditions.is_empty() {
-            NodeHealth::Healthy
-        } else {
-            NodeHealth::HealthyWithWarnings
-        }
-    }
-}
-
 /// Checks every listener with a certificate of this agent. While the quorum forms, one working listener is enough,
 /// because a broker opens its listeners only when it is unfenced (`BrokerServer`). None is needed if the controller
 /// listener has no TLS, and so is not checked.
@@ -217,10 +222,7 @@ fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> Probe
         return ProbeCheck::ok("listeners", "no listener uses a certificate of this agent");
     }
     if snapshot.channels.is_empty() {
-        return ProbeCheck::failed(
-            "listeners",
-            Reason::ListenersNotObserved.with_message("no listener has been checked yet"),
-        );
+        return ProbeCheck::unknown("listeners", Reason::ListenersNotObserved, "no listener has been checked yet");
     }
     let of_kind = |kind| snapshot.channels.iter().filter(move |one| one.kind == kind);
     let checked = of_kind(ChannelKind::Listener).filter(|one| !one.certificate.as_str().is_empty());
@@ -247,19 +249,24 @@ fn listener_failure(channel: &ChannelSnapshot, now: SystemTime) -> Option<String
     }
 }
 
-fn quorum(snapshot: &Snapshot, ok: bool) -> ProbeCheck {
+fn quorum(snapshot: &Snapshot, is_acceptable: bool) -> ProbeCheck {
+    let result = match snapshot.quorum.as_ref().map(|quorum| quorum.state) {
+        _ if is_acceptable => CheckResult::Passed,
+        None | Some(QuorumState::Unknown) => CheckResult::Unknown,
+        Some(_) => CheckResult::Failed,
+    };
     let message = match &snapshot.quorum {
         None => Reason::QuorumNotObserved.with_message("the quorum has not been observed yet"),
         Some(quorum) if quorum.state == QuorumState::Healthy => String::new(),
         Some(quorum) => format!("{}: {}", quorum.state, quorum.message),
     };
-    ProbeCheck { name: "quorum", ok, message }
+    ProbeCheck { name: "quorum", result, message }
 }
 
 fn controller(snapshot: &Snapshot) -> ProbeCheck {
     let Some(member) = &snapshot.controller else {
-        let message = Reason::ControllerNotObserved.with_message("no leader has reported the status of this node yet");
-        return ProbeCheck::failed("controller", message);
+        let message = "no leader has reported the status of this node yet";
+        return ProbeCheck::unknown("controller", Reason::ControllerNotObserved, message);
     };
     let ok = match member.status {
         ControllerStatus::Leader | ControllerStatus::CaughtUp | ControllerStatus::Observer => true,
@@ -277,10 +284,7 @@ fn controller(snapshot: &Snapshot) -> ProbeCheck {
 /// A broker with outdated metadata passes with a remark, because it can still serve its clients.
 fn broker(snapshot: &Snapshot) -> ProbeCheck {
     let Some(broker) = &snapshot.broker else {
-        return ProbeCheck::failed(
-            "broker",
-            Reason::BrokerNotObserved.with_message("this broker has not been observed yet"),
-        );
+        return ProbeCheck::unknown("broker", Reason::BrokerNotObserved, "this broker has not been observed yet");
     };
     let message = || format!("{}: {}", broker.status, broker.message);
     match broker.status {
@@ -319,7 +323,7 @@ mod tests {
 
     /// The names of the failed checks.
     fn failed(checks: &ProbeResult) -> String {
-        let failed: Vec<_> = checks.checks.iter().filter(|one| !one.ok).map(|one| one.name).collect();
+        let failed: Vec<_> = checks.checks.iter().filter(|one| !one.passes()).map(|one| one.name).collect();
         assert_eq!(checks.passes(), failed.is_empty());
         failed.join(" ")
     }
@@ -404,7 +408,7 @@ mod tests {
         let check = |snapshot: &Snapshot, seconds, want: &str| {
             let checks = readyz(snapshot, at(seconds));
             assert_eq!(checks.checks[0].name, "listeners");
-            let message = if checks.checks[0].ok { "" } else { &checks.checks[0].message };
+            let message = if checks.checks[0].passes() { "" } else { &checks.checks[0].message };
             assert_eq!(message, want);
         };
         let served = node(ProcessRoles::Combined, Some(QuorumState::Healthy), HEALTHY);
@@ -484,7 +488,7 @@ mod tests {
             let recovery = recovery.map(|(done, all)| LogRecovery { recovered_partitions: done, all_partitions: all });
             snapshot.startup = Some(StartupProgress { formatted, metadata_applied, recovery });
             let checks = startupz(&snapshot);
-            let messages: Vec<_> = checks.checks.iter().filter(|one| !one.ok).map(|one| &one.message).collect();
+            let messages: Vec<_> = checks.checks.iter().filter(|one| !one.passes()).map(|one| &one.message).collect();
             let want: Vec<_> = want.split_terminator('|').collect();
             assert_eq!(messages.len(), want.len(), "{messages:?}");
             assert!(messages.iter().zip(&want).all(|(message, want)| message.starts_with(want)), "{messages:?}");
@@ -502,29 +506,6 @@ mod tests {
         snapshot.stop.as_mut().unwrap().blockers.clear();
         for (seconds, want) in [(60, ""), (89, ""), (90, "observation"), (1, "")] {
             assert_eq!(failed(&safe_to_stop(&snapshot, at(seconds))), want, "{seconds}");
-        }
-    }
-
-    #[test]
-    fn node_is_unhealthy_only_after_the_deadline() {
-        let mut quiet = full_snapshot();
-        quiet.conditions.clear();
-        let mut without_leaves = quiet.clone();
-        without_leaves.certificates.clear();
-        without_leaves.channels.clear();
-        // The condition has its deadline at 110, when the raft client's leaf expires. The installed leaf expires at
-        // 120.
-        let mut kafka_down = quiet.clone();
-        kafka_down.broker.as_mut().unwrap().status = BrokerStatus::Starting;
-        for (snapshot, seconds, want) in [
-            (full_snapshot(), 60, NodeHealth::HealthyWithWarnings),
-            (full_snapshot(), 110, NodeHealth::Unhealthy),
-            (quiet.clone(), 60, NodeHealth::Healthy),
-            (quiet, 110, NodeHealth::Unhealthy),
-            (kafka_down, 60, NodeHealth::Unhealthy),
-            (without_leaves, 130, NodeHealth::Healthy),
-        ] {
-            assert_eq!(snapshot.health(at(seconds)), want, "{seconds}");
         }
     }
 

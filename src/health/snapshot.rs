@@ -32,7 +32,9 @@ pub struct Snapshot {
     pub agent: AgentInfo,
     pub certificates: Vec<CertificateSnapshot>,
     pub channels: Vec<ChannelSnapshot>,
-    /// This and the next four fields are `None` until the first observation.
+    /// When the quorum was observed last. This and the next five fields are `None` until the first observation.
+    #[serde(default, with = "json_format")]
+    pub observed_at: Option<SystemTime>,
     pub quorum: Option<QuorumEvaluation>,
     pub controller: Option<ControllerEvaluation>,
     pub broker: Option<BrokerEvaluation>,
@@ -269,6 +271,7 @@ impl Snapshot {
             agent,
             certificates: Vec::new(),
             channels: Vec::new(),
+            observed_at: None,
             quorum: None,
             controller: None,
             broker: None,

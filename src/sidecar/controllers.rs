@@ -228,9 +228,7 @@ fn parse_node_config(properties: &NodeProperties, channels: &NodeChannels, contr
         roles: channels.roles,
         directory_id: None,
         quorum: if is_static { QuorumKind::Static } else { QuorumKind::Dynamic },
-        // The properties do not show whether the quorum has ever had a leader. Assuming that it has not is safe: the
-        // pods of a new cluster may have to become ready one after the other. The first leader that is observed
-        // corrects it.
+        // The properties do not show it. The quorum loop reads the disk.
         formed: false,
         controllers: controllers.iter().filter_map(|one| one.node_id).collect(),
         brokers: BTreeSet::new(),

@@ -2,7 +2,7 @@
 //! shut down. It publishes the results in the snapshot, and logs each change once.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -18,6 +18,7 @@ use crate::kafka::uuid::Uuid;
 use crate::quorum::conditions::conditions;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::io::{BrokerPoller, ControllerEndpoint, QuorumPoller};
+use crate::quorum::node_config::NodeConfig;
 use crate::quorum::observation::ListenerState;
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::shutdown::{DualClockTime, ShutdownPhase};
@@ -33,6 +34,7 @@ use crate::sidecar::context::SidecarContext;
 use crate::sidecar::controllers::Controllers;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::sidecar::voter_changes::VoterChanges;
+use crate::storage::io as storage_io;
 
 /// The interval between observations. Each node adds its own offset, so that the agents of a cluster do not query
 /// all at once.
@@ -64,7 +66,8 @@ struct QuorumLoop {
     endpoints: ClusterEndpoints,
     controller_observer: QuorumPoller,
     broker_observer: BrokerPoller,
-    directory_id_task: BackgroundTask<Option<Uuid>>,
+    /// The directory id of the metadata log, and whether it has records.
+    disk_task: BackgroundTask<(Option<Uuid>, bool)>,
     partitions_task: BackgroundTask<Option<BrokerPartitions>>,
     peer_agents_task: BackgroundTask<Vec<(PeerShutdown, Option<QuorumEvaluation>)>>,
     peer_stops: BTreeMap<NodeId, PeerShutdown>,
@@ -93,12 +96,13 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
     let mut logged = LoggedConditions::default();
     let controllers = context.controllers();
     let mut state = QuorumLoop {
-        evaluator: QuorumEvaluator::new(controllers.node_config.clone()),
+        // Until the disk was read, nothing shows that the quorum is still forming.
+        evaluator: QuorumEvaluator::new(NodeConfig { formed: true, ..controllers.node_config.clone() }),
         controllers,
         endpoints: ClusterEndpoints::default(),
         controller_observer: QuorumPoller::default(),
         broker_observer: BrokerPoller::default(),
-        directory_id_task: BackgroundTask::default(),
+        disk_task: BackgroundTask::default(),
         partitions_task: BackgroundTask::default(),
         peer_agents_task: BackgroundTask::default(),
         peer_stops: BTreeMap::new(),
@@ -129,16 +133,18 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
 
 impl QuorumLoop {
     /// Reads again what can change while the agent runs: the installed certificates, the nodes in the settings, and the
-    /// directory id of a disk that is formatted later.
+    /// metadata log.
     async fn refresh_config(&mut self, context: &SidecarContext) {
-        if let Some(Some(directory_id)) = self.directory_id_task.take_result().await {
-            self.evaluator.config.directory_id = Some(directory_id);
+        if let Some((directory_id, has_records)) = self.disk_task.take_result().await {
+            let config = &mut self.evaluator.config;
+            config.directory_id = directory_id.or(config.directory_id);
+            config.formed = has_records || self.controllers.node_config.formed;
         }
-        if self.directory_id_task.is_due(IDLE_INTERVAL)
-            && let Some(log_dir) = self.controllers.metadata_log_dir.clone()
-        {
+        if self.disk_task.is_due(IDLE_INTERVAL) {
+            let log_dir = self.controllers.metadata_log_dir.clone();
+            let observe = |log_dir: PathBuf| (directory_id(&log_dir), storage_io::has_metadata_records(&log_dir));
             // In the background, because a disk may hang.
-            self.directory_id_task.start(spawn_blocking(move || directory_id(&log_dir)));
+            self.disk_task.start(spawn_blocking(move || log_dir.map(observe).unwrap_or_default()));
         }
         let controllers = context.controllers();
         if !Rc::ptr_eq(&controllers, &self.controllers) {
@@ -225,7 +231,7 @@ impl QuorumLoop {
         let peers: Vec<PeerShutdown> = self.peer_stops.values().copied().collect();
         let announced_at = self.shutdown.announced_at();
         let stop = StopInputs { evaluator: &self.evaluator, peers: &peers, announced_at, now: now.system }.evaluate();
-        let is_observed = announced_at.is_some_and(|at| stop.observed_at.is_some_and(|seen_at| at < seen_at));
+        let is_observed = announced_at.is_some_and(|at| stop.observed_at.is_some_and(|observed_at| at < observed_at));
         let may_stop = is_observed && stop.blockers.is_empty();
         let phase = self.shutdown.after_observation(may_stop, self.kafka, context.shutdown_timeouts, now);
         self.enter_phase(&context.publisher, phase, &stop.blockers);
@@ -267,6 +273,7 @@ impl QuorumLoop {
             snapshot.broker = evaluator.broker.clone();
             snapshot.controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
             snapshot.stop = Some(stop);
+            snapshot.observed_at = Some(SystemTime::now());
         });
         if let Some(quorum) = &evaluator.quorum {
             log_quorum_change(publisher, previous.as_ref(), quorum);

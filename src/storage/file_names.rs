@@ -65,6 +65,11 @@ pub fn is_segment(name: &str, size: u64) -> bool {
     name.ends_with(".log") || (name.ends_with(".log.deleted") && size == 0)
 }
 
+/// Whether a file of the metadata log shows that the quorum has had a leader.
+pub fn has_records(name: &str, size: u64) -> bool {
+    !is_written_by_format(name) && ((name.ends_with(".log") && size > 0) || name.ends_with(".checkpoint"))
+}
+
 /// The topic in the name of a partition directory: `<topic>-<n>`, or `<topic>-<n>.<unique id>-delete` and the like.
 fn topic(name: &str) -> Option<&str> {
     let suffixed = ["-delete", "-future", "-stray"].iter().any(|suffix| name.ends_with(suffix));

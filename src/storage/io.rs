@@ -37,6 +37,14 @@ pub fn observe<'a>(dirs: impl IntoIterator<Item = &'a Path>) -> ObservedStorage 
     ObservedStorage { process: ProcessUser { uid: geteuid().as_raw(), gid: getegid().as_raw() }, dirs: dirs.collect() }
 }
 
+/// Whether the metadata log in a log directory has records, so that its quorum has had a leader. Reads no file.
+pub fn has_metadata_records(log_dir: &Path) -> bool {
+    let mut entries = fs::read_dir(log_dir.join(checkpoint::METADATA_PARTITION)).into_iter().flatten().flatten();
+    entries.any(|one| {
+        file_names::has_records(&one.file_name().to_string_lossy(), one.metadata().map_or(0, |file| file.len()))
+    })
+}
+
 fn observe_log_dir(path: &Path) -> LogDirState {
     try_observe_log_dir(path).unwrap_or_else(|error| {
         // A broken disk returns `EIO`. Other errors (permissions, a stale mount, a loop of links) need a user.
@@ -147,7 +155,7 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
         } else if file_names::needs_segment(&name) {
             files_needing_segment.add(&name);
         }
-        has_records |= (name.ends_with(".log") && size > 0) || name.ends_with(".checkpoint");
+        has_records |= file_names::has_records(&name, size);
     }
     Ok(MetadataLog::Present {
         access: directory_access(path, &metadata).map_err(unreadable_file(path))?,

@@ -6,7 +6,9 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use kraftlet::health::page::{CONTENT_SECURITY_POLICY, cluster_page};
-use kraftlet::health::snapshot::{AgentEvent, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot};
+use kraftlet::health::snapshot::{
+    AgentEvent, ChannelKind, ChannelSnapshot, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot,
+};
 use kraftlet::health::{page, status_document};
 use kraftlet::quorum::status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, LogRecovery, QuorumEvaluation, QuorumState,
@@ -58,23 +60,15 @@ fn healthy_snapshot() -> Snapshot {
     certificate.trust.since = at(-200 * DAY);
     let mut channel = snapshot.channels[0].clone();
     channel.leaf = Some(in_use(leaf));
-    let channel = |name, standing| {
-        channel.name = BoundedText::new(name);
-        channel.status = standing;
-        channel.clone()
-    };
     snapshot.channels = [
-        ("listener CLIENT", LeafStatus::Served),
-        ("listener INTERNAL", LeafStatus::Served),
-        ("listener CONTROLLER", LeafStatus::Served),
-        ("raft client", LeafStatus::Loaded),
-        ("NodeToController", LeafStatus::Loaded),
-        ("replica fetcher", LeafStatus::InUseUntilReconnect),
+        ("listener CLIENT", ChannelKind::Listener, LeafStatus::Served),
+        ("listener INTERNAL", ChannelKind::Listener, LeafStatus::Served),
+        ("listener CONTROLLER", ChannelKind::Listener, LeafStatus::Served),
+        ("raft client", ChannelKind::RaftClient, LeafStatus::Loaded),
+        ("node-to-controller client", ChannelKind::OtherClient, LeafStatus::Loaded),
+        ("replica fetcher", ChannelKind::OtherClient, LeafStatus::InUseUntilReconnect),
     ]
-    .map({
-        let mut channel = channel;
-        move |(name, standing)| channel(name, standing)
-    })
+    .map(|(name, kind, status)| ChannelSnapshot { name: BoundedText::new(name), kind, status, ..channel.clone() })
     .to_vec();
     snapshot.conditions.clear();
     let event = |days, reason: &str, sentence| AgentEvent {

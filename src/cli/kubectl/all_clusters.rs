@@ -8,17 +8,20 @@ use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, w
 use crate::cli::status::StatusView;
 use crate::cli::table::{Cell, span};
 use crate::cli::{status, table};
+use crate::health::node_health::NodeHealth;
 use crate::health::page::health_label;
-use crate::health::probe::NodeHealth;
 use crate::inject::annotations;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
-use crate::program::output_format::{OutputFormat, RED, YELLOW};
+use crate::program::output_format::{OutputFormat, RED};
 use crate::reason::Reason;
 
 struct ClusterSummary {
     session: ClusterSession,
     status: StatusView,
+    health: NodeHealth,
+    /// Why the cluster is not healthy.
+    reason: Option<Reason>,
 }
 
 /// Each cluster has a connection for each of its pods.
@@ -41,38 +44,28 @@ pub fn run(args: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, Co
     })
 }
 
-/// As for the nodes of one cluster, one that is not healthy counts before one that is unknown.
 fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {
-    let failed = clusters.iter().filter_map(|one| Some((one.status.failure()?.exit(), &one.session)));
-    let failed: Vec<(Exit, &ClusterSession)> = failed.collect();
-    let (exit, first) = failed.iter().min_by_key(|(exit, _)| exit.code())?;
-    let reason = if *exit == Exit::NotHealthy { Reason::HealthCheckFailed } else { Reason::HealthUnknown };
+    let failed: Vec<&ClusterSummary> = clusters.iter().filter(|one| !one.health.is_healthy()).collect();
+    let ClusterSummary { session: first, health, .. } = failed.iter().rev().max_by_key(|one| one.health)?;
+    let reason = if *health == NodeHealth::Unhealthy { Reason::HealthCheckFailed } else { Reason::HealthUnknown };
     let message = format!("{} of {} clusters are not known to be healthy", failed.len(), clusters.len());
     let command = format!("kubectl kraftlet doctor{} --cluster {}", first.flags, first.cluster);
-    Some(CommandError::new(*exit, reason, message).with_advice(&command))
+    Some(CommandError::new(status::exit_for(*health), reason, message).with_advice(&command))
 }
 
 impl ClusterSummary {
     async fn fetch(session: ClusterSession) -> Self {
         let missing = Some(session.missing_pods(&session.pods).await);
         let responses = session.fetch_statuses(&session.pods).await;
-        Self { session, status: StatusView { responses, missing, now: SystemTime::now() } }
-    }
-
-    /// `None` if it is unknown.
-    fn health(&self) -> Option<NodeHealth> {
-        let mut nodes = self.status.snapshots().into_iter().map(|node| node.health(self.status.now));
-        match self.status.failure() {
-            Some(failure) => (failure.exit() == Exit::NotHealthy).then_some(NodeHealth::Unhealthy),
-            None => nodes.find(|health| *health != NodeHealth::Healthy).or(Some(NodeHealth::Healthy)),
-        }
+        let status = StatusView { responses, missing, now: SystemTime::now() };
+        let (health, failure) = status.evaluate();
+        Self { session, status, health, reason: failure.map(|failure| failure.reason()) }
     }
 
     fn row(&self) -> [Cell; 8] {
         let (nodes, now) = (self.status.snapshots(), self.status.now);
-        let label = self.health().map(health_label);
-        let health = label.map_or_else(|| Cell::styled("unknown", YELLOW), |label| Cell::status(label.1, label));
-        let healthy = nodes.iter().filter(|node| node.health(now) != NodeHealth::Unhealthy).count();
+        let label = health_label(self.health);
+        let healthy = nodes.iter().filter(|node| node.health(now).is_healthy()).count();
         let quorums = nodes.iter().filter_map(|node| node.quorum.as_ref());
         let quorum = quorums.max_by_key(|one| (one.epoch, one.leader_responded_at)).map(|one| one.state);
         let leaves = nodes.iter().flat_map(|node| &node.channels).filter_map(|channel| channel.leaf?.not_after);
@@ -81,16 +74,12 @@ impl ClusterSummary {
             left => Cell::optional(left.and_then(Result::ok).map(span)),
         };
         let condition = nodes.iter().flat_map(|node| &node.conditions).min_by_key(|one| one.deadline);
-        let reason = match (condition, self.status.failure()) {
-            (Some(condition), failure) if failure.is_none() || condition.affects_service(now) => {
-                Some(condition.reason.as_str())
-            }
-            (_, failure) => failure.map(|failure| failure.reason().name()),
-        };
+        let condition = condition.filter(|one| self.reason.is_none() || one.affects_service(now));
+        let reason = condition.map(|one| one.reason.as_str()).or(self.reason.map(Reason::name));
         [
             Cell::plain(self.session.api.namespace()),
             Cell::plain(&self.session.cluster),
-            health,
+            Cell::status(label.1, label),
             Cell::plain(self.session.pods.len()),
             Cell::plain(healthy),
             Cell::optional(quorum),
@@ -103,7 +92,7 @@ impl ClusterSummary {
         json!({
             "namespace": self.session.api.namespace(),
             "name": self.session.cluster,
-            "verdict": status::verdict(self.health()),
+            "verdict": self.health.name(),
             "status": self.status.json(),
         })
     }

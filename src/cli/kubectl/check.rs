@@ -10,18 +10,15 @@ use tokio::time::Instant;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, for_first_request, with_api};
 use crate::doctor::checks::finding::DoctorFinding;
 use crate::doctor::checks::installation;
-use crate::doctor::checks::installation::object;
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::output::DoctorView;
-use crate::error_chain::error_chain;
 use crate::inject::annotations;
-use crate::kubernetes::error::{ApiError, ApiResult};
+use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{Resource, ResourcePath};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
-use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -84,15 +81,11 @@ async fn check(api: &ApiClient, is_before_installation: bool) -> ApiResult<Docto
         for (group, resource) in CREATED_RESOURCES {
             report.add_check(may_create(api, group, resource).await?);
         }
-        let cause = "it is installed; another installation would replace this one";
-        report.add_check(
-            configuration.ok().flatten().map(|_| object("kraftlet").warning(Reason::InstallationExists, cause)),
-        );
+        report.add_check(configuration.ok().flatten().map(|_| installation::exists()));
     } else if let Some(configuration) = configuration? {
         check_components(api, &configuration, &mut report).await?;
     } else {
-        let cause = format!("it is not installed: there is no MutatingWebhookConfiguration {CONFIGURATION}");
-        report.add_check([object("kraftlet").critical(Reason::InstallationIncomplete, cause)]);
+        report.add_check([installation::missing(CONFIGURATION)]);
     }
     Ok(report)
 }
@@ -110,8 +103,7 @@ async fn check_components(api: &ApiClient, mutating: &Value, report: &mut Doctor
     for configuration in [mutating, &validating.unwrap_or_default()] {
         report.add_check(installation::ca_bundles(configuration, now));
     }
-    let not_called = |error: ApiError| Some(object("webhook").unknown(error.reason(), error_chain(&error)));
-    report.add_check(call_webhook(api).await.unwrap_or_else(not_called));
+    report.add_check(call_webhook(api).await?);
     if !has_signer {
         report.add_unchecked("the signer, which is not installed");
         return Ok(());
@@ -126,9 +118,7 @@ async fn check_components(api: &ApiClient, mutating: &Value, report: &mut Doctor
 async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<Option<DoctorFinding>> {
     let review = json!({"spec": {"resourceAttributes": {"verb": "create", "group": group, "resource": resource}}});
     let review: Value = api.create(&Resource::SELF_ACCESS_REVIEWS.all(), &review).await?;
-    let finding =
-        object(resource).critical(Reason::PermissionMissing, "the installation creates them, but you may not");
-    Ok((review.pointer("/status/allowed") != Some(&Value::Bool(true))).then_some(finding))
+    Ok(installation::permission(resource, &review))
 }
 
 /// Every user may create a SelfSubjectReview. It is not stored, but has a time of creation.
@@ -143,21 +133,7 @@ async fn call_webhook(api: &ApiClient) -> ApiResult<Option<DoctorFinding>> {
     let namespace = Some(api.namespace()).filter(|name| !WITHOUT_WEBHOOK.contains(name)).unwrap_or("default");
     let data = json!({annotations::SETTINGS_KEY: "apiVersion: kraftlet.dev/v1\n"});
     let config_map = json!({"metadata": {"generateName": "kraftlet-check-"}, "data": data});
-    let (webhook, api) = (object("webhook"), api.clone().with_response_timeout(ADMISSION_TIMEOUT));
-    // The API server has no codes for these results, only its words (k8s.io/apiserver/pkg/admission/plugin/webhook).
-    match api.create::<Value>(&Resource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await {
-        Ok(_) => {
-            let cause = format!("the API server has not called it for invalid settings in namespace {namespace}");
-            Ok(Some(webhook.critical(Reason::InstallationIncomplete, cause)))
-        }
-        Err(ApiError::Rejected { message, .. }) if message.contains("denied the request: kraftlet: ") => Ok(None),
-        Err(ApiError::Rejected { message, .. })
-            if message.contains(r#"failed calling webhook "settings.kraftlet.dev""#) =>
-        {
-            Ok(Some(
-                webhook.critical(Reason::WebhookUnreachable, "the API server cannot call it").with_evidence(message),
-            ))
-        }
-        Err(error) => Err(error),
-    }
+    let api = api.clone().with_response_timeout(ADMISSION_TIMEOUT);
+    let response = api.create(&Resource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await;
+    Ok(installation::webhook(namespace, response))
 }

@@ -2,7 +2,6 @@
 //!
 //! The certificate is signed on the person's machine, so only people who may read the CA's Secret can issue one.
 
-use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, SystemTime};
 
@@ -14,21 +13,16 @@ use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, w
 use crate::cli::kubectl::{explain, kubectl_arguments, signer};
 use crate::cli::table::date;
 use crate::cluster::certificate::parse_lifetime;
-use crate::cluster::derived_properties::{host_port, super_users};
-use crate::cluster::listener::Listener;
-use crate::cluster::model::Cluster;
-use crate::cluster::settings::{Authorizer, ClientAuth};
-use crate::cluster::template::TemplateError;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::kafka::properties;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::Resource;
+use crate::operations::client_access::{access_note, bootstrap_servers, certificate_listener};
 use crate::pki::certificate::Certificate;
 use crate::pki::io::{generate_key, random_serial};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::sign::{CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, public_key_info};
-use crate::pod::metadata;
 use crate::pod::name::is_dns_name;
 use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
@@ -113,8 +107,8 @@ async fn issue(
         CommandError::new(Exit::Retryable, Reason::PodsMissing, message)
     };
     let settings = explain::settings(session, session.pods.first().ok_or_else(no_broker)?).await?;
-    let listener = certificate_listener(&settings)?;
-    let servers = bootstrap_servers(session, &settings, listener)?;
+    let listener = certificate_listener(&settings).map_err(|error| CommandError::from_reported(&error))?;
+    let servers = bootstrap_servers(&session.pods, namespace, &settings, listener)?;
     let server = servers.first().ok_or_else(no_broker)?;
     let issuer = read_ca(session, args.ca_secret.as_ref()).await?;
     let published = signer::published_data(session).await?.remove(&format!("{cluster}.crt"));
@@ -150,35 +144,6 @@ async fn issue(
     Ok((manifest, format!("The certificate expires at {}. {access}", date(leaf.not_after()))))
 }
 
-/// The first listener that takes certificates from clients. On the others, this command would have no use.
-fn certificate_listener(cluster: &Cluster) -> Result<&Listener, CommandError> {
-    let for_clients = || cluster.listeners.iter().filter(|one| one.is_for_clients());
-    for_clients().find(|one| one.client_auth != ClientAuth::None).ok_or_else(|| {
-        let describe =
-            |one: &Listener| format!("{} ({}, clientAuth: {})", one.name, one.security_protocol, one.client_auth);
-        let found = Vec::from_iter(for_clients().map(describe)).join(", ");
-        let name = &cluster.settings.name;
-        let want = "want one with TLS and clientAuth: required";
-        let message = format!("cluster {name} has these listeners for clients: {found:?}; {want}");
-        CommandError::new(Exit::ActionRequired, Reason::ClientCertificatesIgnored, message)
-    })
-}
-
-/// The addresses of the brokers. The pods are needed for `{podIp}` and `{nodeName}`, which the settings cannot know.
-fn bootstrap_servers(
-    session: &ClusterSession,
-    cluster: &Cluster,
-    listener: &Listener,
-) -> Result<Vec<String>, TemplateError> {
-    let brokers = session.pods.iter().filter_map(|pod| {
-        let (environment, _) = pod.environment(session.api.namespace());
-        let facts = metadata::parse(&environment, "", &BTreeMap::new()).ok()?;
-        // A pod that the settings do not have will be removed.
-        cluster.node(&facts).ok().filter(|node| node.pool.roles.is_broker())
-    });
-    brokers.map(|node| cluster.address(&node, listener).map(|(host, port)| host_port(&host, port))).collect()
-}
-
 /// Reads the CA of the cluster, or the one that the person has named.
 async fn read_ca(session: &ClusterSession, named: Option<&(String, String)>) -> Result<IssuingCa, CommandError> {
     let owner = CaOwner::Cluster { namespace: session.api.namespace().to_owned(), cluster: session.cluster.clone() };
@@ -211,75 +176,15 @@ fn sign(ca: &CertificateAuthority, args: &KubectlClientArgs) -> Result<(PrivateK
     Ok((key, leaf))
 }
 
-/// The client's principal, and what it still needs.
-fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &str) -> String {
-    let principal = format!("User:CN={name}");
-    if listener.security_protocol.has_sasl() {
-        let needs = "needs a login too, which determines the principal";
-        return format!("Listener {} {needs}: add sasl.mechanism and sasl.jaas.config.", listener.name);
-    }
-    if cluster.settings.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
-        return format!("The principal {principal} may do everything.");
-    }
-    format!(
-        "The principal {principal} needs ACLs. For example, in Kafka's folder bin in a pod:\n  \
-         ./kafka-acls.sh --bootstrap-server {server} --command-config /run/kraftlet/client.properties \
-         --add --allow-principal {principal} --producer --consumer --topic orders --group {name}"
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::parse;
-
-    fn cluster(listener: &str, more: &str) -> Cluster {
-        let settings = format!(
-            "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
-             kafkaVersion: 4.4.0\npools:\n- {{statefulSet: events, roles: [broker, controller], replicas: 2}}\n\
-             listeners:\n- {{name: CONTROLLER, port: 9093, for: [controllers]}}\n\
-             - {{name: INTERNAL, port: 9091, for: [brokers]}}\n\
-             - {{name: CLIENT, port: 9092, for: [clients]{listener}}}\n{more}"
-        );
-        parse::parse("cluster.yaml", settings.as_bytes()).unwrap()
-    }
 
     #[test]
     fn name_is_one_dns_label() {
         assert_eq!(parse_name("shop-2").as_deref(), Ok("shop-2"));
         for name in ["", "Shop", "shop.eu", "shop,O=x", "-shop", "a".repeat(64).as_str()] {
             assert!(parse_name(name).is_err(), "{name:?}");
-        }
-    }
-
-    #[test]
-    fn note_says_what_the_principal_still_needs() {
-        let check = |listener: &str, more: &str, want: &str| {
-            let cluster = cluster(listener, more);
-            let note = access_note(&cluster, certificate_listener(&cluster).unwrap(), "shop", "events-0:9092");
-            assert!(note.starts_with(want), "{note}");
-        };
-        check(
-            "",
-            "",
-            "The principal User:CN=shop needs ACLs. For example, in Kafka's folder bin in a pod:\n  ./kafka-acls.sh ",
-        );
-        check("", "superUsers: ['User:CN=shop']\n", "The principal User:CN=shop may do everything.");
-        check("", "authorizer: none\n", "The principal User:CN=shop may do everything.");
-        let sasl = ", securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512], clientAuth: required";
-        check(sasl, "", "Listener CLIENT needs a login too, ");
-    }
-
-    #[test]
-    fn listener_has_to_take_certificates() {
-        for (listener, found) in [
-            (", securityProtocol: PLAINTEXT", "CLIENT (PLAINTEXT, clientAuth: none)"),
-            (", clientAuth: none", "CLIENT (SSL, clientAuth: none)"),
-        ] {
-            let error = certificate_listener(&cluster(listener, "")).unwrap_err();
-            let want = "want one with TLS and clientAuth: required";
-            let want = format!("cluster events has these listeners for clients: {found:?}; {want}");
-            assert_eq!((error.reason().name(), error.message()), ("ClientCertificatesIgnored", want));
         }
     }
 }

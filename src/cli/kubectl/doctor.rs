@@ -8,9 +8,7 @@ use std::time::SystemTime;
 use tokio::time::Instant;
 
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
-use crate::cli::quorum_table;
 use crate::doctor::agents::{MAX_CONCURRENT, query_agent};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, NextCommand};
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{agents, pods};
 use crate::doctor::output::DoctorView;
@@ -18,7 +16,6 @@ use crate::health::snapshot::Snapshot;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
-use crate::reason::Reason;
 
 pub fn run(cluster: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, CommandError> {
     let begun = Instant::now();
@@ -45,11 +42,7 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
     if missing.is_err_and(|error| error.is_forbidden()) {
         report.add_unchecked("whether pods are missing: no permission to get StatefulSets");
     }
-    let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
-    let evidence = "during an election, reports can differ for about a second";
-    report.add_check(quorum_table::disagreements(&snapshots).into_iter().map(|message| {
-        quorum.critical(Reason::QuorumReportsMismatch, message).with_evidence(evidence).with_next(NextCommand::Status)
-    }));
+    report.add_check(pods::different_reports(&snapshots));
     report.add_checks(2 * responses.len(), agents::evaluate(&responses, &report.all, now));
     report
 }

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde_json::{Value as Json, json};
 
-use crate::cli::kubectl::pods::ClusterPod;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
@@ -17,6 +16,7 @@ use crate::cluster::{kafka_rules, parse};
 use crate::init::explain;
 use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
+use crate::operations::pods::ClusterPod;
 use crate::pod::metadata;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;

@@ -5,7 +5,6 @@
 
 pub mod kubectl_process;
 pub mod proxy;
-pub mod pods;
 pub mod session;
 pub mod all_clusters;
 pub mod page;
@@ -17,7 +16,6 @@ pub mod client;
 pub mod renew;
 pub mod log_level;
 pub mod upgrade;
-pub mod restart_order;
 pub mod restart;
 
 use std::ffi::OsString;

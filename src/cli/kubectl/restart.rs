@@ -14,9 +14,6 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
-use crate::cli::kubectl::pods::ClusterPod;
-use crate::cli::kubectl::restart_order;
-use crate::cli::kubectl::restart_order::ObservedPod;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
 use crate::cli::orders::{parse_timeout, print_line, progress_bar};
 use crate::cli::table::span;
@@ -25,6 +22,9 @@ use crate::doctor::output::pluralize;
 use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::Resource;
+use crate::operations::pods::ClusterPod;
+use crate::operations::restart_order;
+use crate::operations::restart_order::ObservedPod;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::reason::Reason;
 

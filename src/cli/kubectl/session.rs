@@ -11,8 +11,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::cli::agents::SelectedAgent;
-use crate::cli::kubectl::pods;
-use crate::cli::kubectl::pods::ClusterPod;
 use crate::cli::kubectl::proxy::{KubeconfigArgs, KubectlProxy};
 use crate::cli::status;
 use crate::cli::status::AgentResponse;
@@ -24,6 +22,8 @@ use crate::inject::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::Resource;
+use crate::operations::pods;
+use crate::operations::pods::ClusterPod;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::reason::Reason;

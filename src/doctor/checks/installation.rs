@@ -10,7 +10,9 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity};
+use crate::error_chain::error_chain;
 use crate::inject::kafka_container::{list, object_name, text};
+use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::pki::chain;
 use crate::reason::Reason;
 
@@ -20,7 +22,7 @@ const MIN_KUBERNETES_MINOR: u32 = 30;
 /// The leader renews its Lease every two seconds, and another replica takes over after fifteen.
 const MAX_LEASE_AGE: Duration = Duration::from_secs(30);
 
-pub fn object(name: impl std::fmt::Display) -> CheckedObject {
+fn object(name: impl std::fmt::Display) -> CheckedObject {
     CheckedObject::new(DoctorArea::Installation, name)
 }
 
@@ -33,6 +35,43 @@ pub fn kubernetes_version(version: &Value) -> Option<DoctorFinding> {
         Ok(minor) => (minor < MIN_KUBERNETES_MINOR).then(|| kubernetes.critical(Reason::KubernetesUnsupported, cause)),
         Err(_) => Some(kubernetes.unknown(Reason::KubernetesUnsupported, cause)),
     }
+}
+
+/// The finding before an installation if there is one already.
+pub fn exists() -> DoctorFinding {
+    object("kraftlet")
+        .warning(Reason::InstallationExists, "it is installed; another installation would replace this one")
+}
+
+pub fn missing(configuration: &str) -> DoctorFinding {
+    let cause = format!("it is not installed: there is no MutatingWebhookConfiguration {configuration}");
+    object("kraftlet").critical(Reason::InstallationIncomplete, cause)
+}
+
+/// `review` is the SelfSubjectAccessReview for creating `resource`.
+pub fn permission(resource: &str, review: &Value) -> Option<DoctorFinding> {
+    let finding =
+        object(resource).critical(Reason::PermissionMissing, "the installation creates them, but you may not");
+    (review.pointer("/status/allowed") != Some(&Value::Bool(true))).then_some(finding)
+}
+
+/// `response` is that of the API server to invalid settings, which the webhook must refuse. The API server has no codes
+/// for these results, only its words (k8s.io/apiserver/pkg/admission/plugin/webhook).
+pub fn webhook(namespace: &str, response: ApiResult<Value>) -> Option<DoctorFinding> {
+    let webhook = object("webhook");
+    Some(match response {
+        Ok(_) => {
+            let cause = format!("the API server has not called it for invalid settings in namespace {namespace}");
+            webhook.critical(Reason::InstallationIncomplete, cause)
+        }
+        Err(ApiError::Rejected { message, .. }) if message.contains("denied the request: kraftlet: ") => return None,
+        Err(ApiError::Rejected { message, .. })
+            if message.contains(r#"failed calling webhook "settings.kraftlet.dev""#) =>
+        {
+            webhook.critical(Reason::WebhookUnreachable, "the API server cannot call it").with_evidence(message)
+        }
+        Err(error) => webhook.unknown(error.reason(), error_chain(&error)),
+    })
 }
 
 pub fn replicas(deployment: &Value) -> Option<DoctorFinding> {

@@ -9,6 +9,7 @@ use crate::error_chain::error_chain;
 use crate::health::probe;
 use crate::health::snapshot::{NodeInfo, Snapshot};
 use crate::kubernetes::error::ApiError;
+use crate::operations::cluster_health;
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 
@@ -35,7 +36,7 @@ pub fn evaluate(
     }
     for (pod, message) in not_ready {
         let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == *pod);
-        let failed = snapshot.map(|snapshot| failed_checks(snapshot, now)).unwrap_or_default();
+        let failed = snapshot.map(|snapshot| probe::readyz(snapshot, now).failures()).unwrap_or_default();
         let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "pod").critical(Reason::PodNotReady, message);
         findings.push(found.with_evidence_lines(failed).with_next(NextCommand::Describe));
     }
@@ -53,9 +54,13 @@ pub fn evaluate(
     findings
 }
 
-/// The failed checks of `/readyz`. Empty: the node is ready.
-pub fn failed_checks(snapshot: &Snapshot, now: SystemTime) -> Vec<String> {
-    probe::readyz(snapshot, now).failed().map(|one| format!("{}: {}", one.name, one.message)).collect()
+/// A finding for each difference between the quorums that the agents report.
+pub fn different_reports(snapshots: &[&Snapshot]) -> impl Iterator<Item = DoctorFinding> {
+    let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
+    let evidence = "during an election, reports can differ for about a second";
+    cluster_health::disagreements(snapshots).into_iter().map(move |message| {
+        quorum.critical(Reason::QuorumReportsMismatch, message).with_evidence(evidence).with_next(NextCommand::Status)
+    })
 }
 
 /// The names of the pods, by a property of their nodes.

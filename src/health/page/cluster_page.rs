@@ -4,7 +4,6 @@ use std::time::SystemTime;
 
 use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::page::{channels, health_label, node_status, page_start, quorum_tile, tile};
-use crate::health::probe::NodeHealth;
 use crate::health::snapshot::Snapshot;
 use crate::reporting::text::BoundedText;
 
@@ -77,13 +76,12 @@ fn cluster_label(nodes: &[PodResponse], now: SystemTime) -> StatusLabel {
     if nodes.iter().any(|(_, response)| response.is_err()) {
         return (DisplayLevel::Bad, "not all agents respond");
     }
-    let worst = snapshots(nodes).map(|one| health_label(one.health(now)));
-    worst.max_by_key(|(level, _)| *level).unwrap_or((DisplayLevel::Bad, "no nodes"))
+    snapshots(nodes).map(|one| one.health(now)).max().map_or((DisplayLevel::Bad, "no nodes"), health_label)
 }
 
 fn tiles(page: &mut Html, nodes: &[PodResponse], now: SystemTime) {
     page.raw("<dl class=tiles>");
-    let healthy = snapshots(nodes).filter(|one| one.health(now) != NodeHealth::Unhealthy).count();
+    let healthy = snapshots(nodes).filter(|one| one.health(now).is_healthy()).count();
     let level = if healthy == nodes.len() { DisplayLevel::Good } else { DisplayLevel::Bad };
     let (all, note) = (nodes.len(), "according to their agents");
     tile(page, "Healthy nodes", level, |page| page.number(healthy).raw(" of ").number(all), note);

@@ -14,9 +14,10 @@ use std::fmt;
 use std::time::SystemTime;
 
 use crate::cluster::settings::ReloadSetting;
+use crate::health::node_health::NodeHealth;
 use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::probe;
-use crate::health::probe::{NodeHealth, ProbeResult};
+use crate::health::probe::ProbeResult;
 use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumEvaluation;
@@ -148,6 +149,7 @@ pub fn health_label(health: NodeHealth) -> StatusLabel {
     match health {
         NodeHealth::Healthy => (DisplayLevel::Good, "healthy"),
         NodeHealth::HealthyWithWarnings => (DisplayLevel::Warn, "healthy, with warnings"),
+        NodeHealth::Unknown => (DisplayLevel::Warn, "unknown"),
         NodeHealth::Unhealthy => (DisplayLevel::Bad, "not healthy"),
     }
 }

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::cli::kubectl::pods::ClusterPod;
 use crate::error_chain::error_chain;
 use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::kubernetes::error::ApiError;
+use crate::operations::pods::ClusterPod;
 use crate::quorum::status::{ControllerStatus, QuorumState};
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
@@ -126,9 +126,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cli::kubectl::pods::tests::{pod, ready};
     use crate::cluster::pool::ProcessRoles;
     use crate::health::testing::full_snapshot;
+    use crate::operations::pods::tests::{pod, ready};
     use crate::reporting::condition::HealthCondition;
     use crate::reporting::text::ReasonText;
 

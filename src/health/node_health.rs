@@ -1,0 +1,133 @@
+//! The overall health of a node, as `kraftlet status` and the pages show it.
+
+use std::time::SystemTime;
+
+use crate::health::probe;
+use crate::health::probe::CheckResult;
+use crate::health::snapshot::Snapshot;
+use crate::named_enum::named_enum;
+use crate::quorum::status::QuorumState;
+
+/// The health of several nodes is the greatest of theirs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeHealth {
+    Healthy,
+    /// A condition will affect the service at a later date, and can be resolved until then.
+    HealthyWithWarnings,
+    /// Nothing is known to fail, but an observation is missing or outdated.
+    Unknown,
+    /// A condition affects the service, a leaf has expired, or the node is not ready, for example because Kafka is down.
+    Unhealthy,
+}
+
+named_enum!(NodeHealth: Healthy = "healthy", HealthyWithWarnings = "healthyWithWarnings", Unknown = "unknown",
+    Unhealthy = "notHealthy");
+
+impl NodeHealth {
+    pub fn is_healthy(self) -> bool {
+        self <= Self::HealthyWithWarnings
+    }
+}
+
+impl Snapshot {
+    pub fn health(&self, now: SystemTime) -> NodeHealth {
+        self.health_and_causes(now).0
+    }
+
+    /// The causes are empty for a healthy node. One with an expired leaf is unhealthy even if it has no condition.
+    pub fn health_and_causes(&self, now: SystemTime) -> (NodeHealth, Vec<String>) {
+        let is_expired = |not_after: Option<SystemTime>| not_after.is_some_and(|at| at <= now);
+        let conditions = self.conditions.iter().filter(|one| one.affects_service(now));
+        let channels = self.channels.iter().filter(|one| is_expired(one.leaf.and_then(|leaf| leaf.not_after)));
+        let installed =
+            self.certificates.iter().filter(|one| is_expired(one.installed.as_ref().map(|leaf| leaf.not_after)));
+        let mut causes: Vec<String> = conditions.map(|one| one.reason.to_string()).collect();
+        causes.extend(channels.map(|one| format!("{} uses an expired leaf", one.name)));
+        causes.extend(installed.map(|one| format!("certificate {} has expired", one.name)));
+        let ready = probe::readyz(self, now);
+        if !causes.is_empty() {
+            (NodeHealth::Unhealthy, causes)
+        } else if ready.checks.iter().any(|check| check.result == CheckResult::Failed) {
+            (NodeHealth::Unhealthy, ready.failures())
+        } else if !ready.passes() {
+            (NodeHealth::Unknown, ready.failures())
+        } else if self.quorum.as_ref().is_none_or(|quorum| quorum.state == QuorumState::Unknown) {
+            // A broker is ready without a quorum.
+            (NodeHealth::Unknown, vec!["the state of the quorum is not known yet".to_owned()])
+        } else if self.conditions.is_empty() {
+            (NodeHealth::Healthy, causes)
+        } else {
+            (NodeHealth::HealthyWithWarnings, causes)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::pool::ProcessRoles;
+    use crate::health::testing::{at, full_snapshot};
+    use crate::quorum::status::BrokerStatus;
+    use crate::reload::channel_status::LeafStatus;
+
+    #[test]
+    fn node_is_unhealthy_only_after_the_deadline() {
+        let mut quiet = full_snapshot();
+        quiet.conditions.clear();
+        let mut without_leaves = quiet.clone();
+        without_leaves.certificates.clear();
+        without_leaves.channels.clear();
+        // The condition has its deadline at 110, when the raft client's leaf expires. The installed leaf expires at
+        // 120.
+        let mut kafka_down = quiet.clone();
+        kafka_down.broker.as_mut().unwrap().status = BrokerStatus::Starting;
+        for (snapshot, seconds, want) in [
+            (full_snapshot(), 60, NodeHealth::HealthyWithWarnings),
+            (full_snapshot(), 110, NodeHealth::Unhealthy),
+            (quiet.clone(), 60, NodeHealth::Healthy),
+            (quiet, 110, NodeHealth::Unhealthy),
+            (kafka_down, 60, NodeHealth::Unhealthy),
+            (without_leaves, 130, NodeHealth::Healthy),
+        ] {
+            assert_eq!(snapshot.health(at(seconds)), want, "{seconds}");
+        }
+    }
+
+    #[test]
+    fn missing_or_old_observations_give_no_good_verdict() {
+        use NodeHealth::{Healthy, Unhealthy, Unknown};
+        // The health of a controller, a broker and a combined node, and which probes of the combined node pass.
+        let check = |what: &str, change: fn(&mut Snapshot), want: [NodeHealth; 3], want_passed: &str| {
+            let mut snapshot = full_snapshot();
+            snapshot.conditions.clear();
+            snapshot.stop.as_mut().unwrap().blockers.clear();
+            change(&mut snapshot);
+            let now = snapshot.taken_at;
+            let health = [ProcessRoles::Controller, ProcessRoles::Broker, ProcessRoles::Combined].map(|roles| {
+                snapshot.node.roles = roles;
+                snapshot.health(now)
+            });
+            let probes =
+                [probe::readyz(&snapshot, now), probe::startupz(&snapshot), probe::safe_to_stop(&snapshot, now)];
+            let passed: Vec<&str> = probes.iter().filter(|one| one.passes()).map(|one| one.probe).collect();
+            assert_eq!((health, passed.join(" ").as_str()), (want, want_passed), "{what}");
+        };
+        check("everything", |_| {}, [Healthy; 3], "readyz startupz safe-to-stop");
+        let nothing = |one: &mut Snapshot| {
+            *one = Snapshot {
+                certificates: one.certificates.clone(),
+                ..Snapshot::new(one.node.clone(), one.agent.clone())
+            };
+        };
+        check("nothing", nothing, [Unknown; 3], "");
+        check("31 s old", |one| one.taken_at = at(90), [Unknown; 3], "startupz");
+        check("no listeners", |one| one.channels.clear(), [Unknown; 3], "startupz safe-to-stop");
+        check("no quorum", |one| one.quorum = None, [Unknown; 3], "startupz safe-to-stop");
+        let no_leader = |one: &mut Snapshot| one.quorum.as_mut().unwrap().state = QuorumState::Unknown;
+        check("no leader yet", no_leader, [Unknown; 3], "readyz startupz safe-to-stop");
+        check("no broker", |one| one.broker = None, [Healthy, Unknown, Unknown], "startupz safe-to-stop");
+        check("no controller", |one| one.controller = None, [Unknown, Healthy, Unknown], "startupz safe-to-stop");
+        let down = |one: &mut Snapshot| (one.quorum, one.channels[0].status) = (None, LeafStatus::Unknown);
+        check("no quorum, and a listener is down", down, [Unhealthy; 3], "startupz safe-to-stop");
+    }
+}

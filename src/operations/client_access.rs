@@ -1,0 +1,108 @@
+//! How a client with a certificate reaches a cluster: the listener, its addresses, and what the client still needs.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::derived_properties::{host_port, super_users};
+use crate::cluster::listener::Listener;
+use crate::cluster::model::Cluster;
+use crate::cluster::settings::{Authorizer, ClientAuth};
+use crate::cluster::template::TemplateError;
+use crate::operations::pods::ClusterPod;
+use crate::pki::reported_error::ReportedError;
+use crate::pod::metadata;
+use crate::reason::Reason;
+
+/// The first listener that takes certificates from clients.
+pub fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {
+    let for_clients = || cluster.listeners.iter().filter(|one| one.is_for_clients());
+    for_clients().find(|one| one.client_auth != ClientAuth::None).ok_or_else(|| {
+        let describe =
+            |one: &Listener| format!("{} ({}, clientAuth: {})", one.name, one.security_protocol, one.client_auth);
+        let found = Vec::from_iter(for_clients().map(describe)).join(", ");
+        let name = &cluster.settings.name;
+        let want = "want one with TLS and clientAuth: required";
+        let message = format!("cluster {name} has these listeners for clients: {found:?}; {want}");
+        ReportedError::new(Reason::ClientCertificatesIgnored, message)
+    })
+}
+
+/// The addresses of the brokers. The pods are needed for `{podIp}` and `{nodeName}`, which the settings cannot know.
+pub fn bootstrap_servers(
+    pods: &[ClusterPod],
+    namespace: &str,
+    cluster: &Cluster,
+    listener: &Listener,
+) -> Result<Vec<String>, TemplateError> {
+    let brokers = pods.iter().filter_map(|pod| {
+        let (environment, _) = pod.environment(namespace);
+        let facts = metadata::parse(&environment, "", &BTreeMap::new()).ok()?;
+        // A pod that the settings do not have will be removed.
+        cluster.node(&facts).ok().filter(|node| node.pool.roles.is_broker())
+    });
+    brokers.map(|node| cluster.address(&node, listener).map(|(host, port)| host_port(&host, port))).collect()
+}
+
+/// The client's principal, and what it still needs.
+pub fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &str) -> String {
+    let principal = format!("User:CN={name}");
+    if listener.security_protocol.has_sasl() {
+        let needs = "needs a login too, which determines the principal";
+        return format!("Listener {} {needs}: add sasl.mechanism and sasl.jaas.config.", listener.name);
+    }
+    if cluster.settings.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
+        return format!("The principal {principal} may do everything.");
+    }
+    format!(
+        "The principal {principal} needs ACLs. For example, in Kafka's folder bin in a pod:\n  \
+         ./kafka-acls.sh --bootstrap-server {server} --command-config /run/kraftlet/client.properties \
+         --add --allow-principal {principal} --producer --consumer --topic orders --group {name}"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::parse;
+
+    fn cluster(listener: &str, more: &str) -> Cluster {
+        let settings = format!(
+            "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
+             kafkaVersion: 4.4.0\npools:\n- {{statefulSet: events, roles: [broker, controller], replicas: 2}}\n\
+             listeners:\n- {{name: CONTROLLER, port: 9093, for: [controllers]}}\n\
+             - {{name: INTERNAL, port: 9091, for: [brokers]}}\n\
+             - {{name: CLIENT, port: 9092, for: [clients]{listener}}}\n{more}"
+        );
+        parse::parse("cluster.yaml", settings.as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn note_shows_what_the_principal_still_needs() {
+        let check = |listener: &str, more: &str, want: &str| {
+            let cluster = cluster(listener, more);
+            let note = access_note(&cluster, certificate_listener(&cluster).unwrap(), "shop", "events-0:9092");
+            assert!(note.starts_with(want), "{note}");
+        };
+        check(
+            "",
+            "",
+            "The principal User:CN=shop needs ACLs. For example, in Kafka's folder bin in a pod:\n  ./kafka-acls.sh ",
+        );
+        check("", "superUsers: ['User:CN=shop']\n", "The principal User:CN=shop may do everything.");
+        check("", "authorizer: none\n", "The principal User:CN=shop may do everything.");
+        let sasl = ", securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512], clientAuth: required";
+        check(sasl, "", "Listener CLIENT needs a login too, ");
+    }
+
+    #[test]
+    fn listener_has_to_take_certificates() {
+        for (listener, found) in [
+            (", securityProtocol: PLAINTEXT", "CLIENT (PLAINTEXT, clientAuth: none)"),
+            (", clientAuth: none", "CLIENT (SSL, clientAuth: none)"),
+        ] {
+            let error = certificate_listener(&cluster(listener, "")).unwrap_err();
+            let want = "want one with TLS and clientAuth: required";
+            let want = format!("cluster events has these listeners for clients: {found:?}; {want}");
+            assert_eq!((error.reason().name(), error.to_string()), ("ClientCertificatesIgnored", want));
+        }
+    }
+}
