@@ -36,6 +36,7 @@
 //! | [`named_enum`](mod@named_enum) | enums that are printed and parsed by name |
 //! | [`reason`] | the reasons of errors, refusals, conditions and findings |
 //! | [`lock`](mod@lock) | locks of mutexes |
+//! | [`yaml_tree`] | YAML with the position of each value |
 //! | [`disk`] | changes to files, which are planned first and survive a crash |
 //! | [`pki`] | keys, certificates, chains, keystores and truststores |
 //! | [`network`] | TCP connections, the HTTP client and the HTTP server |
@@ -135,6 +136,7 @@ pub mod error_chain;
 pub mod named_enum;
 pub mod reason;
 pub mod lock;
+pub mod yaml_tree;
 pub mod disk;
 pub mod pki;
 pub mod network;

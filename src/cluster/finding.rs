@@ -3,17 +3,11 @@
 use std::fmt;
 
 use crate::reason::Reason;
-
-/// A position in a text. Line and column begin at 1; the column counts characters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SettingsPosition {
-    pub line: usize,
-    pub column: usize,
-}
+use crate::yaml_tree::TextPosition;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingsFinding {
-    pub position: SettingsPosition,
+    pub position: TextPosition,
     /// What was found and what is wanted.
     pub message: String,
 }
@@ -45,16 +39,8 @@ const MAX_MESSAGE_BYTES: usize = 1000;
 /// Longer lines are truncated, so that a file without line breaks does not fill a terminal.
 const MAX_SNIPPET_CHARACTERS: usize = 100;
 
-impl SettingsPosition {
-    pub const START: Self = Self::new(1, 1);
-
-    pub const fn new(line: usize, column: usize) -> Self {
-        Self { line, column }
-    }
-}
-
 impl SettingsFinding {
-    pub fn new(position: SettingsPosition, message: impl AsRef<str>) -> Self {
+    pub fn new(position: TextPosition, message: impl AsRef<str>) -> Self {
         Self { position, message: truncated_message(message.as_ref()) }
     }
 }
@@ -95,7 +81,7 @@ impl fmt::Display for SettingsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, finding) in self.findings.iter().take(MAX_SHOWN).enumerate() {
             let separator = if index > 0 { "\n" } else { "" };
-            let SettingsPosition { line, column } = finding.position;
+            let TextPosition { line, column } = finding.position;
             write!(f, "{separator}{}:{line}:{column}: {}", self.file, finding.message)?;
             let source = self.text.lines().nth(line - 1).unwrap_or_default();
             if column <= MAX_SNIPPET_CHARACTERS && !source.trim().is_empty() {
@@ -131,9 +117,9 @@ mod tests {
     fn findings_are_shown_with_their_lines() {
         let text = b"name: kafka\nreplcas: 3\n";
         let findings = vec![
-            SettingsFinding::new(SettingsPosition::new(2, 1), "unknown key `replcas`; want `replicas`"),
-            SettingsFinding::new(SettingsPosition::new(1, 7), "too short"),
-            SettingsFinding::new(SettingsPosition::new(1, 7), "too short"),
+            SettingsFinding::new(TextPosition::new(2, 1), "unknown key `replcas`; want `replicas`"),
+            SettingsFinding::new(TextPosition::new(1, 7), "too short"),
+            SettingsFinding::new(TextPosition::new(1, 7), "too short"),
         ];
         assert_eq!(
             SettingsError::new("cluster.yaml", text, findings).to_string(),
@@ -144,7 +130,7 @@ mod tests {
 
     #[test]
     fn only_the_first_findings_are_printed() {
-        let findings = (1..=100).map(|line| SettingsFinding::new(SettingsPosition::new(line, 1), "no")).collect();
+        let findings = (1..=100).map(|line| SettingsFinding::new(TextPosition::new(line, 1), "no")).collect();
         let shown = SettingsError::new("f", b"", findings).to_string();
         assert!(shown.ends_with("f:20:1: no\nf: 80 more like these"), "{shown}");
     }

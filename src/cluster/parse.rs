@@ -3,10 +3,11 @@
 use schemars::schema_for;
 use serde_json::Value as Json;
 
-use crate::cluster::finding::{SettingsError, SettingsFinding, SettingsPosition};
+use crate::cluster::finding::{SettingsError, SettingsFinding};
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::ClusterSettings;
 use crate::cluster::{schema_check, settings_tree, validate};
+use crate::yaml_tree::TextPosition;
 
 /// The JSON schema of the settings (draft 2020-12).
 pub fn schema() -> Json {
@@ -27,8 +28,8 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError> {
     let text = std::str::from_utf8(bytes).unwrap_or_default();
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
     let settings: ClusterSettings = serde_saphyr::from_str_with_options(text, options).map_err(|error| {
-        let position = error.location().map_or(SettingsPosition::START, |at| {
-            SettingsPosition::new(usize::try_from(at.line()).unwrap_or(1), usize::try_from(at.column()).unwrap_or(1))
+        let position = error.location().map_or(TextPosition::START, |at| {
+            TextPosition::new(usize::try_from(at.line()).unwrap_or(1), usize::try_from(at.column()).unwrap_or(1))
         });
         invalid(vec![SettingsFinding::new(position, error.to_string())])
     })?;

@@ -9,13 +9,13 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value as Json;
 
-use crate::cluster::finding::{MAX_FINDINGS, SettingsFinding, SettingsPosition};
-use crate::cluster::settings_tree::{SettingsEntry, SettingsNode, SettingsValue};
+use crate::cluster::finding::{MAX_FINDINGS, SettingsFinding};
+use crate::yaml_tree::{TextPosition, YamlEntry, YamlNode, YamlValue};
 
 /// The places where `node` differs from `schema`, a JSON schema made by schemars, up to [`MAX_FINDINGS`].
 ///
 /// The entries of a list or map that is too long are not checked. So later checks may compare each entry with each.
-pub fn check(node: &SettingsNode, schema: &Json) -> Vec<SettingsFinding> {
+pub fn check(node: &YamlNode, schema: &Json) -> Vec<SettingsFinding> {
     let mut walk = SchemaCheck { root: schema, findings: Vec::new() };
     walk.check_value(node, schema, node.position, "");
     walk.findings
@@ -28,7 +28,7 @@ struct SchemaCheck<'a> {
 
 impl<'a> SchemaCheck<'a> {
     /// `path` is the name of the value in messages, and `position` that of its key.
-    fn check_value(&mut self, node: &SettingsNode, schema: &'a Json, position: SettingsPosition, path: &str) {
+    fn check_value(&mut self, node: &YamlNode, schema: &'a Json, position: TextPosition, path: &str) {
         if self.findings.len() >= MAX_FINDINGS || (is_null(node) && allows(schema, "null")) {
             return;
         }
@@ -37,17 +37,17 @@ impl<'a> SchemaCheck<'a> {
             let message = format!("{} has {count} entries; want at most {max}", display_name(path));
             return self.add_finding(position, message);
         }
-        match &node.value {
-            SettingsValue::Mapping(entries) if allows(schema, "object") => {
+        match &node.kind {
+            YamlValue::Mapping(entries) if allows(schema, "object") => {
                 self.check_mapping(entries, schema, position, path);
             }
-            SettingsValue::Sequence(items) if allows(schema, "array") => {
+            YamlValue::Sequence(items) if allows(schema, "array") => {
                 let Some(item_schema) = schema.get("items") else { return };
                 for (index, item) in items.iter().enumerate() {
                     self.check_value(item, item_schema, item.position, &format!("{path}[{index}]"));
                 }
             }
-            SettingsValue::Scalar { text, plain } if !is_null(node) && scalar_fits(text, *plain, schema) => {}
+            YamlValue::Scalar { text, plain } if !is_null(node) && scalar_fits(text, *plain, schema) => {}
             _ => {
                 let (found, wanted) = (describe_value(node), describe_expected_value(schema));
                 self.add_finding(node.position, format!("{} is {found}; want {wanted}", display_name(path)));
@@ -55,11 +55,11 @@ impl<'a> SchemaCheck<'a> {
         }
     }
 
-    fn check_mapping(&mut self, entries: &[SettingsEntry], schema: &'a Json, position: SettingsPosition, path: &str) {
+    fn check_mapping(&mut self, entries: &[YamlEntry], schema: &'a Json, position: TextPosition, path: &str) {
         let properties = schema.get("properties").and_then(Json::as_object);
         let additional = schema.get("additionalProperties").filter(|additional| additional.is_object());
         let mut keys = BTreeSet::new();
-        for (position, key, value) in entries {
+        for YamlEntry { position, key, value, .. } in entries {
             if self.findings.len() >= MAX_FINDINGS {
                 return;
             }
@@ -90,7 +90,7 @@ impl<'a> SchemaCheck<'a> {
         reference.and_then(|path| self.root.pointer(path.strip_prefix('#')?)).unwrap_or(schema)
     }
 
-    fn add_finding(&mut self, position: SettingsPosition, message: String) {
+    fn add_finding(&mut self, position: TextPosition, message: String) {
         if self.findings.len() < MAX_FINDINGS {
             self.findings.push(SettingsFinding::new(position, message));
         }
@@ -98,20 +98,19 @@ impl<'a> SchemaCheck<'a> {
 }
 
 /// The length of a list or map that is too long, and the limit.
-fn length_over_limit(node: &SettingsNode, schema: &Json) -> Option<(usize, usize)> {
-    let (count, keyword) = match &node.value {
-        SettingsValue::Scalar { .. } => return None,
-        SettingsValue::Sequence(items) => (items.len(), "maxItems"),
-        SettingsValue::Mapping(entries) => (entries.len(), "maxProperties"),
+fn length_over_limit(node: &YamlNode, schema: &Json) -> Option<(usize, usize)> {
+    let (count, keyword) = match &node.kind {
+        YamlValue::Scalar { .. } => return None,
+        YamlValue::Sequence(items) => (items.len(), "maxItems"),
+        YamlValue::Mapping(entries) => (entries.len(), "maxProperties"),
     };
     let max = usize::try_from(schema.get(keyword)?.as_u64()?).ok()?;
     (count > max).then_some((count, max))
 }
 
 /// Null in the core schema of YAML 1.2.
-fn is_null(node: &SettingsNode) -> bool {
-    matches!(&node.value, SettingsValue::Scalar { text, plain: true }
-        if matches!(text.as_str(), "" | "~" | "null" | "Null" | "NULL"))
+fn is_null(node: &YamlNode) -> bool {
+    matches!(node.kind, YamlValue::Scalar { .. }) && node.value().is_null()
 }
 
 /// Whether the schema allows a value of type `kind`. An `anyOf` is an optional value of another settings type.
@@ -146,12 +145,12 @@ fn display_name(path: &str) -> String {
     if path.is_empty() { "the settings".to_owned() } else { format!("`{path}`") }
 }
 
-fn describe_value(node: &SettingsNode) -> String {
-    match &node.value {
+fn describe_value(node: &YamlNode) -> String {
+    match &node.kind {
         _ if is_null(node) => "empty".to_owned(),
-        SettingsValue::Scalar { text, .. } => format!("{:?}", text.chars().take(60).collect::<String>()),
-        SettingsValue::Sequence(_) => "a list".to_owned(),
-        SettingsValue::Mapping(_) => "a mapping".to_owned(),
+        YamlValue::Scalar { text, .. } => format!("{:?}", text.chars().take(60).collect::<String>()),
+        YamlValue::Sequence(_) => "a list".to_owned(),
+        YamlValue::Mapping(_) => "a mapping".to_owned(),
     }
 }
 

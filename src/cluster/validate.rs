@@ -11,16 +11,16 @@ use crate::cluster::model::{Cluster, QuorumVoters, Templates};
 use crate::cluster::pool::{MAX_REPLICAS, Pool};
 use crate::cluster::property_keys;
 use crate::cluster::settings::{Authorizer, ClusterSettings, QuorumKind};
-use crate::cluster::settings_tree::SettingsNode;
 use crate::cluster::template::Template;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::version::{KafkaVersion, MetadataVersion};
 use crate::pod::name::{PodName, is_dns_name};
+use crate::yaml_tree::YamlNode;
 
 /// The cluster, or the findings, up to [`MAX_FINDINGS`]. `schema_check` has already limited the length of each list,
 /// so entries may be compared with each other here. `root` is the tree of the same settings.
-pub fn validate(settings: ClusterSettings, root: &SettingsNode) -> Result<Cluster, Vec<SettingsFinding>> {
+pub fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Cluster, Vec<SettingsFinding>> {
     let mut validator = SettingsValidator { settings: &settings, root, findings: Vec::new() };
     let cluster_id = validator.parse::<ClusterId>(&["clusterId"], &settings.cluster_id);
     let versions = validator.versions();
@@ -55,7 +55,7 @@ pub fn validate(settings: ClusterSettings, root: &SettingsNode) -> Result<Cluste
 
 struct SettingsValidator<'a> {
     settings: &'a ClusterSettings,
-    root: &'a SettingsNode,
+    root: &'a YamlNode,
     findings: Vec<SettingsFinding>,
 }
 

@@ -14,9 +14,10 @@ use crate::inject::injection_request::InjectionRequest;
 use crate::inject::kafka_container::{KafkaContainer, annotation, object_name, text};
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
-use crate::inject::yaml::{edit, remove, tree};
+use crate::inject::yaml::{edit, remove};
 use crate::inject::{admission, annotations, injection_request, plan, removal};
 use crate::reason::Reason;
+use crate::yaml_tree;
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -134,7 +135,7 @@ impl<'a> ManifestContext<'a> {
 
 struct ManifestDocument<'a> {
     text: &'a str,
-    value: Result<Option<Value>, tree::YamlError>,
+    value: Result<Option<Value>, yaml_tree::YamlError>,
 }
 
 /// An object in a document, and the JSON pointer to it: a `List` has several.
@@ -145,8 +146,8 @@ struct ManifestObject<'a> {
 
 impl<'a> ManifestDocument<'a> {
     fn read_all(file: &'a str) -> Vec<Self> {
-        let read = |text| Self { text, value: tree::parse(text).map(|tree| tree.map(|node| node.value())) };
-        tree::documents(file).into_iter().map(read).collect()
+        let read = |text| Self { text, value: yaml_tree::parse(text).map(|tree| tree.map(|node| node.value())) };
+        yaml_tree::documents(file).into_iter().map(read).collect()
     }
 
     fn objects(&self) -> Vec<ManifestObject<'_>> {

@@ -11,9 +11,10 @@ use kraftlet::inject::injection_request::InjectionRequest;
 use kraftlet::inject::manifests::ManifestInputs;
 use kraftlet::inject::plan::{ControllingOwner, InjectionPlan};
 use kraftlet::inject::refusal::InjectionRefusal;
-use kraftlet::inject::yaml::{edit, tree};
+use kraftlet::inject::yaml::edit;
 use kraftlet::inject::{admission, admission_review, manifests, plan};
 use kraftlet::reason::Reason;
+use kraftlet::yaml_tree;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -118,7 +119,7 @@ fn uninjected_manifests_can_be_injected_again() {
     let given = ManifestInputs { settings: None, namespace: Some("prod".to_owned()), config: injection_config() };
     let injected = |manifest: &str| manifests::inject_files(&[manifest], &given).remove(0).unwrap().0;
     let values = |text: &str| -> Vec<Value> {
-        tree::documents(text).into_iter().filter_map(|one| Some(tree::parse(one).unwrap()?.value())).collect()
+        yaml_tree::documents(text).into_iter().filter_map(|one| Some(yaml_tree::parse(one).unwrap()?.value())).collect()
     };
     let example = |file: &str| std::fs::read_to_string(format!("manifests/examples/{file}.yaml")).unwrap();
     let own_class_path = MANIFEST.replace("KAFKA_HEAP_OPTS", "CLASSPATH");
@@ -161,7 +162,7 @@ fn settings_in_other_files_are_found() {
     );
     let (code, out, said) = inject([&anchored, set]);
     assert_eq!((code, out.as_str()), (64, ""));
-    assert!(said.starts_with("warning: a.yaml: a document with cluster.yaml cannot be read, so no settings are taken from it: line 5: anchors are not followed; write the value out\n"), "{said}");
+    assert!(said.starts_with("warning: a.yaml: a document with cluster.yaml cannot be read, so no settings are taken from it: line 5: anchors and aliases are not supported; write the value out\n"), "{said}");
     assert!(
         said.contains(
             "b.yaml: StatefulSet events: there is no ConfigMap events with the settings under the key cluster.yaml"
@@ -243,15 +244,15 @@ fn api_server_token_is_mounted_only_where_needed() {
 /// What a manifest's template becomes, and what the pod made of that template becomes, are one thing.
 #[test]
 fn text_edit_and_json_patch_have_equal_results() {
-    let documents: Vec<Value> = tree::documents(INJECTED)
+    let documents: Vec<Value> = yaml_tree::documents(INJECTED)
         .into_iter()
-        .filter_map(|text| tree::parse(text).unwrap())
+        .filter_map(|text| yaml_tree::parse(text).unwrap())
         .map(|node| node.value())
         .collect();
     let set = documents.iter().find(|one| one["kind"] == "StatefulSet").unwrap();
-    let before: Vec<Value> = tree::documents(MANIFEST)
+    let before: Vec<Value> = yaml_tree::documents(MANIFEST)
         .into_iter()
-        .filter_map(|text| tree::parse(text).unwrap())
+        .filter_map(|text| yaml_tree::parse(text).unwrap())
         .map(|node| node.value())
         .collect();
     let template = &before.iter().find(|one| one["kind"] == "StatefulSet").unwrap()["spec"]["template"];
@@ -912,7 +913,7 @@ proptest! {
                 kraftlet::inject::yaml::write::entry(&mut text, 0, key, value);
             }
             let text = edit::apply(&text, "", &plan.operations).unwrap();
-            prop_assert_eq!(tree::parse(&text).unwrap().unwrap().value(), patched, "{}", text);
+            prop_assert_eq!(yaml_tree::parse(&text).unwrap().unwrap().value(), patched, "{}", text);
         }
     }
 
@@ -921,14 +922,14 @@ proptest! {
     fn a_written_value_is_read_again(value in any_json()) {
         let mut text = String::new();
         kraftlet::inject::yaml::write::entry(&mut text, 0, "key", &value);
-        let read = tree::parse(&text).unwrap().unwrap().value();
+        let read = yaml_tree::parse(&text).unwrap().unwrap().value();
         prop_assert_eq!(&read["key"], &value, "{}", text);
     }
 
     /// Text that is not YAML is refused, not panicked over.
     #[test]
     fn any_text_is_read_or_refused(text in "[ a-c:{}\\[\\],\\-\\n#&*!|>'\"0-9\\x00-\\x1f]{0,60}") {
-        let _ = tree::parse(&text);
+        let _ = yaml_tree::parse(&text);
         let _ = manifests::inject_files(&[&text], &ManifestInputs::default());
         for pointer in ["/a", "/0", "/1", "/a/b", "/a/0"] {
             let _ = kraftlet::inject::yaml::remove::remove(&text, pointer);

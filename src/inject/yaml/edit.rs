@@ -4,32 +4,42 @@ use serde_json::Value;
 
 use crate::inject::pod_patch;
 use crate::inject::pod_patch::{PatchOperation, unescaped};
-use crate::inject::yaml::tree::{YamlError, YamlNode, YamlValue};
-use crate::inject::yaml::{tree, write};
+use crate::inject::yaml::write;
+use crate::yaml_tree;
+use crate::yaml_tree::{YamlError, YamlNode, YamlValue};
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum EditError {
+    #[error(transparent)]
+    Unreadable(#[from] YamlError),
+    /// After the change, the text would be read as another value.
+    #[error("this document cannot be edited in its present form; want it as kubectl prints it")]
+    NotEditable,
+}
 
 /// Applies the operations in order. Their paths are relative to `root`, a JSON pointer. The result is parsed again
 /// and has to be the value that the operations produce; otherwise it is an error.
-pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, YamlError> {
-    let mut wanted = tree::parse(text)?.map(|tree| tree.value()).unwrap_or_default();
-    pod_patch::apply(&mut wanted, root, operations).ok_or(YamlError::NotEditable)?;
+pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
+    let mut wanted = yaml_tree::parse(text)?.map(|tree| tree.value()).unwrap_or_default();
+    pod_patch::apply(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;
     let mut text = text.to_owned();
     for operation in operations {
         let path: Vec<String> = format!("{root}{}", operation.path).split('/').skip(1).map(unescaped).collect();
         set(&mut text, &path, &operation.value)?;
     }
-    if read(&text)?.value() == wanted { Ok(text) } else { Err(YamlError::NotEditable) }
+    if read(&text)?.value() == wanted { Ok(text) } else { Err(EditError::NotEditable) }
 }
 
-pub(super) fn read(text: &str) -> Result<YamlNode, YamlError> {
-    tree::parse(text).ok().flatten().ok_or(YamlError::NotEditable)
+pub(super) fn read(text: &str) -> Result<YamlNode, EditError> {
+    yaml_tree::parse(text).ok().flatten().ok_or(EditError::NotEditable)
 }
 
 /// Adds or replaces the value at `path`. Of a collection that keeps all its keys or items, only those that differ are
 /// edited, so that its comments remain.
-fn set(text: &mut String, path: &[String], value: &Value) -> Result<(), YamlError> {
+fn set(text: &mut String, path: &[String], value: &Value) -> Result<(), EditError> {
     let tree = read(text)?;
-    let (last, parents) = path.split_last().ok_or(YamlError::NotEditable)?;
-    let parent = parents.iter().try_fold(&tree, |node, part| node.child(part)).ok_or(YamlError::NotEditable)?;
+    let (last, parents) = path.split_last().ok_or(EditError::NotEditable)?;
+    let parent = parents.iter().try_fold(&tree, |node, part| node.child(part)).ok_or(EditError::NotEditable)?;
     if let Some(changed) = parent.child(last).and_then(|old| changed_children(&old.value(), value)) {
         return changed.into_iter().try_for_each(|(part, child)| set(text, &[path, &[part]].concat(), child));
     }
@@ -80,14 +90,14 @@ fn plan_edit(text: &str, parent: &YamlNode, last: &str, value: &Value) -> (std::
     let mut added = String::new();
     let (at, added) = match &parent.kind {
         // A scalar has no children. `PodPatch` replaces it with an operation on its parent.
-        YamlValue::Scalar(_) => return (parent.bytes.clone(), added),
+        YamlValue::Scalar { .. } => return (parent.bytes.clone(), added),
         YamlValue::Mapping(entries) => {
-            if let Some((first, _, _)) = entries.first().filter(|_| !parent.is_flow) {
-                write::entry(&mut added, first - line_start(text, *first), last, value);
+            if let Some(first) = entries.first().filter(|_| !parent.is_flow) {
+                write::entry(&mut added, first.start - line_start(text, first.start), last, value);
                 insert_after_line(text, parent.bytes.end, added)
             } else {
                 let added = format!("{}: {}", Value::from(last), write::json(value));
-                insert_before_bracket(text, parent, entries.last().map(|(_, _, node)| node), &added)
+                insert_before_bracket(text, parent, entries.last().map(|one| &one.value), &added)
             }
         }
         YamlValue::Sequence(items) => {
@@ -149,7 +159,7 @@ mod tests {
 
     /// The operations have the same effect on the text as on the value.
     fn check(text: &str, change: impl FnOnce(&mut PodPatch<'_>), want: &str) {
-        let mut value = tree::parse(text).unwrap().unwrap().value();
+        let mut value = yaml_tree::parse(text).unwrap().unwrap().value();
         let mut pod_patch = PodPatch::new(&value);
         change(&mut pod_patch);
         let operations = pod_patch.operations;
@@ -157,7 +167,7 @@ mod tests {
         json_patch::patch(&mut value, &patch).unwrap();
         let found = apply(text, "", &operations).unwrap();
         assert_eq!(found, want);
-        assert_eq!(tree::parse(&found).unwrap().unwrap().value(), value, "{found}");
+        assert_eq!(yaml_tree::parse(&found).unwrap().unwrap().value(), value, "{found}");
     }
 
     #[test]
@@ -288,18 +298,18 @@ mod tests {
     fn an_ambiguous_document_is_refused() {
         // Of two keys with the same name, JSON keeps the last.
         let text = "a:\n  b: 1\na:\n  c: 1\n";
-        let value = tree::parse(text).unwrap().unwrap().value();
+        let value = yaml_tree::parse(text).unwrap().unwrap().value();
         let mut pod_patch = PodPatch::new(&value);
         pod_patch.set("/a", "d", json!(1));
         let error = apply(text, "", &pod_patch.operations).unwrap_err();
-        assert_eq!(error, YamlError::NotEditable);
+        assert_eq!(error, EditError::NotEditable);
     }
 
     #[test]
     fn unsupported_yaml_is_reported() {
-        let error = |text: &str| tree::parse(text).unwrap_err().to_string();
-        assert_eq!(error("a: &x 1\nb: *x\n"), "line 1: anchors are not followed; write the value out");
-        assert_eq!(error("a: !!int 1\n"), "line 1: tags are not read");
+        let error = |text: &str| yaml_tree::parse(text).unwrap_err().to_string();
+        assert_eq!(error("a: &x 1\nb: *x\n"), "line 1: anchors and aliases are not supported; write the value out");
+        assert_eq!(error("a: !!int 1\n"), "line 1: tags are not supported");
         assert!(error("a: [1").starts_with("line 1: not YAML"), "{}", error("a: [1"));
     }
 }

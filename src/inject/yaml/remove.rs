@@ -5,41 +5,41 @@ use std::ops::Range;
 use serde_json::Value;
 
 use crate::inject::pod_patch::unescaped;
-use crate::inject::yaml::edit::{line_start, read};
-use crate::inject::yaml::tree::{YamlError, YamlNode, YamlValue};
+use crate::inject::yaml::edit::{EditError, line_start, read};
+use crate::yaml_tree::{YamlNode, YamlValue};
 
 /// Removes the value at a JSON pointer, and the collections that contained nothing else. The result is parsed again
 /// and has to be the same value without it; otherwise it is an error.
-pub fn remove(text: &str, pointer: &str) -> Result<String, YamlError> {
+pub fn remove(text: &str, pointer: &str) -> Result<String, EditError> {
     let tree = read(text)?;
-    let (parent_pointer, last) = pointer.rsplit_once('/').ok_or(YamlError::NotEditable)?;
+    let (parent_pointer, last) = pointer.rsplit_once('/').ok_or(EditError::NotEditable)?;
     let parent = parent_pointer.split('/').skip(1).try_fold(&tree, |node, part| node.child(&unescaped(part)));
-    let (parent, last) = (parent.ok_or(YamlError::NotEditable)?, unescaped(last));
+    let (parent, last) = (parent.ok_or(EditError::NotEditable)?, unescaped(last));
     let children = child_ranges(text, parent);
     if children.len() == 1 {
         return remove(text, parent_pointer);
     }
     let index = match &parent.kind {
-        YamlValue::Mapping(entries) => entries.iter().position(|(_, key, _)| *key == last),
-        YamlValue::Sequence(_) | YamlValue::Scalar(_) => last.parse().ok(),
+        YamlValue::Mapping(entries) => entries.iter().position(|one| one.key == last),
+        YamlValue::Sequence(_) | YamlValue::Scalar { .. } => last.parse().ok(),
     };
     let range = index.and_then(|index| range_to_remove(text, parent, &children, index));
     let (mut edited, mut wanted) = (text.to_owned(), tree.value());
-    edited.replace_range(range.ok_or(YamlError::NotEditable)?, "");
+    edited.replace_range(range.ok_or(EditError::NotEditable)?, "");
     match (wanted.pointer_mut(parent_pointer), index) {
         (Some(Value::Object(entries)), _) => drop(entries.remove(&last)),
         (Some(Value::Array(items)), Some(index)) => drop(items.remove(index)),
         _ => {}
     }
-    if read(&edited)?.value() == wanted { Ok(edited) } else { Err(YamlError::NotEditable) }
+    if read(&edited)?.value() == wanted { Ok(edited) } else { Err(EditError::NotEditable) }
 }
 
 /// The range of each entry with its key, or of each item with its dash.
 fn child_ranges(text: &str, parent: &YamlNode) -> Vec<Range<usize>> {
     let dash = |item: &YamlNode| text.get(..item.bytes.start)?.rfind('-').filter(|_| !parent.is_flow);
     match &parent.kind {
-        YamlValue::Scalar(_) => Vec::new(),
-        YamlValue::Mapping(entries) => entries.iter().map(|(key, _, value)| *key..value.bytes.end).collect(),
+        YamlValue::Scalar { .. } => Vec::new(),
+        YamlValue::Mapping(entries) => entries.iter().map(|one| one.start..one.value.bytes.end).collect(),
         YamlValue::Sequence(items) => {
             items.iter().map(|one| dash(one).unwrap_or(one.bytes.start)..one.bytes.end).collect()
         }
@@ -80,6 +80,6 @@ mod tests {
         ] {
             assert_eq!(remove(text, pointer).as_deref(), Ok(want), "{pointer} of {text}");
         }
-        assert_eq!(remove("a: [1, 2]\nb: 3\n", "/a/2"), Err(YamlError::NotEditable));
+        assert_eq!(remove("a: [1, 2]\nb: 3\n", "/a/2"), Err(EditError::NotEditable));
     }
 }
