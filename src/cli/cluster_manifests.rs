@@ -1,20 +1,20 @@
 //! The manifests of a new cluster. They are those of `manifests/examples`, which the tests run on Kubernetes.
 
 use crate::cluster::model::Cluster;
-use crate::cluster::settings::{NodeRole, PoolSettings};
+use crate::cluster::pool::{Pool, ProcessRoles};
 use crate::inject::annotations::SETTINGS_KEY;
 use crate::inject::yaml::write;
 
 /// The ConfigMap with `settings`, the text that `cluster` was parsed from.
 pub fn config_map(cluster: &Cluster, settings: &str) -> String {
     let indented: String = settings.lines().map(|line| format!("    {line}\n")).collect();
-    let name = scalar(&cluster.settings.name);
+    let name = scalar(&cluster.name);
     format!("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {name}\ndata:\n  {SETTINGS_KEY}: |\n{indented}")
 }
 
 /// The headless Service, and a StatefulSet and a PodDisruptionBudget for each pool. `storage` is the size of each disk.
 pub fn workloads(cluster: &Cluster, storage: &str) -> String {
-    let name = scalar(&cluster.settings.name);
+    let name = scalar(&cluster.name);
     let service = format!(
         "---
 apiVersion: v1
@@ -30,16 +30,16 @@ spec:
   - {{name: client, port: 9092}}
 "
     );
-    cluster.settings.pools.iter().fold(service, |text, pool| text + &pool_workloads(cluster, pool, storage))
+    cluster.pools.iter().fold(service, |text, pool| text + &pool_workloads(cluster, pool, storage))
 }
 
-fn pool_workloads(cluster: &Cluster, pool: &PoolSettings, storage: &str) -> String {
-    let (name, release) = (scalar(&cluster.settings.name), &cluster.settings.kafka_version);
-    let (stateful_set, replicas, storage) = (scalar(&pool.stateful_set), pool.replicas, scalar(storage));
-    let labels = match pool.roles.as_slice() {
-        [NodeRole::Broker] => format!("{{app: {name}, role: broker}}"),
-        [NodeRole::Controller] => format!("{{app: {name}, role: controller}}"),
-        _ => format!("{{app: {name}}}"),
+fn pool_workloads(cluster: &Cluster, pool: &Pool, storage: &str) -> String {
+    let (name, release) = (scalar(&cluster.name), cluster.kafka_version);
+    let (stateful_set, replicas, storage) = (scalar(&pool.stateful_set), pool.ordinals().len(), scalar(storage));
+    let labels = match pool.roles {
+        ProcessRoles::Broker => format!("{{app: {name}, role: broker}}"),
+        ProcessRoles::Controller => format!("{{app: {name}, role: controller}}"),
+        ProcessRoles::Combined => format!("{{app: {name}}}"),
     };
     format!(
         r#"---

@@ -119,7 +119,7 @@ fn security_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Vec<Propert
         }
         if let Some(certificate) = cluster.certificate(listener) {
             lines.extend(store_lines(context, certificate, &listener.property_key("")));
-            if cluster.settings.reload == ReloadSetting::Engine {
+            if cluster.reload == ReloadSetting::Engine {
                 lines.extend(ssl_engine::lines(listener, context.run_folder));
             }
             if serves && listener.client_auth != ClientAuth::None {
@@ -136,7 +136,7 @@ fn security_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Vec<Propert
             lines.push(PropertyLine::new(listener.property_key(&key), module, PropertyOrigin::Default));
         }
     }
-    if cluster.settings.authorizer == Authorizer::Standard {
+    if cluster.authorizer == Authorizer::Standard {
         let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
         lines.push(derived_line("authorizer.class.name", class));
         lines.push(derived_line("super.users", super_users(cluster).join(";")));
@@ -149,7 +149,7 @@ pub fn super_users(cluster: &Cluster) -> Vec<String> {
     let listeners = cluster.listeners.iter().filter(|one| one.is_for_controllers() || one.is_for_brokers());
     let nodes = listeners.filter_map(|one| cluster.certificate(one)).map(CertificateConfig::principal);
     let mut unique = BTreeSet::new();
-    let principals = nodes.chain(cluster.settings.super_users.iter().cloned());
+    let principals = nodes.chain(cluster.super_users.iter().cloned());
     principals.filter(|principal| unique.insert(principal.clone())).collect()
 }
 

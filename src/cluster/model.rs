@@ -9,7 +9,9 @@ use std::net::IpAddr;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::listener::Listener;
 use crate::cluster::pool::Pool;
-use crate::cluster::settings::ClusterSettings;
+use crate::cluster::settings::{
+    AgentSettings, Authorizer, MembershipSettings, PropertiesByRole, ReloadSetting, ScramUserSettings,
+};
 use crate::cluster::template::{Template, TemplateError, TemplateVariable};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{ClusterId, DirectoryId};
@@ -22,6 +24,7 @@ use crate::reason::Reason;
 
 #[derive(Debug, Clone)]
 pub struct Cluster {
+    pub name: String,
     pub cluster_id: ClusterId,
     pub kafka_version: KafkaVersion,
     /// The metadata version of a new cluster.
@@ -34,8 +37,21 @@ pub struct Cluster {
     /// The certificates by name; there always is one called `node`.
     pub certificates: BTreeMap<String, CertificateConfig>,
     pub templates: Templates,
-    /// The settings as written, for values that need no validation.
-    pub settings: ClusterSettings,
+    /// If set, it replaces the namespace of the pod.
+    pub namespace: Option<String>,
+    pub cluster_domain: String,
+    /// Whether the quorum has had a leader.
+    pub formed: bool,
+    pub format_empty_disk_of: Vec<String>,
+    pub membership: MembershipSettings,
+    pub authorizer: Authorizer,
+    pub super_users: Vec<String>,
+    pub scram_users: Vec<ScramUserSettings>,
+    pub properties: PropertiesByRole,
+    pub properties_folder: String,
+    pub strict_properties: bool,
+    pub reload: ReloadSetting,
+    pub agent: AgentSettings,
 }
 
 /// How the nodes find the voters of the quorum.
@@ -166,8 +182,8 @@ impl Cluster {
                 template.error("needs the namespace; want POD_NAMESPACE, or `namespace` in the settings")
             }),
             TemplateVariable::Service => Ok(node.pool.service.clone()),
-            TemplateVariable::ClusterDomain => Ok(self.settings.cluster_domain.clone()),
-            TemplateVariable::Name => Ok(self.settings.name.clone()),
+            TemplateVariable::ClusterDomain => Ok(self.cluster_domain.clone()),
+            TemplateVariable::Name => Ok(self.name.clone()),
             TemplateVariable::PodIp => node.ip.map(|ip| ip.to_string()).ok_or_else(|| missing("POD_IP")),
             TemplateVariable::NodeName => node.kubernetes_node.clone().ok_or_else(|| missing("NODE_NAME")),
         })
@@ -179,7 +195,7 @@ impl Cluster {
     }
 
     fn build_node(&self, pool: &Pool, pod: PodName, node_id: NodeId, namespace: Option<&str>) -> ClusterNode {
-        let namespace = self.settings.namespace.clone().or_else(|| namespace.map(str::to_owned));
+        let namespace = self.namespace.clone().or_else(|| namespace.map(str::to_owned));
         ClusterNode { pod, node_id, pool: pool.clone(), namespace, zone: None, ip: None, kubernetes_node: None }
     }
 

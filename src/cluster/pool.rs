@@ -1,5 +1,7 @@
 //! A pool: a StatefulSet whose pods are nodes, and the range of their node ids.
 
+use std::ops::Range;
+
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{NodeRole, PoolSettings};
 use crate::kafka::node_id::NodeId;
@@ -114,13 +116,19 @@ impl Pool {
 
     /// The pods that the StatefulSet should have.
     pub fn pods(&self) -> impl Iterator<Item = PodName> + '_ {
-        let ordinals = self.ordinals_start..self.ordinals_start.saturating_add(self.replicas);
-        ordinals.filter(|ordinal| *ordinal <= MAX_ORDINAL).map(|ordinal| PodName::new(&self.stateful_set, ordinal))
+        self.ordinals()
+            .filter(|ordinal| *ordinal <= MAX_ORDINAL)
+            .map(|ordinal| PodName::new(&self.stateful_set, ordinal))
     }
 
     /// The same pods, with their node ids.
     pub fn nodes(&self) -> impl Iterator<Item = (PodName, NodeId)> + '_ {
         self.pods().filter_map(move |pod| self.node_id(pod.ordinal()).map(|node_id| (pod, node_id)))
+    }
+
+    /// One for each replica.
+    pub fn ordinals(&self) -> Range<u32> {
+        self.ordinals_start..self.ordinals_start.saturating_add(self.replicas)
     }
 
     pub fn node_id_range(&self) -> String {

@@ -22,7 +22,7 @@ pub struct AgentListenAddresses {
 }
 
 pub fn listen_addresses(cluster: &Cluster, node: &ClusterNode) -> Result<AgentListenAddresses, TemplateError> {
-    let agent = &cluster.settings.agent;
+    let agent = &cluster.agent;
     let own = loopback_address(cluster, node)?;
     let orders = own.unwrap_or(LOCALHOST);
     Ok(AgentListenAddresses { read_ip: own, read_port: agent.port, orders: SocketAddr::new(orders, agent.orders_port) })
@@ -34,18 +34,18 @@ pub fn read_address(cluster: &Cluster, node: &ClusterNode) -> Result<String, Tem
         Some(own) => own.to_string(),
         None => cluster.render(&cluster.templates.host, node)?,
     };
-    Ok(derived_properties::host_port(&host, cluster.settings.agent.port))
+    Ok(derived_properties::host_port(&host, cluster.agent.port))
 }
 
 pub fn host_names(cluster: &Cluster, node: &ClusterNode) -> HostNames {
     let own = cluster.render(&cluster.templates.host, node).ok();
-    HostNames::new(own, node.namespace.as_deref(), &cluster.settings.cluster_domain)
+    HostNames::new(own, node.namespace.as_deref(), &cluster.cluster_domain)
 }
 
 /// The address at which programs in the same pod read the status of their agent.
 pub fn local_read_address(cluster: &Cluster, node: &ClusterNode) -> Result<String, TemplateError> {
     let own = loopback_address(cluster, node)?.unwrap_or(LOCALHOST);
-    Ok(SocketAddr::new(own, cluster.settings.agent.port).to_string())
+    Ok(SocketAddr::new(own, cluster.agent.port).to_string())
 }
 
 fn loopback_address(cluster: &Cluster, node: &ClusterNode) -> Result<Option<IpAddr>, TemplateError> {

@@ -251,7 +251,7 @@ fn requirements(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<
 fn authorization(inputs: &NodeInputs, peer_listeners: &[&Listener]) -> PrincipalAuthorization {
     // With SASL, Kafka takes the principal from the login and not from the leaf (DefaultKafkaPrincipalBuilder).
     let mut tls_only = peer_listeners.iter().filter(|one| one.security_protocol == SecurityProtocol::Ssl).peekable();
-    if inputs.cluster.settings.authorizer == Authorizer::None || tls_only.peek().is_none() {
+    if inputs.cluster.authorizer == Authorizer::None || tls_only.peek().is_none() {
         return PrincipalAuthorization::NotChecked;
     }
     let keys = tls_only.flat_map(|one| PRINCIPAL_KEYS.map(|key| [one.property_key(key), key.to_owned()]));

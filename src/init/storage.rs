@@ -49,9 +49,9 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
     };
     // `formatEmptyDiskOf` takes precedence. `formed: false` does not prevent a node from waiting if other
     // controllers run already.
-    let formation = if cluster.settings.storage.format_empty_disk_of.contains(&node.pod.to_string()) {
+    let formation = if cluster.format_empty_disk_of.contains(&node.pod.to_string()) {
         ClusterFormation::FormedAndLossAccepted
-    } else if cluster.settings.formed {
+    } else if cluster.formed {
         ClusterFormation::Formed
     } else if has_seen_leader(&inputs.run_folder, &cluster.cluster_id) {
         ClusterFormation::LeaderSeen
@@ -136,7 +136,7 @@ pub fn plan_with_responses(
 fn bootstrap_records(inputs: &NodeInputs) -> Result<Vec<MetadataRecord>, CommandError> {
     let cluster = &inputs.cluster;
     let mut records = features::feature_levels(cluster.metadata_version);
-    for user in &cluster.settings.scram_users {
+    for user in &cluster.scram_users {
         let mechanism = user.mechanism.to_string().parse::<ScramMechanism>();
         let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))?;
         let password = inputs::read_password(user.password_file.as_ref())?;

@@ -12,7 +12,6 @@ use serde_json::Value;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::parse;
 use crate::cluster::pool::Pool;
-use crate::cluster::settings::{NodeRole, PoolSettings};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::annotations::SETTINGS_KEY;
@@ -175,9 +174,8 @@ fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal>
 
 /// The ordinals of the controllers in each StatefulSet. There may be ten thousand, so their names are not compared.
 fn controller_ordinals(cluster: &Cluster) -> BTreeMap<&str, Range<u32>> {
-    let pools = cluster.settings.pools.iter().filter(|pool| pool.roles.contains(&NodeRole::Controller));
-    let ordinals = |pool: &PoolSettings| pool.ordinals_start..pool.ordinals_start.saturating_add(pool.replicas);
-    pools.map(|pool| (pool.stateful_set.as_str(), ordinals(pool))).collect()
+    let pools = cluster.pools.iter().filter(|pool| pool.roles.is_controller());
+    pools.map(|pool| (pool.stateful_set.as_str(), pool.ordinals())).collect()
 }
 
 /// The plan for the template of a StatefulSet, which also has to match its pool in the settings.

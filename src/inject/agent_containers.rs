@@ -42,7 +42,7 @@ pub fn volumes(
     namespace: Option<&str>,
 ) -> Result<(Vec<Value>, Vec<Value>), InjectionRefusal> {
     let mut volumes = vec![run_volume()];
-    let mut mounts = vec![run_mount(&cluster.settings.run_folder)];
+    let mut mounts = vec![run_mount(&cluster.templates.run_folder.to_string())];
     let mut add = |name: &str, path: &str, kind: &str, source: Value| {
         volumes.push(json!({"name": name, kind: source}));
         mounts.push(json!({"name": name, "mountPath": path, "readOnly": true}));
@@ -71,7 +71,7 @@ pub fn volumes(
         add(SIGNER_VOLUME, signer::TOKEN_FOLDER, "projected", source);
     }
     // For CertificateRequests of cert-manager, and for Events of the pod.
-    if uses_cert_manager(cluster) || cluster.settings.agent.events {
+    if uses_cert_manager(cluster) || cluster.agent.events {
         let source = json!({"defaultMode": 0o440, "sources": [
             {"serviceAccountToken": {"path": "token", "expirationSeconds": API_TOKEN_SECONDS}},
             {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
@@ -117,7 +117,7 @@ pub fn init_and_sidecar(
     init["args"] = json!(["init"]);
     let for_sidecar = own_mounts.into_iter().chain(kafka_mounts.for_sidecar());
     let mut sidecar = container(kafka, config, env, for_sidecar.collect())?;
-    make_sidecar(&mut sidecar, cluster.settings.agent.port);
+    make_sidecar(&mut sidecar, cluster.agent.port);
     // Any of these variables can set a property, and admission does not see their names. `init` writes the properties,
     // and the sidecar renders them again to report a pending restart. An attached sidecar does neither, and gets none.
     let env_from = kafka.list("envFrom");
@@ -177,7 +177,7 @@ fn pod_certificate(
             "the kubelet does not create RSA keys of 2048 bits; want at least rsa-3072",
         )
     })?;
-    let namespace = cluster.settings.namespace.as_deref().or(namespace).ok_or_else(|| {
+    let namespace = cluster.namespace.as_deref().or(namespace).ok_or_else(|| {
         let problem = "the trust anchors of a pod certificate depend on the namespace, which is unknown; want \
                        `namespace` in the settings";
         refused(Reason::NamespaceUnknown, problem)
@@ -188,7 +188,7 @@ fn pod_certificate(
         let problem = format!("lifetime of {seconds} s; want 1h to 91d for a pod certificate");
         return Err(refused(Reason::CertificateLifetimeOutOfRange, &problem));
     }
-    let trust_bundle = annotations::trust_bundle_name(signer_name, namespace, &cluster.settings.name);
+    let trust_bundle = annotations::trust_bundle_name(signer_name, namespace, &cluster.name);
     Ok(json!({"defaultMode": 0o440, "sources": [
         {"podCertificate": {
             "signerName": signer_name,

@@ -19,7 +19,7 @@ pub const CLASS_PATH: &str = "CLASSPATH";
 
 /// Makes Kafka start with the files that `init` writes.
 pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
-    let run_folder = &cluster.settings.run_folder;
+    let run_folder = &cluster.templates.run_folder.to_string();
     // Read-only: this container must not replace files that the agent reads back, or that Kafka's next start loads.
     add_mount(kafka, mount::read_only(&agent_containers::run_mount(run_folder)));
     let properties = format!("{run_folder}/server.properties");
@@ -30,7 +30,7 @@ pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), I
         let problem = format!("its command does not name {properties}, which Kafka must be started with");
         kafka.refuse_unless_accepted(Reason::CommandMismatch, format!("container {}: {problem}", kafka.name))?;
     }
-    if cluster.settings.reload == ReloadSetting::Engine {
+    if cluster.reload == ReloadSetting::Engine {
         // The kubelet creates this folder in the volume if `init` has not.
         let report_folder = ssl_engine::report_folder(run_folder.as_ref()).display().to_string();
         let (volume, folder) = (annotations::RUN_VOLUME, ssl_engine::REPORT_FOLDER);

@@ -24,10 +24,10 @@ type MountedPath = (String, Option<&'static str>);
 impl AgentMounts {
     /// The mounts of Kafka's container with the files and folders in the settings.
     pub fn of(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<Self, InjectionRefusal> {
-        let storage = &cluster.settings.storage;
+        let templates = &cluster.templates;
         let what = "a log directory in the settings; want a persistent volume there";
-        let log_dirs = storage.log_dirs.iter().chain(&storage.metadata_log_dir);
-        let log_dirs: Vec<MountedPath> = log_dirs.map(|folder| (folder.clone(), Some(what))).collect();
+        let log_dirs = templates.log_dirs.iter().chain(&templates.metadata_log_dir);
+        let log_dirs: Vec<MountedPath> = log_dirs.map(|folder| (folder.to_string(), Some(what))).collect();
         let mut mounts = Vec::new();
         add_mounts(&mut mounts, kafka, &log_dirs)?;
         // A file may be on a disk, and a container cannot have two mounts of the same path.
@@ -64,7 +64,6 @@ impl AgentMounts {
 
 /// The files and folders in the settings that have to be mounted in Kafka's container.
 fn settings_files(cluster: &Cluster) -> Vec<MountedPath> {
-    let settings = &cluster.settings;
     let a_file = Some("a file in the settings; want the volume with it there");
     let mut files = Vec::new();
     for certificate in cluster.certificates.values() {
@@ -75,11 +74,11 @@ fn settings_files(cluster: &Cluster) -> Vec<MountedPath> {
         let of_certificate = certificate.trust_anchor_files.iter().chain(&certificate.store_password_file);
         files.extend(of_certificate.map(|file| (file.display().to_string(), a_file)));
     }
-    let login = settings.agent.sasl.iter().map(|login| &login.password_file);
-    let users = settings.scram_users.iter().map(|user| &user.password_file);
+    let login = cluster.agent.sasl.iter().map(|login| &login.password_file);
+    let users = cluster.scram_users.iter().map(|user| &user.password_file);
     files.extend(login.chain(users).map(|file| (file.clone(), a_file)));
     // The folder with additional properties is optional.
-    files.push((settings.properties_folder.clone(), None));
+    files.push((cluster.properties_folder.clone(), None));
     files
 }
 

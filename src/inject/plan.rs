@@ -56,7 +56,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Adds kraftlet to a pod whose Kafka it configures.
 pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config: &InjectionConfig) -> PlanResult {
     let mut kafka = KafkaContainer::find(pod)?;
-    let (name, profile, settings) = (kafka.name, kafka.profile(), &cluster.settings);
+    let (name, profile) = (kafka.name, kafka.profile());
     let pool = pool(set.name, cluster)?;
     // Certificates and voters have names of the Service in the settings, so the StatefulSet needs the same Service.
     let service = set.service.unwrap_or_default();
@@ -66,9 +66,10 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
             format!("{found}; the settings have {:?}, so the names of its pods would not resolve", pool.service);
         return Err(InjectionRefusal::new(Reason::ServiceNameMismatch, message));
     }
-    if settings.run_folder.contains('{') {
-        let found = &settings.run_folder;
-        let message = format!("runFolder in the settings is {found:?}; want one path for all pods, without braces");
+    let run_folder = cluster.templates.run_folder.to_string();
+    if run_folder.contains('{') {
+        let message =
+            format!("runFolder in the settings is {run_folder:?}; want one path for all pods, without braces");
         return Err(InjectionRefusal::new(Reason::SettingsInvalid, message));
     }
     let environment = entry_point::environment(kafka.list("env"));
@@ -78,10 +79,10 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     let (_, group) = kafka.user()?;
     check_secrets(&kafka, cluster)?;
     let kafka_mounts = AgentMounts::of(&kafka, cluster)?;
-    add_cluster_label(&mut kafka.patch, &settings.name)?;
-    let grace = u64::from(settings.agent.termination_grace_period_seconds);
+    add_cluster_label(&mut kafka.patch, &cluster.name)?;
+    let grace = u64::from(cluster.agent.termination_grace_period_seconds);
     set_pod_fields(&mut kafka.patch, group, grace);
-    let is_formed_voter = settings.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
+    let is_formed_voter = cluster.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
     kafka_mounts.check_disks(&mut kafka, is_formed_voter)?;
     kafka.patch.warnings.extend(release_warning(&kafka, cluster));
     let (volumes, own_mounts) = agent_containers::volumes(pod, cluster, set.namespace)?;
@@ -89,7 +90,7 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     let without_effect = entry_point::without_effect(&environment, profile);
     kafka.patch.warnings.extend(without_effect.map(|names| format!("container {name}: {names}")));
     kafka_changes::manage(&mut kafka, cluster)?;
-    kafka_changes::add_probe_and_hook(&mut kafka, &settings.agent, grace);
+    kafka_changes::add_probe_and_hook(&mut kafka, &cluster.agent, grace);
     if agent_containers::needs_signer(cluster) && config.signer_ca.is_none() {
         let message = "the settings have certificates from the signer, whose CA is unknown; install the signer first";
         return Err(InjectionRefusal::new(Reason::SignerCaMissing, message));

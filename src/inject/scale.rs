@@ -70,8 +70,8 @@ pub fn check(request: &AdmissionRequest, cluster: &Cluster) -> Result<(), Inject
     let replicas = |object: &Value| object.pointer("/spec/replicas").and_then(Value::as_u64).unwrap_or(0);
     let (name, before, after) =
         (object_name(&request.object), replicas(&request.old_object), replicas(&request.object));
-    let pool = cluster.settings.pools.iter().find(|pool| pool.stateful_set == name);
-    let wanted = pool.map_or(0, |pool| u64::from(pool.replicas));
+    let pool = cluster.pools.iter().find(|pool| pool.stateful_set == name);
+    let wanted = pool.map_or(0, |pool| pool.ordinals().len() as u64);
     let accept = annotations::ACCEPT;
     if after >= before.min(wanted) || annotation_lists(&request.object, accept, REASON.name()) {
         return Ok(());

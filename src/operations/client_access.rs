@@ -19,7 +19,7 @@ pub fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedErro
         let describe =
             |one: &Listener| format!("{} ({}, clientAuth: {})", one.name, one.security_protocol, one.client_auth);
         let found = Vec::from_iter(for_clients().map(describe)).join(", ");
-        let name = &cluster.settings.name;
+        let name = &cluster.name;
         let want = "want one with TLS and clientAuth: required";
         let message = format!("cluster {name} has these listeners for clients: {found:?}; {want}");
         ReportedError::new(Reason::ClientCertificatesIgnored, message)
@@ -49,7 +49,7 @@ pub fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &
         let needs = "needs a login too, which determines the principal";
         return format!("Listener {} {needs}: add sasl.mechanism and sasl.jaas.config.", listener.name);
     }
-    if cluster.settings.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
+    if cluster.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
         return format!("The principal {principal} may do everything.");
     }
     format!(

@@ -69,7 +69,7 @@ pub fn read_for_pod(cluster: Cluster, args: &InputArgs) -> Result<NodeInputs, Co
     let run_folder = PathBuf::from(cluster.render(&cluster.templates.run_folder, &node)?);
     let store_passwords = store_passwords(&cluster)?;
     let login = login(&cluster)?;
-    let folder = Path::new(&cluster.settings.properties_folder);
+    let folder = Path::new(&cluster.properties_folder);
     let server_properties = server_properties(&cluster, &node, &pod, &store_passwords, Some(folder))?;
     let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
     let client_lines = derived_properties::client_lines(&cluster, &context)?;
@@ -111,7 +111,7 @@ pub fn server_properties(
     let lines = derived_properties::lines(cluster, &RenderContext { node, run_folder: &run_folder, store_passwords })?;
     let added = user_lines(cluster, node, pod, folder)?;
     let server = server_properties::merge(&run_folder, lines, added);
-    let (version, strict) = (cluster.kafka_version, cluster.settings.strict_properties);
+    let (version, strict) = (cluster.kafka_version, cluster.strict_properties);
     let mut violations = kafka_rules::violations(&server.lines, node.pool.roles, version);
     violations.extend(kafka_rules::rejected(&server.lines, version, strict));
     let violations = violations.into_iter().map(|message| (message, Reason::PropertiesInvalid)).collect();
@@ -181,7 +181,7 @@ pub fn read_password(path: &Path) -> Result<Zeroizing<String>, CommandError> {
 }
 
 fn login(cluster: &Cluster) -> Result<Option<SaslLogin>, CommandError> {
-    let Some(sasl) = &cluster.settings.agent.sasl else { return Ok(None) };
+    let Some(sasl) = &cluster.agent.sasl else { return Ok(None) };
     let failure = |reason, message: String| CommandError::new(Exit::Usage, reason, format!("agent.sasl: {message}"));
     let unsupported = || failure(Reason::SettingsInvalid, format!("the agent cannot log in with {}", sasl.mechanism));
     let mechanism = sasl.mechanism.login_mechanism().ok_or_else(unsupported)?;
@@ -209,7 +209,7 @@ fn user_lines(
     pod: &PodInputs,
     folder: Option<&Path>,
 ) -> Result<Vec<PropertyLine>, CommandError> {
-    let mut lines = server_properties::from_settings(&cluster.settings.properties, node.pool.roles);
+    let mut lines = server_properties::from_settings(&cluster.properties, node.pool.roles);
     let files = folder.map_or(Ok(Vec::new()), cluster_io::read_folder).map_err(CommandError::invalid_input)?;
     let files = files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice()));
     let of_files = server_properties::from_files(files, node.pool.roles);

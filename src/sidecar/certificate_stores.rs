@@ -204,7 +204,7 @@ impl CertificateStores for ManagedStores {
     fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalError> {
         let now = SystemTime::now();
         check_refusals(&self.provisioner()?.preflight(candidate, now))?;
-        let in_use = in_use.filter(|_| self.inputs.cluster.settings.reload == ReloadSetting::AdminApi);
+        let in_use = in_use.filter(|_| self.inputs.cluster.reload == ReloadSetting::AdminApi);
         let Some(in_use) = in_use else { return Ok(()) };
         refuse(refusals(&self.properties, &self.node_listeners, in_use, candidate, now))
     }

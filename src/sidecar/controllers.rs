@@ -60,7 +60,7 @@ impl Controllers {
     ) -> Result<Self, CommandError> {
         let mut controllers = Self::from_properties(properties, channels, inputs.login.clone());
         controllers.nodes = vec![inputs.node.clone()];
-        controllers.node_config.formed = inputs.cluster.settings.formed;
+        controllers.node_config.formed = inputs.cluster.formed;
         Ok(controllers.with_nodes(inputs, &inputs.cluster, &[])?)
     }
 
@@ -106,7 +106,7 @@ impl Controllers {
     /// The same with the brokers of the `present` settings.
     pub fn with_brokers(&self, started_with: &NodeInputs, present: &Cluster) -> Self {
         let mut updated = self.clone();
-        updated.membership = present.settings.membership;
+        updated.membership = present.membership;
         let nodes = present.nodes(started_with.facts.namespace.as_deref());
         updated.node_config.brokers = with_role(&nodes, ProcessRoles::is_broker);
         updated

@@ -24,7 +24,7 @@ const EVENT_QUEUE_LENGTH: usize = 2 * MAX_EVENTS;
 
 /// Never returns. Without `agent.events` no client of the API server is created.
 pub async fn run(context: Rc<SidecarContext>, snapshots: watch::Receiver<Arc<Snapshot>>) {
-    if context.inputs.as_ref().is_some_and(|inputs| inputs.cluster.settings.agent.events) {
+    if context.inputs.as_ref().is_some_and(|inputs| inputs.cluster.agent.events) {
         let log = |reason: Reason, cause: &str| {
             tracing::info!(reason = reason.name(), "cannot create Events of this pod: {cause}")
         };

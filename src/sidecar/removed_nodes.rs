@@ -77,7 +77,7 @@ pub async fn release_controllers(
 /// neither serve nor stop (`STALE_BROKER_EPOCH`). While Kafka starts, only the agent listens.
 pub async fn has_stopped(context: &SidecarContext, address: &str) -> bool {
     let (Some((host, _)), Some(inputs)) = (address.rsplit_once(':'), &context.inputs) else { return false };
-    for address in [address.to_owned(), format!("{host}:{}", inputs.cluster.settings.agent.port)] {
+    for address in [address.to_owned(), format!("{host}:{}", inputs.cluster.agent.port)] {
         let connected = connect_tcp(&address, Instant::now() + CONNECT_TIMEOUT).await;
         if !connected.is_err_and(|error| error.is_peer_absent()) {
             return false;

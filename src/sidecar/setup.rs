@@ -102,7 +102,7 @@ impl SidecarSetup {
         let certificate_stores: Vec<_> = certificates.map(stores).collect();
         let pod = inputs.node.pod.to_string();
         let controllers = Controllers::from_settings(&inputs, &properties, &channels)?;
-        let reload = inputs.cluster.settings.reload;
+        let reload = inputs.cluster.reload;
         let (publisher, snapshots) = new_publisher(&pod, &channels, Some(&inputs.cluster), &certificate_stores);
         let context = SidecarContext {
             publisher,
@@ -115,7 +115,7 @@ impl SidecarSetup {
             inputs: Some(Rc::clone(&inputs)),
             certificate_stores,
             state: NodeState::new(controllers),
-            shutdown_timeouts: shutdown_timeouts(inputs.cluster.settings.agent.termination_grace_period_seconds),
+            shutdown_timeouts: shutdown_timeouts(inputs.cluster.agent.termination_grace_period_seconds),
         };
         let listen_addresses = address::listen_addresses(&inputs.cluster, &inputs.node)?;
         let host_names = address::host_names(&inputs.cluster, &inputs.node);
@@ -178,11 +178,11 @@ fn new_publisher(
         pod: BoundedText::new(pod),
         node_id: channels.node_id,
         roles: channels.roles,
-        cluster_name: cluster.map(|cluster| BoundedText::new(&cluster.settings.name)),
+        cluster_name: cluster.map(|cluster| BoundedText::new(&cluster.name)),
         cluster_id: cluster.map(|cluster| BoundedText::new(&cluster.cluster_id)),
     };
     let (mode, reload) = match cluster {
-        Some(cluster) => (AgentMode::Managed, cluster.settings.reload),
+        Some(cluster) => (AgentMode::Managed, cluster.reload),
         None => (AgentMode::Attached, ReloadSetting::AdminApi),
     };
     let agent = AgentInfo { version: BoundedText::new(env!("CARGO_PKG_VERSION")), started_at: now, mode, reload };

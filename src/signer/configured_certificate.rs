@@ -66,7 +66,7 @@ pub fn configured_certificate(
     let spec = LeafSpec::for_node(cluster, &node, found).map_err(|error| {
         refused(error.reason(), "the names of the certificate cannot be determined".to_owned()).with_source(error)
     })?;
-    let ca = CaOwner::Cluster { namespace, cluster: cluster.settings.name.clone() };
+    let ca = CaOwner::Cluster { namespace, cluster: cluster.name.clone() };
     let (name, renew_point) = (certificate.to_owned(), found.renew_point);
     Ok(ConfiguredCertificate { name, spec, renew_point, ca, pod, service: node.pool.service })
 }

@@ -91,7 +91,7 @@ async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesV
     })?;
     let pod_inputs = inputs::PodInputs { environment, image_profile, facts };
     let server = inputs::server_properties(&cluster, &node, &pod_inputs, &BTreeMap::new(), None)?;
-    unknown.push(format!("the files in {} of the pod", BoundedText::new(&cluster.settings.properties_folder)));
+    unknown.push(format!("the files in {} of the pod", BoundedText::new(&cluster.properties_folder)));
     if cluster.certificates.values().any(|one| one.store_type == StoreType::Pkcs12) {
         unknown.push("the passwords of PKCS12 stores".to_owned());
     }
