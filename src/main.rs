@@ -1,4 +1,4 @@
-//! The program: hands its arguments to the command and its result to the shell.
+//! The program: passes its arguments to the command and its result to the shell.
 
 use std::process::ExitCode;
 

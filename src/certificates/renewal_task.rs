@@ -108,7 +108,7 @@ pub enum TaskResult {
     Installed,
     /// The CA rotation no longer requires another truststore.
     NothingToInstall,
-    /// Kafka was told to reload the store, or notices the change by itself.
+    /// Kafka has received a request to reload the store, or detects the change itself.
     Reloaded,
     Verified,
     /// At least one channel uses the new store, and handshakes fail there.

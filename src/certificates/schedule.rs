@@ -323,8 +323,8 @@ mod tests {
     #[test]
     fn external_files_are_installed_soon_and_one_by_one() {
         let wait = |rank, installed: Validity, seen_at| {
-            let turn_at = schedule("kafka", rank, 3, 66).install_at(installed, at(seen_at));
-            turn_at.duration_since(at(seen_at)).unwrap().as_secs_f64()
+            let install_at = schedule("kafka", rank, 3, 66).install_at(installed, at(seen_at));
+            install_at.duration_since(at(seen_at)).unwrap().as_secs_f64()
         };
         let mut waits: Vec<f64> = (0..3).map(|rank| wait(rank, leaf(NOW, 90 * DAY), NOW + DAY)).collect();
         waits.sort_by(f64::total_cmp);

@@ -105,7 +105,7 @@ fn accepted<T>(files: &[PathBuf], results: Vec<ManifestFileResult<T>>) -> Result
         let file = file.display();
         match result {
             Ok((result, warnings)) => {
-                // A manifest may come from somebody else, and its names are part of the warnings.
+                // A manifest may come from an untrusted source, and its names are part of the warnings.
                 warnings.iter().for_each(|warning| eprintln!("warning: {file}: {}", BoundedText::new(warning)));
                 accepted.push(result);
             }

@@ -103,7 +103,7 @@ mod tests {
         behind.controller.as_mut().unwrap().status = ControllerStatus::Behind;
         let got = plain(&render(&[&full_snapshot(), &behind], at(60)));
         let want = "\
-quorum: Degraded since 2027-01-15T08:00:20Z, reported by demo-1: 2 of 3 voters follow leader 1 in epoch 7; voter 2 was last heard of 41 s ago
+quorum: Degraded since 2027-01-15T08:00:20Z, reported by demo-1: 2 of 3 voters follow leader 1 in epoch 7; voter 2 has not fetched for 41 s
 leader 1, epoch 7, high watermark 4711, 3 voters, none may fail, observed 1s ago
 
 VOTER  STATUS    LAG  LAST FETCH

@@ -18,7 +18,7 @@ const MAX_ENTRIES: usize = 64;
 /// The limit for properties, users and pods: more than Kafka has keys, or a cluster nodes that fail at the same time.
 const MAX_NAMES: usize = 1000;
 
-/// Kubernetes' default, 30 s, is too short for a broker that waits for others and then hands over its leaderships.
+/// Kubernetes' default, 30 s, is too short for a broker that waits for others and then transfers its leaderships.
 pub const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS: u32 = 300;
 
 /// A Kafka cluster in KRaft mode: its pools, listeners, storage and certificates.
@@ -203,9 +203,9 @@ pub struct InitialController {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct MembershipSettings {
-    /// Who changes the voters of a dynamic quorum when the controllers in the settings or their disks change.
+    /// Whether kraftlet changes the voters of a dynamic quorum when the controllers or their disks change.
     pub controllers: MembershipMode,
-    /// Who moves the replicas of a broker that is no longer in the settings, and removes its registration.
+    /// Whether kraftlet drains and unregisters a broker that is no longer in the settings.
     pub brokers: MembershipMode,
     /// How fast each broker may send and receive the replicas that are moved; by default without a limit. It must be
     /// higher than the rate at which records are produced to them.
@@ -217,7 +217,7 @@ impl MembershipSettings {
         Self { controllers: MembershipMode::Manual, brokers: MembershipMode::Manual, throttle_bytes_per_second: None };
 }
 
-/// Who adds and removes members.
+/// Whether kraftlet or a person adds and removes members.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum MembershipMode {
@@ -278,7 +278,7 @@ pub struct ListenerSettings {
     pub name: String,
     /// The port to which it is bound.
     pub port: u16,
-    /// Who connects to it. A listener for controllers has no other use; brokers and clients may share one. If there
+    /// The peers that use it. A listener for controllers has no other use; brokers and clients may share one. If there
     /// are several for controllers, the first is in use and the others only listen, so that a running quorum can
     /// change to another listener.
     #[serde(rename = "for")]
@@ -305,7 +305,7 @@ pub struct ListenerSettings {
     pub certificate: String,
 }
 
-/// Who connects to a listener.
+/// The peers that use a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ListenerPeer {

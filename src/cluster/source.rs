@@ -111,7 +111,7 @@ pub fn mounted_folder(name: &str) -> String {
 }
 
 impl ConfiguredSource {
-    /// The source of the certificate called `name`, or a message that says what is invalid.
+    /// The source of the certificate called `name`, or a message about the invalid part.
     pub fn new(name: &str, written: &SourceSettings) -> Result<Self, String> {
         let SourceSettings { mounted, secret, signer, pod_certificate, cert_manager, local_ca } = written;
         let signer = signer.as_ref().map(|one| one.address.as_deref().unwrap_or(SIGNER_ADDRESS));

@@ -27,7 +27,7 @@ use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::node_config::NodeConfig;
 use crate::reason::Reason;
 use crate::reload::channel::{NodeChannels, ReloadMethod};
-use crate::sidecar::controllers::Controllers;
+use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::reload::tls_client;
 use crate::sidecar::setup::node_channels;
 use crate::storage::desired::DesiredStorage;
@@ -51,7 +51,7 @@ pub struct NodeFiles<'a> {
     /// The engine's jar, if the node uses the engine.
     pub engine_jar: Option<(PathBuf, CheckedFile)>,
     pub channels: NodeChannels,
-    pub controllers: Controllers,
+    pub controllers: QuorumClientConfig,
 }
 
 impl DoctorNodes {
@@ -100,7 +100,7 @@ impl<'a> NodeFiles<'a> {
         }
         let required_storage = storage::required_storage(inputs)?;
         let observed_storage = storage::observe(&required_storage);
-        let mut controllers = Controllers::from_settings(inputs, &properties, &channels)?;
+        let mut controllers = QuorumClientConfig::from_settings(inputs, &properties, &channels)?;
         set_identity(&required_storage, &observed_storage, &mut controllers.node_config);
         let uses_engine = ssl_engine::is_configured(&inputs.server_properties.lines);
         Ok(Self {

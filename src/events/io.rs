@@ -10,7 +10,7 @@ use crate::error_chain::error_chain;
 use crate::events::event;
 use crate::events::event::{EventReporter, EventThrottle, NewEvent};
 use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::pki::io::random_hex;
 
 /// The size of the queue: about the number of pods of a fleet that restarts.
@@ -27,7 +27,7 @@ pub async fn write_events(api: ApiClient, reporter: EventReporter, mut events: m
         let Ok(random) = random_hex() else { continue };
         let name = format!("{}.{}", event.regarding.name(), random.chars().take(16).collect::<String>());
         let object = event::to_json(&event, suppressed, &name, &reporter, now);
-        let Ok(path) = Resource::EVENTS.in_namespace(&event.namespace) else { continue };
+        let Ok(path) = ApiResource::EVENTS.in_namespace(&event.namespace) else { continue };
         let Err(error) = api.create::<IgnoredAny>(&path, &object).await else {
             is_logged = false;
             continue;

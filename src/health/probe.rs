@@ -381,13 +381,12 @@ mod tests {
 
     #[test]
     fn controller_is_ready_if_it_follows_as_configured() {
-        for standing in ControllerStatus::ALL {
+        for status in ControllerStatus::ALL {
             let ready =
-                matches!(standing, ControllerStatus::Leader | ControllerStatus::CaughtUp | ControllerStatus::Observer);
-            let snapshot =
-                node(ProcessRoles::Controller, Some(QuorumState::Healthy), (*standing, BrokerStatus::Unknown));
+                matches!(status, ControllerStatus::Leader | ControllerStatus::CaughtUp | ControllerStatus::Observer);
+            let snapshot = node(ProcessRoles::Controller, Some(QuorumState::Healthy), (*status, BrokerStatus::Unknown));
             let want = if ready { "" } else { "controller" };
-            assert_eq!(failed(&readyz(&snapshot, at(60))), want, "{standing}");
+            assert_eq!(failed(&readyz(&snapshot, at(60))), want, "{status}");
         }
     }
 
@@ -454,8 +453,8 @@ mod tests {
     fn ready_node_still_reports_the_quorum_state() {
         let snapshot = node(ProcessRoles::Combined, Some(QuorumState::Leaderless), HEALTHY);
         let got = readyz(&snapshot, at(60)).verbose();
-        let want = "[+]listeners ok\n[+]quorum ok: Leaderless: 2 of 3 voters follow leader 1 in epoch 7; voter 2 was last \
-                    heard of 41 s ago\n[+]broker ok\nreadyz check passed\n";
+        let want = "[+]listeners ok\n[+]quorum ok: Leaderless: 2 of 3 voters follow leader 1 in epoch 7; voter 2 has not \
+                    fetched for 41 s\n[+]broker ok\nreadyz check passed\n";
         assert_eq!(got, want);
         let snapshot =
             node(ProcessRoles::Controller, Some(QuorumState::Healthy), (ControllerStatus::Behind, HEALTHY.1));

@@ -69,7 +69,7 @@ pub struct NodeInfo {
     pub roles: ProcessRoles,
     /// From the settings; `None` for an attached agent.
     pub cluster_name: Option<BoundedText>,
-    /// `None` if only Kafka knows it.
+    /// `None` for an attached agent, whose properties do not have it.
     pub cluster_id: Option<BoundedText>,
 }
 

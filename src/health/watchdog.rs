@@ -61,20 +61,20 @@ mod tests {
     fn only_a_running_loop_without_heartbeats_is_stuck() {
         let began = Instant::now();
         let after = |seconds| began + Duration::from_secs(seconds);
-        let pulse = Watchdog::default();
-        assert!(pulse.livez(began).passes());
-        let observer = pulse.watch_loop("observer", Duration::from_secs(10), after(1));
-        let renewal = pulse.clone().watch_loop("renewal", Duration::from_secs(60), after(2));
+        let watchdog = Watchdog::default();
+        assert!(watchdog.livez(began).passes());
+        let observer = watchdog.watch_loop("observer", Duration::from_secs(10), after(1));
+        let renewal = watchdog.clone().watch_loop("renewal", Duration::from_secs(60), after(2));
         let both = "[+]observer ok\n[+]renewal ok\nlivez check passed\n";
-        assert_eq!(pulse.livez(after(11)).verbose(), both);
+        assert_eq!(watchdog.livez(after(11)).verbose(), both);
         let stuck = "observer: LoopStuck: no heartbeat for 11 s; want at most 10 s\n";
-        assert_eq!(pulse.livez(after(12)).brief(), stuck);
+        assert_eq!(watchdog.livez(after(12)).brief(), stuck);
         observer.record(after(12));
-        assert!(pulse.livez(after(22)).passes() && !pulse.livez(after(23)).passes());
-        assert_eq!(pulse.livez(after(63)).failed().count(), 2);
+        assert!(watchdog.livez(after(22)).passes() && !watchdog.livez(after(23)).passes());
+        assert_eq!(watchdog.livez(after(63)).failed().count(), 2);
         drop(renewal);
-        assert_eq!(pulse.livez(after(63)).failed().count(), 1);
+        assert_eq!(watchdog.livez(after(63)).failed().count(), 1);
         // An instant before the last heartbeat counts as its time.
-        assert!(pulse.livez(began).passes());
+        assert!(watchdog.livez(began).passes());
     }
 }

@@ -188,7 +188,7 @@ impl CertificateProvisioner {
     /// A source that issues a new leaf on each fetch is not used while the installed leaf is usable: a restarted
     /// container keeps its certificate, and running `init` twice has the same result as running it once. During a
     /// CA rotation, `init` only adds trust anchors, and a leaf of the new CA does not replace a working one: only
-    /// the sidecar knows which CAs the peers trust. An outdated leaf does not replace a working one either.
+    /// the sidecar observes which CAs the peers trust. An outdated leaf does not replace a working one either.
     fn choose_bundle(
         &self,
         installed: &InstalledStores,

@@ -142,7 +142,7 @@ pub fn environment(variables: &[Value]) -> BTreeMap<String, String> {
     variables.iter().filter_map(|one| Some((name(one)?.to_owned(), known(one).to_owned()))).collect()
 }
 
-/// Whether the entry point of any image reads a variable of this name. The webhook asks for each variable of each pod.
+/// Whether the entry point of any image reads a variable of this name. It is called for each variable of each pod.
 fn may_be_read(variable: &str) -> bool {
     variable.starts_with("KAFKA_") || matches!(variable, "CLUSTER_ID" | "ALLOW_PLAINTEXT_LISTENER")
 }

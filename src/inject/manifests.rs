@@ -56,7 +56,7 @@ pub fn plan_policies(files: &[&str], inputs: &ManifestInputs) -> Vec<ManifestFil
     })
 }
 
-/// A line for each object with a pod, which says whether kraftlet is added to it. Omits those that are refused.
+/// A line for each object with a pod, which shows whether kraftlet is added to it. Omits those that are refused.
 pub fn report(files: &[&str], inputs: &ManifestInputs) -> Vec<String> {
     let files = plan_files(files, inputs, |document, context, _| {
         document.objects().iter().filter_map(|object| object.report_line(context)).map(Ok).collect()

@@ -70,12 +70,12 @@ fn push_escaped(line: &mut String, character: char) {
 }
 
 /// A byte of the file, after its offset.
-type Located = (u32, u8);
+type ByteAtOffset = (u32, u8);
 
 /// The next line that contains a pair, with its continuation lines joined, as in `Properties.LineReader`.
-fn next_line(bytes: &mut Peekable<impl Iterator<Item = Located>>) -> Option<Vec<Located>> {
+fn next_line(bytes: &mut Peekable<impl Iterator<Item = ByteAtOffset>>) -> Option<Vec<ByteAtOffset>> {
     let ends_line = |byte: u8| matches!(byte, b'\n' | b'\r');
-    let mut joined: Vec<Located> = Vec::new();
+    let mut joined: Vec<ByteAtOffset> = Vec::new();
     let mut at_line_start = true;
     let mut continued = false;
     let mut odd_backslashes = false;
@@ -123,7 +123,7 @@ fn is_blank(byte: u8) -> bool {
 }
 
 /// Splits a logical line at its first unescaped separator into key and value.
-fn split(line: &[Located]) -> (&[Located], &[Located]) {
+fn split(line: &[ByteAtOffset]) -> (&[ByteAtOffset], &[ByteAtOffset]) {
     let mut escaped = false;
     let key_end = line.iter().position(|&(_, byte)| {
         let separates = !escaped && (is_blank(byte) || matches!(byte, b'=' | b':'));
@@ -142,7 +142,7 @@ fn split(line: &[Located]) -> (&[Located], &[Located]) {
 }
 
 /// The error is the offset of a malformed escape.
-fn unescape(text: &[Located]) -> Result<String, u32> {
+fn unescape(text: &[ByteAtOffset]) -> Result<String, u32> {
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut bytes = text.iter().copied();
     while let Some((_, byte)) = bytes.next() {
@@ -163,7 +163,7 @@ fn unescape(text: &[Located]) -> Result<String, u32> {
     Ok(String::from_utf16_lossy(&units))
 }
 
-fn hexadecimal(bytes: &mut impl Iterator<Item = Located>) -> Option<u16> {
+fn hexadecimal(bytes: &mut impl Iterator<Item = ByteAtOffset>) -> Option<u16> {
     let mut value = 0;
     for _ in 0..4 {
         value = value * 16 + char::from(bytes.next()?.1).to_digit(16)?;

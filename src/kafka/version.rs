@@ -72,7 +72,7 @@ impl KafkaVersion {
 }
 
 impl MetadataVersion {
-    /// The level in a record of Kafka. It may be newer than all that kraftlet knows.
+    /// The level in a record of Kafka. It may be newer than all levels in this file.
     pub const fn from_level(level: i16) -> Self {
         Self(level)
     }

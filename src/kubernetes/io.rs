@@ -39,7 +39,7 @@ use zeroize::Zeroizing;
 use crate::disk;
 use crate::disk::io::SymlinkHandling;
 use crate::kubernetes::error::{ApiError, ApiResult};
-use crate::kubernetes::resource::{Resource, ResourcePath};
+use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::kubernetes::response::io::{
     MAX_BUFFER_BYTES, MemoryBudget, RequestPermit, WATCH_SECONDS, WatchStream, with_timeout,
 };
@@ -220,7 +220,7 @@ impl ApiClient {
         port: u16,
     ) -> ApiResult<(DuplexStream, impl Future<Output = Option<String>>)> {
         // The name becomes part of a path, so it is checked first.
-        Resource::PODS.named(self.namespace(), pod)?;
+        ApiResource::PODS.named(self.namespace(), pod)?;
         let pods: kube::Api<Pod> = kube::Api::namespaced(self.client.clone(), self.namespace());
         let mut forwarded = pods.portforward(pod, &[port]).await.map_err(port_forward_error)?;
         let missing = || ApiError::unreachable("no stream was opened");

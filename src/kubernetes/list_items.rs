@@ -68,11 +68,11 @@ impl ListSplitter {
     /// Returns the metadata of the list. Must be called after its last byte.
     pub fn finish(&self) -> Result<ListMeta, serde_json::Error> {
         #[derive(Deserialize)]
-        struct List {
+        struct ListEnvelope {
             #[serde(default)]
             metadata: ListMeta,
         }
-        serde_json::from_slice::<List>(&self.rest).map(|list| list.metadata)
+        serde_json::from_slice::<ListEnvelope>(&self.rest).map(|list| list.metadata)
     }
 
     fn step(&mut self, byte: u8) {

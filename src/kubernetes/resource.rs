@@ -6,12 +6,12 @@ use crate::pod::name::is_dns_name;
 
 /// The API group with its version, and the plural of the kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Resource(&'static str, &'static str);
+pub struct ApiResource(&'static str, &'static str);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourcePath(String);
 
-impl Resource {
+impl ApiResource {
     pub const PODS: Self = Self("/api/v1", "pods");
     pub const CONFIG_MAPS: Self = Self("/api/v1", "configmaps");
     pub const SECRETS: Self = Self("/api/v1", "secrets");
@@ -98,17 +98,17 @@ mod tests {
     #[test]
     fn paths_match_the_api_server() {
         let check = |path: Result<ResourcePath, ApiError>, want: &str| assert_eq!(path.unwrap().as_str(), want);
-        check(Resource::PODS.named("prod", "kafka-0"), "/api/v1/namespaces/prod/pods/kafka-0");
-        check(Resource::LEASES.in_namespace("prod"), "/apis/coordination.k8s.io/v1/namespaces/prod/leases");
+        check(ApiResource::PODS.named("prod", "kafka-0"), "/api/v1/namespaces/prod/pods/kafka-0");
+        check(ApiResource::LEASES.in_namespace("prod"), "/apis/coordination.k8s.io/v1/namespaces/prod/leases");
         check(
-            Resource::CLUSTER_TRUST_BUNDLES.cluster_scoped("kraftlet.dev:kafka-node:prod.kafka"),
+            ApiResource::CLUSTER_TRUST_BUNDLES.cluster_scoped("kraftlet.dev:kafka-node:prod.kafka"),
             "/apis/certificates.k8s.io/v1/clustertrustbundles/kraftlet.dev:kafka-node:prod.kafka",
         );
         let status =
-            Resource::POD_CERTIFICATE_REQUESTS.named("prod", "req-x").map(|request| request.subresource("status"));
+            ApiResource::POD_CERTIFICATE_REQUESTS.named("prod", "req-x").map(|request| request.subresource("status"));
         check(status, "/apis/certificates.k8s.io/v1/namespaces/prod/podcertificaterequests/req-x/status");
-        check(Ok(Resource::CONFIG_MAPS.all()), "/api/v1/configmaps");
-        check(Resource::PODS.named("prod", "kafka-0").map(|pod| pod.collection()), "/api/v1/namespaces/prod/pods");
+        check(Ok(ApiResource::CONFIG_MAPS.all()), "/api/v1/configmaps");
+        check(ApiResource::PODS.named("prod", "kafka-0").map(|pod| pod.collection()), "/api/v1/namespaces/prod/pods");
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
         let check = |api_version: &str, kind: &str, want: Option<&str>| {
             let (api_version, kind) = (api_version.to_owned(), kind.to_owned());
             let owner = OwnerReference { api_version, kind, name: "kafka".to_owned(), ..OwnerReference::default() };
-            let path = Resource::owner_path("prod", &owner).ok();
+            let path = ApiResource::owner_path("prod", &owner).ok();
             assert_eq!(path.as_ref().map(ResourcePath::as_str), want, "{owner:?}");
         };
         check("apps/v1", "StatefulSet", Some("/apis/apps/v1/namespaces/prod/statefulsets/kafka"));
@@ -131,8 +131,8 @@ mod tests {
     #[test]
     fn names_that_change_the_path_are_refused() {
         for name in ["", "..", "a/b", "a?b", "../secrets/x", "A", "a%2fb", "a:", "a\r\nb"] {
-            assert!(Resource::PODS.named("prod", name).is_err(), "{name:?}");
-            assert!(Resource::PODS.named(name, "kafka-0").is_err(), "{name:?}");
+            assert!(ApiResource::PODS.named("prod", name).is_err(), "{name:?}");
+            assert!(ApiResource::PODS.named(name, "kafka-0").is_err(), "{name:?}");
         }
     }
 }

@@ -38,7 +38,7 @@ pub enum VoterPlan {
 /// Plans the changes of one leader. `Default` at the start, and whenever this node does not lead.
 #[derive(Debug, Clone, Default)]
 pub struct VoterPlanner {
-    seen: Option<SeenVoters>,
+    observed: Option<ObservedVoters>,
     /// The earliest time of the next change.
     next_change_at: Option<Instant>,
     /// The voters to remove, and since when.
@@ -51,7 +51,7 @@ pub struct VoterPlanner {
 
 /// The last voter set, and the end of the leader's log when it was first seen.
 #[derive(Debug, Clone)]
-struct SeenVoters {
+struct ObservedVoters {
     epoch: i32,
     voters: BTreeMap<NodeId, Uuid>,
     log_end_offset: Option<i64>,
@@ -140,16 +140,16 @@ impl VoterPlanner {
         // After the leader's clock was set back, the times of dead and alive voters remain ahead of it
         // (`LeaderState.ReplicaState`). When it catches up with them, all look recent for a moment.
         if info.voters.iter().any(|row| row.last_fetch_timestamp_ms > leader.last_fetch_timestamp_ms) {
-            self.seen = None;
+            self.observed = None;
             return false;
         }
-        let is_same = |seen: &SeenVoters| seen.epoch == info.leader_epoch && seen.voters == *voters;
-        if !self.seen.as_ref().is_some_and(is_same) {
+        let is_same = |observed: &ObservedVoters| observed.epoch == info.leader_epoch && observed.voters == *voters;
+        if !self.observed.as_ref().is_some_and(is_same) {
             let (epoch, voters) = (info.leader_epoch, voters.clone());
-            self.seen = Some(SeenVoters { epoch, voters, log_end_offset: leader.log_end_offset });
+            self.observed = Some(ObservedVoters { epoch, voters, log_end_offset: leader.log_end_offset });
             self.next_change_at = self.next_change_at.max(Some(now + PAUSE_AFTER_CHANGE));
         }
-        let log_end_offset = self.seen.as_ref().and_then(|seen| seen.log_end_offset);
+        let log_end_offset = self.observed.as_ref().and_then(|observed| observed.log_end_offset);
         let is_committed = log_end_offset.is_some() && info.high_watermark >= log_end_offset;
         is_committed && self.next_change_at.is_some_and(|at| now >= at)
     }
@@ -168,7 +168,7 @@ impl VoterPlanner {
         let missing = || wanted.iter().filter(|one| !voters.contains_key(&one.node_id));
         let joining = missing().filter_map(|one| Some((one, *alive_observers.get(&one.node_id)?)));
         // In turn, so that the others do not wait for one that the leader does not reach.
-        let turn = |id: NodeId| (Some(id) <= self.last_added, id);
+        let order = |id: NodeId| (Some(id) <= self.last_added, id);
         // The leader is last, because its removal causes an election.
         let surplus = voters.iter().filter(|(id, _)| is_surplus(id));
         let surplus = surplus.max_by_key(|(id, _)| (**id != leader.replica_id, **id));
@@ -177,7 +177,7 @@ impl VoterPlanner {
         };
         if let Some(voter) = dead {
             remove(voter)
-        } else if let Some((one, directory_id)) = joining.min_by_key(|(one, _)| turn(one.node_id)) {
+        } else if let Some((one, directory_id)) = joining.min_by_key(|(one, _)| order(one.node_id)) {
             VoterPlan::Change(VoterChange::Add { controller: one.clone(), directory_id })
         } else if let Some(voter) = surplus {
             remove(voter)

@@ -211,9 +211,9 @@ mod tests {
             (vec![("SourceNotRenewed", "the leaf is old"), ("SettingsRefused", refused)], Some(refused)),
         ] {
             let mut snapshot = full_snapshot();
-            let condition = |(reason, sentence): (&'static str, &str)| HealthCondition {
+            let condition = |(reason, message): (&'static str, &str)| HealthCondition {
                 reason: reason.parse::<ReasonText>().unwrap(),
-                message: BoundedText::new(sentence),
+                message: BoundedText::new(message),
                 since: snapshot.taken_at,
                 deadline: snapshot.taken_at,
                 remedy: None,

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exit_code_says_whether_a_retry_may_help() {
+    fn exit_code_shows_whether_a_retry_may_help() {
         let [lasting, passing] =
             [ReportedError::new(Reason::FileEmpty, "a"), ReportedError::retryable(Reason::FileMissing, "b")];
         let errors = [&lasting, &passing].map(CommandError::from_reported);

@@ -82,7 +82,7 @@ pub fn set_level(level: LogLevel) {
         LogLevel::Info => Level::INFO,
         LogLevel::Debug => Level::DEBUG,
     };
-    // `tracing` asks the filter only once for each place in the code.
+    // `tracing` calls the filter only once for each place in the code.
     tracing::callsite::rebuild_interest_cache();
 }
 

@@ -24,7 +24,7 @@ pub struct BrokerStatusEvaluator {
 }
 
 /// A status, since when it counts if it is new, and its message.
-type NewStatus = (BrokerStatus, TimelineMark, String);
+type NewBrokerStatus = (BrokerStatus, TimelineMark, String);
 
 /// How long a broker's metadata may be behind the high watermark. An absent broker is fenced after the session
 /// timeout of 9 s. One that applies records slowly gets longer: a change of 100,000 partitions takes about 10 s. And
@@ -72,7 +72,7 @@ impl BrokerStatusEvaluator {
         BrokerEvaluation { status, message, since: self.timeline.timestamp(since), metadata_lag: self.lag(history) }
     }
 
-    fn status_by_peers(&mut self, listings: &[bool], history: &QuorumHistory, config: &NodeConfig) -> NewStatus {
+    fn status_by_peers(&mut self, listings: &[bool], history: &QuorumHistory, config: &NodeConfig) -> NewBrokerStatus {
         let now = self.timeline.now;
         let is_serving = |status: &BrokerStatus| matches!(status, BrokerStatus::Unfenced | BrokerStatus::Stale);
         let last_serving = self.held.as_ref().map(|held| held.value).filter(is_serving);

@@ -27,7 +27,7 @@ pub struct ControllerStatusEvaluator {
 }
 
 /// A status, since when it counts if it is new, and its message.
-type NewStatus = (ControllerStatus, TimelineMark, String);
+type NewControllerStatus = (ControllerStatus, TimelineMark, String);
 
 impl ControllerStatusEvaluator {
     /// Evaluates the status after an observation; `None` before the first.
@@ -47,7 +47,7 @@ impl ControllerStatusEvaluator {
         Some(ControllerEvaluation { status, message, since: history.timeline.timestamp(since) })
     }
 
-    fn without_leader(&mut self, history: &QuorumHistory, config: &NodeConfig) -> NewStatus {
+    fn without_leader(&mut self, history: &QuorumHistory, config: &NodeConfig) -> NewControllerStatus {
         let since = history.leaderless_since.unwrap_or(history.timeline.now);
         self.bad_since = None;
         if let Some(held) = self.held.as_ref().filter(|_| history.timeline.age(since) < config.election_grace()) {
@@ -56,7 +56,12 @@ impl ControllerStatusEvaluator {
         (ControllerStatus::Unknown, since, "no leader responds, and only a leader reports this status".to_owned())
     }
 
-    fn with_leader(&mut self, history: &QuorumHistory, config: &NodeConfig, report: &LeaderReport) -> NewStatus {
+    fn with_leader(
+        &mut self,
+        history: &QuorumHistory,
+        config: &NodeConfig,
+        report: &LeaderReport,
+    ) -> NewControllerStatus {
         let now = history.timeline.now;
         let (status, message) = self.reported_status(history, config, report);
         if is_good(status) {
@@ -118,7 +123,7 @@ impl ControllerStatusEvaluator {
 }
 
 /// Checks whether its own port has been unresponsive for too long. The limit is lower if the node does not fetch.
-fn check_own_port(history: &QuorumHistory, config: &NodeConfig) -> Option<NewStatus> {
+fn check_own_port(history: &QuorumHistory, config: &NodeConfig) -> Option<NewControllerStatus> {
     let since = history.own_port_unresponsive_since?;
     let age = history.timeline.age(since);
     let voter = history.current_report().and_then(|report| report.voter(config.node_id));

@@ -113,9 +113,9 @@ mod tests {
     fn reported(leader: i32, epoch: i32, voters: &[i32]) -> QuorumEvaluation {
         let voters: Vec<_> = voters.iter().map(|id| (*id, 0)).collect();
         let answer = ControllerResponse::Leader(info(leader, epoch, 100, &voters));
-        let asked = QueriedController { node_id: None, address: "host:9093".to_owned(), response: answer };
+        let queried = QueriedController { node_id: None, address: "host:9093".to_owned(), response: answer };
         let mut evaluator = QuorumEvaluator::new(node_config(1));
-        evaluator.record_controllers(&QuorumObservation { at: at(0), controllers: vec![asked] });
+        evaluator.record_controllers(&QuorumObservation { at: at(0), controllers: vec![queried] });
         evaluator.quorum.unwrap()
     }
 

@@ -207,10 +207,10 @@ mod tests {
     use crate::quorum::testing::{at, info, node, node_config, observed_controllers};
 
     fn leads(id: i32, epoch: i32) -> QueriedController {
-        let mut asked = observed_controllers("f").remove(0);
-        asked.node_id = Some(node(id));
-        asked.response = ControllerResponse::Leader(info(id, epoch, 100, &[(1, 0), (2, 0), (3, 0)]));
-        asked
+        let mut queried = observed_controllers("f").remove(0);
+        queried.node_id = Some(node(id));
+        queried.response = ControllerResponse::Leader(info(id, epoch, 100, &[(1, 0), (2, 0), (3, 0)]));
+        queried
     }
 
     #[test]

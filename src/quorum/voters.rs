@@ -113,7 +113,7 @@ pub fn count_caught_up(voters: &[QuorumVoter]) -> usize {
     voters.iter().filter(|voter| is_caught_up(voter.status)).count()
 }
 
-/// Counts the voters that fetched recently, caught up or not. While they are a majority, the leader stays in office.
+/// Counts the voters that fetched recently, caught up or not. While they are a majority, the leader does not resign.
 pub fn count_fetching(voters: &[QuorumVoter]) -> usize {
     voters.iter().filter(|voter| voter.status != VoterStatus::Silent).count()
 }

@@ -286,7 +286,7 @@ mod tests {
     }
 
     /// A leaf, or a set of trust anchors, that expires at that hour.
-    fn material(name: &str, hours: u32) -> StoreFingerprint {
+    fn store_fingerprint(name: &str, hours: u32) -> StoreFingerprint {
         StoreFingerprint { not_after: at(hours), fingerprint: Fingerprint::of(name.as_bytes()) }
     }
 
@@ -305,13 +305,13 @@ mod tests {
     }
 
     fn installed(leaf: &str, ends: u32, trust: &str) -> Observation {
-        let trust = Some(material(trust, 1000));
-        let installed = InstalledFingerprints { leaf: Some(material(leaf, ends)), trust };
+        let trust = Some(store_fingerprint(trust, 1000));
+        let installed = InstalledFingerprints { leaf: Some(store_fingerprint(leaf, ends)), trust };
         Rc::new(move |observed, now| observed.record_installed(&controller(), installed, now))
     }
 
     fn served(leaf: &str, ends: u32) -> Observation {
-        let leaf = material(leaf, ends);
+        let leaf = store_fingerprint(leaf, ends);
         Rc::new(move |observed, _| observed.record_served(controller(), leaf))
     }
 
@@ -340,8 +340,8 @@ mod tests {
         observed
     }
 
-    fn name(standing: LeafStatus) -> &'static str {
-        match standing {
+    fn name(status: LeafStatus) -> &'static str {
+        match status {
             LeafStatus::Served => "served",
             LeafStatus::Loaded => "loaded",
             LeafStatus::InUseUntilReconnect => "in use until reconnect",

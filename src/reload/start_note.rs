@@ -200,11 +200,11 @@ mod tests {
     }
 
     fn installed(leaf: u64) -> InstalledFingerprints {
-        let material = |seconds| StoreFingerprint {
+        let store_fingerprint = |seconds| StoreFingerprint {
             not_after: SystemTime::UNIX_EPOCH + Duration::from_secs(seconds),
             fingerprint: Fingerprint::of(&seconds.to_be_bytes()),
         };
-        InstalledFingerprints { leaf: Some(material(leaf)), trust: Some(material(1)) }
+        InstalledFingerprints { leaf: Some(store_fingerprint(leaf)), trust: Some(store_fingerprint(1)) }
     }
 
     fn leaves(note: &StartNote) -> Vec<u64> {

@@ -24,7 +24,7 @@ use crate::quorum::stop::PeerShutdown;
 use crate::reload::listener::ListenerPurpose;
 use crate::reload::node_properties::ListenerName;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::controllers::Controllers;
+use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::reload::{agent_tls_client, tls_client};
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub struct ClusterEndpoints {
     /// The certificates of the controller listener, of the inter-broker listener and of the agent's own port.
     bundles: [Option<CertificateBundle>; 3],
     /// The nodes that the endpoints are for.
-    nodes: Option<Rc<Controllers>>,
+    nodes: Option<Rc<QuorumClientConfig>>,
     pub controllers: Vec<ControllerEndpoint>,
     pub own_broker: Option<Endpoint>,
     other_brokers: Vec<(NodeId, Endpoint)>,

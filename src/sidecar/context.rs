@@ -30,7 +30,7 @@ use crate::reload::start_note::{StartNote, StoreFingerprint};
 use crate::reload::verify;
 use crate::reload::verify::ListenerReport;
 use crate::sidecar::certificate_stores::CertificateStores;
-use crate::sidecar::controllers::Controllers;
+use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 pub struct SidecarContext {
@@ -53,7 +53,7 @@ pub struct SidecarContext {
 /// What one loop passes to others, beside the snapshot. Each part has one writer.
 pub struct NodeState {
     /// From the settings loop, which replaces it when the nodes in the settings change.
-    pub controllers: watch::Sender<Rc<Controllers>>,
+    pub controllers: watch::Sender<Rc<QuorumClientConfig>>,
     /// By the name of the certificate; each from its renewal loop, for the channel loop.
     pub verifications: watch::Sender<BTreeMap<String, LastVerification>>,
     /// The last response of the node's own listener, from the quorum loop for the startup loop.
@@ -76,7 +76,7 @@ pub struct LastVerification {
 }
 
 impl NodeState {
-    pub fn new(controllers: Controllers) -> Self {
+    pub fn new(controllers: QuorumClientConfig) -> Self {
         Self {
             controllers: watch::Sender::new(Rc::new(controllers)),
             verifications: watch::Sender::default(),
@@ -99,7 +99,7 @@ impl NodeState {
 }
 
 impl SidecarContext {
-    pub fn controllers(&self) -> Rc<Controllers> {
+    pub fn controllers(&self) -> Rc<QuorumClientConfig> {
         Rc::clone(&self.state.controllers.borrow())
     }
 

@@ -25,7 +25,7 @@ use crate::reload::node_properties::{ListenerName, NodeProperties};
 
 /// The node's configuration, as far as it concerns the quorum.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Controllers {
+pub struct QuorumClientConfig {
     /// The controller listener and its security protocol; `None` if the properties name none.
     listener: Option<(ListenerName, SecurityProtocol)>,
     /// The nodes of the settings, this node, and the voters that have left the settings; empty in attach mode.
@@ -51,7 +51,7 @@ struct NodeAddress {
     port: u16,
 }
 
-impl Controllers {
+impl QuorumClientConfig {
     /// From the settings, which list every node.
     pub fn from_settings(
         inputs: &NodeInputs,
@@ -249,7 +249,7 @@ mod tests {
         node_inputs(pod, &format!("{{statefulSet: kafka, roles: [broker, controller], replicas: {replicas}}}"), more)
     }
 
-    fn known_controllers(controllers: &Controllers) -> Vec<i32> {
+    fn known_controllers(controllers: &QuorumClientConfig) -> Vec<i32> {
         controllers.addresses.iter().filter_map(|one| Some(one.node_id?.get())).collect()
     }
 

@@ -1,6 +1,6 @@
 //! The loop that creates Kubernetes Events of this pod, if the settings have `agent.events`.
 //!
-//! The Events are for people who inspect the pod without asking the agent. The loop has no heartbeat: an
+//! The Events are for people who inspect the pod without querying the agent. The loop has no heartbeat: an
 //! unreachable API server or a missing permission is no fault of the agent.
 
 use std::future::pending;

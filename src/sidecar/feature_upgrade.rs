@@ -65,7 +65,7 @@ pub async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> OrderRe
         if !is_unsupported(&error) {
             return (OrderState::Failed, error.reason(), error_chain(&error));
         }
-        // A node that this agent has not asked. That of a dedicated controller or an attached node does not know the
+        // A node that this agent has not queried. That of a dedicated controller or an attached node does not know the
         // brokers.
         let hint = "a node runs an older Kafka, or was removed and is still registered; for a removed controller, run \
                     kubectl kraftlet upgrade --unblock";

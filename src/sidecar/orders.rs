@@ -1,4 +1,4 @@
-//! The orders of people: their way to the renewal loops of the certificates or to Kafka, and their progress.
+//! Dispatches orders to the renewal loops or to Kafka, and tracks their progress.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

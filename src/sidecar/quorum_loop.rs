@@ -31,7 +31,7 @@ use crate::reporting::text::ReasonText;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, query_peer_agents, read_isr};
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::controllers::Controllers;
+use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::sidecar::voter_changes::VoterChanges;
 use crate::storage::io as storage_io;
@@ -62,7 +62,7 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 struct QuorumLoop {
     evaluator: QuorumEvaluator,
     /// Those that `evaluator` and `endpoints` know.
-    controllers: Rc<Controllers>,
+    controllers: Rc<QuorumClientConfig>,
     endpoints: ClusterEndpoints,
     controller_observer: QuorumPoller,
     broker_observer: BrokerPoller,

@@ -110,7 +110,7 @@ fn check_identity(started_with: &NodeInputs, present: &Cluster) -> Result<(), St
     Err(format!("they are for node {node_id} of cluster {found}; want node {} of cluster {want}", known.0))
 }
 
-/// Checks that the quorum is dynamic if the settings say so. Otherwise an empty disk could vote.
+/// Checks that the quorum is dynamic if the settings have that type. Otherwise an empty disk could vote.
 fn check_quorum(present: &Cluster, voters: &[&QuorumVoter]) -> Result<(), String> {
     // The leader of a static quorum lists no directory ids.
     let is_static = voters.iter().any(|voter| voter.directory_id.is_none());

@@ -36,7 +36,7 @@ use crate::reload::node_properties::NodeProperties;
 use crate::reporting::text::BoundedText;
 use crate::sidecar::certificate_stores::{AttachedStores, CertificateStores, ManagedStores};
 use crate::sidecar::context::{NodeState, SidecarContext};
-use crate::sidecar::controllers::Controllers;
+use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Debug, Args)]
@@ -101,7 +101,7 @@ impl SidecarSetup {
         };
         let certificate_stores: Vec<_> = certificates.map(stores).collect();
         let pod = inputs.node.pod.to_string();
-        let controllers = Controllers::from_settings(&inputs, &properties, &channels)?;
+        let controllers = QuorumClientConfig::from_settings(&inputs, &properties, &channels)?;
         let reload = inputs.cluster.reload;
         let (publisher, snapshots) = new_publisher(&pod, &channels, Some(&inputs.cluster), &certificate_stores);
         let context = SidecarContext {
@@ -137,7 +137,7 @@ impl SidecarSetup {
         for finding in &attached.findings {
             publisher.publish_warning(finding.reason(), &finding.to_string());
         }
-        let controllers = Controllers::from_properties(&attached.properties, &attached.node, login(args)?);
+        let controllers = QuorumClientConfig::from_properties(&attached.properties, &attached.node, login(args)?);
         let context = SidecarContext {
             publisher,
             pod,

@@ -25,7 +25,7 @@ use crate::reload::channel::NodeChannels;
 use crate::reload::node_properties::NodeProperties;
 use crate::sidecar::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};
 use crate::sidecar::context::{NodeState, SidecarContext};
-use crate::sidecar::controllers::Controllers;
+use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::setup::node_channels;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
@@ -157,9 +157,9 @@ pub(crate) fn node_inputs(pod: &str, pools: &str, more: &str) -> NodeInputs {
     inputs::read(&InputArgs { settings, pod_info, pod_name, image_profile: ImageProfile::Apache }).unwrap()
 }
 
-pub(crate) fn controllers(started_with: &NodeInputs) -> Controllers {
+pub(crate) fn controllers(started_with: &NodeInputs) -> QuorumClientConfig {
     let (properties, channels) = node_channels(started_with).unwrap();
-    Controllers::from_settings(started_with, &properties, &channels).unwrap()
+    QuorumClientConfig::from_settings(started_with, &properties, &channels).unwrap()
 }
 
 /// A node without TLS, with `reload: engine`.
@@ -172,7 +172,7 @@ pub(crate) fn context(publisher: SnapshotPublisher, stores: &Rc<MemoryStores>) -
         pod: "kafka-0".to_owned(),
         reload: ReloadSetting::Engine,
         kafka_version: None,
-        state: NodeState::new(Controllers::from_properties(&properties, &channels, None)),
+        state: NodeState::new(QuorumClientConfig::from_properties(&properties, &channels, None)),
         channels,
         engine_report: None,
         start_note: None,

@@ -116,9 +116,9 @@ mod tests {
 
     #[test]
     fn a_request_that_differs_from_the_settings_is_refused() {
-        let check = |pod_name: &str, ip: &str, certificate: &str, way, want: &str| {
+        let check = |pod_name: &str, ip: &str, certificate: &str, origin, want: &str| {
             let (pod, name) = pod(pod_name, ip);
-            let refusal = configured_certificate(&cluster(), pod, name, certificate, way).unwrap_err();
+            let refusal = configured_certificate(&cluster(), pod, name, certificate, origin).unwrap_err();
             assert_eq!(refusal.reason().name(), want, "{refusal}");
         };
         let kubelet = CertificateRequestOrigin::Kubelet("kraftlet.dev/kafka-node");

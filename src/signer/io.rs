@@ -15,9 +15,9 @@ use crate::health::pod_events::EventType;
 use crate::inject::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::object_meta::ObjectMeta;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::lock::lock;
-use crate::network::http_server::rate_limiter::{Rate, RateLimiter};
+use crate::network::http_server::rate_limiter::{RateLimiter, TokenBucketRate};
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::csr::KeyOnlyRequest;
 use crate::pki::io::random_serial;
@@ -68,7 +68,7 @@ pub struct SignerRateLimits {
 
 impl Default for SignerRateLimits {
     fn default() -> Self {
-        let limiter = |burst, every, max_keys| RateLimiter::new(Rate { burst, every }, max_keys);
+        let limiter = |burst, every, max_keys| RateLimiter::new(TokenBucketRate { burst, every }, max_keys);
         Self {
             // A hundred addresses at this rate do not use up the rate for all. About 100 bytes each.
             source: limiter(64, Duration::from_millis(250), 4096),
@@ -212,12 +212,12 @@ impl SigningService {
             "kind": "TokenReview",
             "spec": {"token": token, "audiences": [TOKEN_AUDIENCE]},
         });
-        let created = self.ca_store.api.create::<TokenReview>(&Resource::TOKEN_REVIEWS.all(), &review).await;
+        let created = self.ca_store.api.create::<TokenReview>(&ApiResource::TOKEN_REVIEWS.all(), &review).await;
         PodClaim::from_token_review(created.map_err(SignerRefusal::api_error("the TokenReview"))?.status)
     }
 
     async fn pod(&self, claim: &PodClaim) -> Result<SignerPod, SignerRefusal> {
-        let place = Resource::PODS.named(&claim.namespace, &claim.pod).map_err(|_| claim.pod_not_found())?;
+        let place = ApiResource::PODS.named(&claim.namespace, &claim.pod).map_err(|_| claim.pod_not_found())?;
         match self.ca_store.api.find(&place).await {
             // Refused like a pod that does not exist. Otherwise the request would be tried again without end.
             Err(error @ ApiError::TooLarge { .. }) => {
@@ -234,7 +234,7 @@ impl SigningService {
             let message = format!("there is no ConfigMap {config_map} with a key cluster.yaml in the pod's namespace");
             refused(Reason::SettingsMissing, message)
         };
-        let place = Resource::CONFIG_MAPS.named(namespace, config_map).map_err(|_| missing())?;
+        let place = ApiResource::CONFIG_MAPS.named(namespace, config_map).map_err(|_| missing())?;
         let found = self.ca_store.api.find::<SettingsConfigMap>(&place).await;
         let found = found.map_err(SignerRefusal::api_error("the ConfigMap with the settings"))?.ok_or_else(missing)?;
         let version = format!("{}/{}", found.metadata.uid, found.metadata.resource_version);

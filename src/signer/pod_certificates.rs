@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::error_chain::error_chain;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::fair_share;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::program::log::LoggedReasons;
 use crate::signer::RETRY_INTERVAL;
 use crate::signer::io::SigningService;
@@ -89,7 +89,7 @@ pub async fn serve(service: Arc<SigningService>) {
 async fn list_and_watch(service: &Arc<SigningService>, queue: &mut PodCertificateRequestQueue) -> Result<(), ApiError> {
     let api = &service.ca_store.api;
     let fields = format!("spec.signerName={}", service.ca_store.signer_name);
-    let place = Resource::POD_CERTIFICATE_REQUESTS.all();
+    let place = ApiResource::POD_CERTIFICATE_REQUESTS.all();
     queue.begin_list();
     let selection = ListParams::default().fields(&fields);
     let mut version = api.for_each(&place, selection, &mut |request| queue.add(request)).await?;
@@ -241,7 +241,7 @@ fn key(request: &PodCertificateRequest) -> PodCertificateRequestKey {
 async fn attempt(service: Arc<SigningService>, request: Arc<PodCertificateRequest>) -> Result<(), RefusalKind> {
     let status = service.decide_pod_certificate(&request).await?;
     let (namespace, name) = (&request.metadata.namespace, &request.metadata.name);
-    let place = Resource::POD_CERTIFICATE_REQUESTS.named(namespace, name).map_err(|_| RefusalKind::NotPermitted)?;
+    let place = ApiResource::POD_CERTIFICATE_REQUESTS.named(namespace, name).map_err(|_| RefusalKind::NotPermitted)?;
     match service.ca_store.api.patch(&place.subresource("status"), &status).await {
         Ok(()) => Ok(()),
         // It already has a result, or was deleted.

@@ -49,7 +49,7 @@ pub enum ClusterFormation {
     NeverFormed,
     /// The cluster has had a leader, so an empty controller disk means lost data.
     Formed,
-    /// The same, but this pod knows it from an earlier response of a leader, and the settings say `formed: false`.
+    /// The same, but by an earlier response of a leader to this pod. The settings have `formed: false`.
     LeaderSeen,
     /// The cluster has formed, and the settings accept for this node that committed records may be lost.
     FormedAndLossAccepted,

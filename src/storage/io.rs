@@ -54,7 +54,7 @@ fn observe_log_dir(path: &Path) -> LogDirState {
     })
 }
 
-/// Looks at the directory, and if it is missing at those above it, up to the first that exists.
+/// Reads the directory, and if it is missing those above it, up to the first that exists.
 fn try_observe_log_dir(path: &Path) -> io::Result<LogDirState> {
     let mut missing_directories = Vec::new();
     for ancestor in path.ancestors() {
@@ -234,7 +234,7 @@ fn read_file(path: &Path, limit: u64) -> ObservedFile {
 /// The reason why kraftlet cannot replace its temporary file `path`, if there is one.
 fn check_temporary_file(path: &Path) -> Option<ReportedError> {
     let found = match fs::symlink_metadata(path) {
-        // It is replaced, whoever owns it.
+        // It is replaced, regardless of its owner.
         Ok(metadata) if metadata.is_file() => return None,
         Ok(metadata) if metadata.is_symlink() => "is a symbolic link".to_owned(),
         Ok(_) => "is not a regular file".to_owned(),

@@ -26,10 +26,10 @@ use crate::inject::scale::ScaledStatefulSet;
 use crate::inject::{admission, admission_review, agent_containers, annotations, scale};
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::lock::lock;
 use crate::network::http_server::io::{HttpCaller, HttpResponse, READ_TIMEOUT};
-use crate::network::http_server::rate_limiter::{Rate, RateLimiter};
+use crate::network::http_server::rate_limiter::{RateLimiter, TokenBucketRate};
 use crate::network::http_server::table::ConnectionLimits;
 use crate::pki::chain;
 use crate::program::https_server::{response, text_response};
@@ -85,7 +85,7 @@ pub struct Webhook {
     /// Whether a review without a verified client certificate is refused.
     pub requires_certificate: bool,
     /// How often one caller may have settings read: of all namespaces together, and of one. Both limits are per caller,
-    /// so that a stranger who floods the webhook with reviews of a namespace does not block that namespace's pods.
+    /// so that a pod that floods the webhook with reviews of a namespace does not block that namespace's pods.
     read_limits: Mutex<[RateLimiter; 2]>,
     /// Per caller. A message has up to 4 KiB, and without `--client-ca` any pod can cause them.
     refusal_logs: Mutex<RateLimiter>,
@@ -102,7 +102,8 @@ struct WebhookCachedSettings {
 impl Webhook {
     pub fn new(api: ApiClient, config: InjectionConfig) -> Self {
         // Each keeps count of 4096 callers or namespaces.
-        let limiter = |burst, every_ms| RateLimiter::new(Rate { burst, every: Duration::from_millis(every_ms) }, 4096);
+        let limiter =
+            |burst, every_ms| RateLimiter::new(TokenBucketRate { burst, every: Duration::from_millis(every_ms) }, 4096);
         Self {
             api,
             injection_config: Mutex::new(config),
@@ -118,7 +119,7 @@ impl Webhook {
 
     /// Reads the signer's CA, which pods have to trust, if a signer is installed.
     pub async fn refresh_signer_ca(&self) -> Result<(), ApiError> {
-        let path = Resource::CONFIG_MAPS.named(self.api.namespace(), annotations::SERVING_CA_CONFIG_MAP)?;
+        let path = ApiResource::CONFIG_MAPS.named(self.api.namespace(), annotations::SERVING_CA_CONFIG_MAP)?;
         let config_map: Option<Value> = self.api.find(&path).await?;
         let signer_ca = config_map.and_then(|found| found.pointer("/data/ca.crt")?.as_str().map(str::to_owned));
         // The text is copied into every pod.
@@ -221,7 +222,7 @@ impl Webhook {
             let _permit = self.settings_reads.acquire().await;
             // One read for any size: nearly all of its bytes are skipped.
             self.count_read(namespace, from)?;
-            let set = async { self.api.get(&Resource::STATEFUL_SETS.named(namespace, name)?).await };
+            let set = async { self.api.get(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await };
             // One message for all errors, so that a caller does not learn which names exist.
             let unreadable =
                 |_| InjectionRefusal::new(Reason::SettingsUnreadable, "the StatefulSet cannot be read".to_owned());
@@ -308,7 +309,7 @@ impl Webhook {
             let message = format!("ConfigMap {name} with the settings cannot be read: {}", error_chain(&error));
             InjectionRefusal::new(Reason::SettingsUnreadable, message)
         };
-        let path = Resource::CONFIG_MAPS.named(namespace, name).map_err(unreadable)?;
+        let path = ApiResource::CONFIG_MAPS.named(namespace, name).map_err(unreadable)?;
         let config_map: Value = match self.api.get(&path).await {
             // One message for both, so that a caller does not learn which names exist. The log has the difference.
             Err(error) if error.is_not_found() || error.is_forbidden() => {

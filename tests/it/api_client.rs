@@ -1,4 +1,4 @@
-//! The client of the API server, beside answers that are as large and as many as tenants can make them.
+//! Tests the client of the API server with responses that are as large and as many as tenants can make them.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use hyper::body::{Body, Bytes, Frame};
 use hyper::{Request, Response};
 use kraftlet::kubernetes::io::ApiClient;
-use kraftlet::kubernetes::resource::Resource;
+use kraftlet::kubernetes::resource::ApiResource;
 use kraftlet::kubernetes::response::io::{MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ use crate::fake_api_server;
 use crate::fake_api_server::FakeApiObjects;
 use crate::fake_kafka::LONG_TIMEOUT;
 
-/// What is held of all answers that are being read, and the most that was.
+/// The bytes of all responses that are being read, and their maximum so far.
 #[derive(Default)]
 struct BufferedResponses {
     bytes: AtomicUsize,
@@ -47,7 +47,7 @@ impl Body for ChunkedBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         self.is_due = !self.is_due;
         if self.is_due {
-            // Others read meanwhile.
+            // Lets other responses be read meanwhile.
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -93,7 +93,7 @@ async fn parallel_responses_share_a_memory_budget() {
     for number in 0..120 {
         let api = api.clone();
         asking.spawn(async move {
-            let place = Resource::CONFIG_MAPS.named("prod", &format!("c{number}"))?;
+            let place = ApiResource::CONFIG_MAPS.named("prod", &format!("c{number}"))?;
             api.get::<IgnoredAny>(&place).await
         });
     }
@@ -119,12 +119,12 @@ async fn lists_are_paged_and_omit_objects_that_are_too_large() {
     let large = "x".repeat(MAX_OBJECT_BYTES);
     objects.put(&path("large"), json!({"metadata": {"name": "large"}, "data": {"a": large}}));
     let api = ApiClient::new("127.0.0.1", &server.port.to_string(), home.path(), "system");
-    let place = Resource::CONFIG_MAPS.in_namespace("prod").unwrap();
+    let place = ApiResource::CONFIG_MAPS.in_namespace("prod").unwrap();
     let found: Vec<Value> = api.list(&place, "").await.unwrap();
     let names: Vec<&str> = found.iter().map(|one| one["metadata"]["name"].as_str().unwrap()).collect();
     assert_eq!((names.len(), names.first(), names.last()), (150, Some(&"c000"), Some(&"c149")));
     assert_eq!(objects.max_listed(), 8);
-    let alone = api.get::<Value>(&Resource::CONFIG_MAPS.named("prod", "large").unwrap()).await;
+    let alone = api.get::<Value>(&ApiResource::CONFIG_MAPS.named("prod", "large").unwrap()).await;
     let want = "/api/v1/namespaces/prod/configmaps/large is larger than 2097152 bytes";
     assert_eq!(alone.unwrap_err().to_string(), want);
 }

@@ -1,4 +1,4 @@
-//! The source that asks cert-manager, beside an API server in memory; the test is the issuer.
+//! Tests the cert-manager source with a fake API server. The test acts as the issuer.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -59,7 +59,7 @@ impl CertManagerTestBench {
         self.folder().join("cert-manager-pending.pem")
     }
 
-    /// Of a process of its own each time.
+    /// A new source each time, as in a new process.
     fn source(&self, issuer: &Issuer) -> CertManagerClient {
         let mut source = CertManagerClient::in_pod(issuer, "kafka-0", "node", &self.folder());
         source.service_account = self.home.path().to_owned();
@@ -67,7 +67,7 @@ impl CertManagerTestBench {
         source
     }
 
-    /// With one look at what has become of it.
+    /// A fetch that reads the request only once.
     fn fetch_of(&self, issuer: &Issuer, request: &LeafSpec) -> Result<CertificateBundle, SourceError> {
         let mut source = self.source(issuer);
         source.ready_timeout = Duration::ZERO;
@@ -78,7 +78,7 @@ impl CertManagerTestBench {
         self.fetch_of(&issuer("ca"), &request())
     }
 
-    /// One that is not decided at once.
+    /// Creates a request that stays undecided.
     fn expect_pending(&self) {
         assert_eq!(self.fetch().unwrap_err().reason().name(), "CertificateRequestPending");
     }
@@ -139,15 +139,15 @@ fn request_has_the_names_and_its_decision_is_awaited() {
         fetched.map(|bundle| (bundle, source.current_anchors(&request()).unwrap()))
     };
     std::thread::scope(|scope| {
-        let asked = scope.spawn(ask);
+        let requested = scope.spawn(ask);
         bench.decide("Ready", SystemTime::now());
-        let (bundle, trusted) = asked.join().unwrap().unwrap();
+        let (bundle, trusted) = requested.join().unwrap().unwrap();
         assert_eq!(bundle.leaf().subject(), "CN=events-node");
         assert_eq!(bundle.anchors(), std::slice::from_ref(bench.ca.certificate()));
         assert_eq!(trusted.as_deref(), Some(bundle.anchors()));
-        let asked = scope.spawn(ask);
+        let requested = scope.spawn(ask);
         bench.decide("Denied", SystemTime::now());
-        let refused = asked.join().unwrap().unwrap_err();
+        let refused = requested.join().unwrap().unwrap_err();
         assert_eq!(refused.reason().name(), "CertificateRequestDenied");
         assert!(refused.to_string().ends_with("is Denied: by policy"), "{refused}");
     });
@@ -204,16 +204,16 @@ fn denied_deleted_or_old_request_is_replaced() {
 fn changed_inputs_create_a_new_request() {
     let bench = CertManagerTestBench::start();
     bench.expect_pending();
-    let asked = |common_name: &str, host: &str, algorithm, lifetime| {
+    let requested = |common_name: &str, host: &str, algorithm, lifetime| {
         LeafSpec::new(common_name, [host.parse().unwrap()], algorithm, lifetime).unwrap()
     };
     let (p256, host) = (KeyAlgorithm::EcdsaP256, "kafka-0.events");
     let wants = [
         (issuer("other"), request()),
-        (issuer("ca"), asked("other", host, p256, 2 * HOUR)),
-        (issuer("ca"), asked("events-node", "other", p256, 2 * HOUR)),
-        (issuer("ca"), asked("events-node", host, KeyAlgorithm::EcdsaP384, 2 * HOUR)),
-        (issuer("ca"), asked("events-node", host, p256, HOUR)),
+        (issuer("ca"), requested("other", host, p256, 2 * HOUR)),
+        (issuer("ca"), requested("events-node", "other", p256, 2 * HOUR)),
+        (issuer("ca"), requested("events-node", host, KeyAlgorithm::EcdsaP384, 2 * HOUR)),
+        (issuer("ca"), requested("events-node", host, p256, HOUR)),
     ];
     for (number, (issuer, request)) in wants.into_iter().enumerate() {
         for _ in 0..2 {

@@ -160,9 +160,9 @@ fn a_certificate_only_for_clients_may_have_a_public_ca() {
 #[test]
 fn with_sasl_the_subject_need_not_be_a_super_user() {
     let cluster = new_cluster();
-    mount(&cluster, "somebody", &BOTH_USAGES, true);
+    mount(&cluster, "other", &BOTH_USAGES, true);
     use_mounted(&cluster);
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["principal User:CN=somebody is not a super user"]);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["principal User:CN=other is not a super user"]);
     add_listeners(
         &cluster,
         &[
@@ -182,7 +182,7 @@ fn mapped_principals_are_a_warning() {
         ("KAFKA_LISTENER_NAME_CONTROLLER_SSL_PRINCIPAL_MAPPING_RULES", key),
     ] {
         let cluster = new_cluster();
-        mount(&cluster, "somebody", &BOTH_USAGES, true);
+        mount(&cluster, "other", &BOTH_USAGES, true);
         use_mounted(&cluster);
         let output = cluster.init(&[POD_VARIABLE, (variable, "RULE:^CN=(.*)$/admin/")]);
         assert_exit(&output, 0, &[]);

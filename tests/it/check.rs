@@ -1,4 +1,4 @@
-//! `kubectl kraftlet check` with the faults that a real Kubernetes cannot easily be given.
+//! Tests `kubectl kraftlet check` with faults that are hard to cause in a real Kubernetes.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,4 @@
-//! The loop that writes Events of its pod, beside an API server in memory.
+//! Tests the loop that writes Events of its pod, with a fake API server.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -18,7 +18,7 @@ use crate::signer::wait_for;
 
 const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/prod/events";
 
-/// The loop, on a thread of its own, until there are no more snapshots.
+/// Runs the loop on a thread until the sender of the snapshots is dropped.
 struct EventsTestBench {
     objects: FakeApiObjects,
     snapshots: watch::Sender<Arc<Snapshot>>,
@@ -33,12 +33,12 @@ impl EventsTestBench {
         let server = fake_api_server::serve(&objects, home.path(), "prod");
         let port = server.port.to_string();
         let folder = home.path().to_owned();
-        let (snapshots, seen) = watch::channel(Arc::new(first));
+        let (snapshots, receiver) = watch::channel(Arc::new(first));
         let teller = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(async {
                 let api = ApiClient::from_service_account_at("127.0.0.1", &port, &folder).unwrap();
-                publish_events(api, "demo-0", "uid-0", seen).await;
+                publish_events(api, "demo-0", "uid-0", receiver).await;
             });
         });
         Self { objects, snapshots, events_loop: teller, _api: server, _home: home }
@@ -71,19 +71,19 @@ fn needed_restart_and_each_new_leaf_have_events() {
     wait_for("the first Event", || bench.events_of("RestartNeeded").pop());
     bench.snapshots.send(Arc::new(renewed_snapshot())).unwrap();
     wait_for("two more", || (bench.events_of("LeafRenewed").len() == 2).then_some(()));
-    let told = bench.events_of("LeafRenewed");
-    let mut notes: Vec<&str> = told.iter().map(|one| one["note"].as_str().unwrap()).collect();
+    let events = bench.events_of("LeafRenewed");
+    let mut notes: Vec<&str> = events.iter().map(|one| one["note"].as_str().unwrap()).collect();
     notes.sort_unstable();
     let leaf = "(leaf 9f91161f, valid until 2027-01-15T08:02:00Z): every channel uses the new leaf";
     assert_eq!(notes, [format!("certificate client {leaf}"), format!("certificate node {leaf}")]);
-    for event in &told {
+    for event in &events {
         assert_eq!((&event["type"], &event["action"]), (&json!("Normal"), &json!("Watch")));
         assert_eq!(event["reportingController"], "kraftlet.dev/sidecar");
         assert_eq!(event["reportingInstance"], "demo-0");
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "namespace": "prod", "name": "demo-0", "uid": "uid-0"});
         assert_eq!(event["regarding"], pod);
     }
-    // The same again within ten minutes is not told.
+    // The same Event is not written again within ten minutes.
     let mut again = renewed_snapshot();
     again.certificates[0].last_renewal.as_mut().unwrap().ended_at = again.agent.started_at;
     bench.snapshots.send(Arc::new(again)).unwrap();

@@ -1,6 +1,6 @@
-//! An API server in memory: objects by their paths, versions, conflicts, watches, and tokens that it knows.
+//! A fake API server: objects by their paths, versions, conflicts, watches, and TokenReviews.
 //!
-//! It does what the signer needs of a real one and no more; `manifests/install` was tried against a real one.
+//! It has only what the signer needs. The cases `kubernetes/*` of e2e use a real one.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-/// The objects, and who may say what.
+/// The objects and the accepted tokens.
 #[derive(Clone, Default)]
 pub(crate) struct FakeApiObjects(Arc<Mutex<FakeApiState>>);
 
@@ -34,15 +34,15 @@ struct FakeApiState {
     tokens: BTreeMap<String, Value>,
     /// Paths that are not served.
     unserved_paths: Vec<String>,
-    /// By path: what is refused, and how.
+    /// By path: the error with which a request is refused.
     refusals: BTreeMap<String, (u16, String)>,
     /// How many TokenReviews were created.
     token_reviews: usize,
-    /// The most objects that one answer had.
+    /// The largest number of objects in one response.
     max_listed: usize,
 }
 
-/// A server that ends with this.
+/// The server ends when this is dropped.
 pub(crate) struct FakeApiServer {
     pub(crate) port: u16,
     _end: watch::Sender<()>,
@@ -90,7 +90,7 @@ impl FakeApiObjects {
         self.0.lock().unwrap().max_listed
     }
 
-    /// All whose paths are below this one.
+    /// The objects whose paths are below this one.
     pub(crate) fn objects_below(&self, path: &str) -> Vec<Value> {
         let below = format!("{path}/");
         let state = self.0.lock().unwrap();
@@ -228,15 +228,15 @@ pub(crate) async fn respond(objects: FakeApiObjects, request: Request<Bytes>) ->
     let (head, body) = request.into_parts();
     let query = head.uri.query().unwrap_or_default().to_owned();
     let body = serde_json::from_slice(&body).unwrap_or_default();
-    let (code, told) = objects.response_to(&head.method, head.uri.path(), &query, &body);
-    let bytes = match &told {
+    let (code, response) = objects.response_to(&head.method, head.uri.path(), &query, &body);
+    let bytes = match &response {
         Value::String(lines) => {
-            // A watch: what is new, at most once a tenth of a second, and then the end.
+            // A watch sends the new objects after a tenth of a second, and ends.
             tokio::time::sleep(Duration::from_millis(100)).await;
             let newline = if lines.is_empty() { "" } else { "\n" };
             format!("{lines}{newline}").into_bytes()
         }
-        told => serde_json::to_vec(told).unwrap(),
+        response => serde_json::to_vec(response).unwrap(),
     };
     let mut answer = Response::new(Full::new(Bytes::from(bytes)));
     *answer.status_mut() = StatusCode::from_u16(code).unwrap();

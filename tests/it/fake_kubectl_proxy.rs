@@ -1,7 +1,7 @@
-//! What `kubectl proxy` opens: a socket with an API server behind it, which forwards ports to agents from memory.
+//! A fake `kubectl proxy`: a socket with a fake API server behind it, which forwards ports to fake agents.
 //!
-//! A port-forward is the one thing that it speaks itself: WebSocket (RFC 6455) with the channels of `v4.channel.k8s.io`,
-//! of which the first is the port and the second its errors.
+//! It implements only the port-forward itself: WebSocket (RFC 6455) with the channels of `v4.channel.k8s.io`.
+//! The first channel has the data of the port, and the second its errors.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,19 +26,19 @@ use tokio::sync::oneshot;
 use crate::fake_api_server;
 use crate::fake_api_server::FakeApiObjects;
 
-/// What the agent of a pod answers, by path: a status and a body.
+/// The responses of the agent of a pod, by path: a status and a body.
 pub(crate) type FakeAgentResponses = BTreeMap<&'static str, (u16, Value)>;
 
-/// The API server, the agents behind it, and what was asked of it.
+/// The API server, the agents behind it, and the requests that it has received.
 #[derive(Clone, Default)]
 pub(crate) struct FakeCluster {
     pub(crate) objects: FakeApiObjects,
     pub(crate) agents: Arc<Mutex<BTreeMap<String, FakeAgentResponses>>>,
-    /// A file to write when something is asked, of which nothing is answered any more.
+    /// If set, a request creates this file and gets no response.
     pub(crate) silence_marker: Option<PathBuf>,
 }
 
-/// Answers at the socket until what is returned is dropped.
+/// Serves the socket until the result is dropped.
 pub(crate) fn serve(proxied: &FakeCluster, socket: &Path) -> oneshot::Sender<()> {
     let listener = std::os::unix::net::UnixListener::bind(socket).unwrap();
     listener.set_nonblocking(true).unwrap();
@@ -88,7 +88,7 @@ impl FakeCluster {
         let request = Request::from_parts(head, body.collect().await.unwrap().to_bytes());
         let answer = fake_api_server::respond(self.objects.clone(), request).await;
         if is_eviction && answer.status().is_success() {
-            // The StatefulSet has made another one in no time.
+            // The StatefulSet replaces the pod at once.
             let pod = path.trim_end_matches("/eviction");
             self.objects.edit(pod, |pod| pod["metadata"]["uid"] = "another".into());
         }
@@ -96,7 +96,7 @@ impl FakeCluster {
     }
 }
 
-/// Switches to WebSocket, and has the agent answer the one request that comes.
+/// Switches to WebSocket, and sends the agent's response to one request.
 fn forward(request: Request<Incoming>, agent: FakeAgentResponses) -> HttpResponse {
     let key = request.headers()["sec-websocket-key"].to_str().unwrap();
     let key = format!("{key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11");
@@ -105,7 +105,7 @@ fn forward(request: Request<Incoming>, agent: FakeAgentResponses) -> HttpRespons
     let port: u16 = port.parse().unwrap();
     tokio::spawn(async move {
         let upgraded = hyper::upgrade::on(request).await.unwrap();
-        // Whoever asked may have gone.
+        // The client may have disconnected.
         let _ = forward_request(TokioIo::new(upgraded), port, &agent).await;
     });
     Response::builder()
@@ -133,9 +133,9 @@ async fn forward_request(
     }
     let request = String::from_utf8(request).unwrap();
     let path = request.split(' ').nth(1).unwrap();
-    let (code, body) = agent.get(path).unwrap_or_else(|| panic!("an agent is asked for {path}"));
+    let (code, body) = agent.get(path).unwrap_or_else(|| panic!("an agent has no response for {path}"));
     let body = body.to_string();
-    let answer = format!("HTTP/1.1 {code} Said\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let answer = format!("HTTP/1.1 {code} Fake\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     // A frame whose length has two bytes.
     for piece in answer.as_bytes().chunks(0x7fff) {
         send(&mut wire, 0, piece).await?;

@@ -1,4 +1,4 @@
-//! The agent's HTTP over real sockets on loopback, and the commands that speak with it, with a made-up driver behind it.
+//! Tests the agent's HTTP server on loopback, and the commands that use it. Fake loops execute the orders.
 
 use std::fs;
 use std::future::pending;
@@ -27,15 +27,15 @@ use kraftlet::reporting::text::{BoundedText, ReasonText};
 
 use crate::program::{assert_exit, text};
 
-/// Long enough for any machine; nothing waits for it but a failure.
+/// Long enough for any machine; only a failing test waits for so long.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(30);
-/// For the cases that must run into it.
+/// For tests that expect a timeout.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How the made-up driver ends an order of a node.
+/// How the fake loops end an order of a node.
 type OrderScript = fn(&str) -> OrderState;
 
-/// An agent whose driver is made up, on a thread of its own; it ends when it is dropped.
+/// An agent with fake loops, on its own thread. It ends when it is dropped.
 struct TestAgent {
     read: SocketAddr,
     orders: SocketAddr,
@@ -88,21 +88,21 @@ impl Drop for TestAgent {
     }
 }
 
-/// What the agents of a test took, in their order.
+/// The orders that the agents of a test have received, in their order.
 type ReceivedOrders = Arc<Mutex<Vec<String>>>;
 
-/// A port whose loops have all just turned, and where a stop waits for as long as it takes.
+/// A server whose loops all have a recent heartbeat, and whose preStop hook waits without a timeout.
 pub(crate) fn serving(
     snapshots: watch::Receiver<Arc<Snapshot>>,
     orders: mpsc::Sender<AcceptedOrder>,
 ) -> AgentServerContext {
-    let pulse = Watchdog::default();
+    let watchdog = Watchdog::default();
     AgentServerContext {
         snapshots,
         peer_tls: watch::channel(None).1,
         host_names: HostNames::default(),
         orders,
-        watchdog: pulse,
+        watchdog,
         prestop_calls: Arc::default(),
         max_prestop_wait: LONG_TIMEOUT,
     }
@@ -116,16 +116,16 @@ async fn run_orders(
 ) {
     while let Some(order) = orders.recv().await {
         let pod = publish.borrow().node.pod.to_string();
-        let wish = match &order.kind {
+        let kind = match &order.kind {
             OrderKind::Renew { certificate: None } => "renew".to_owned(),
             OrderKind::Renew { certificate: Some(name) } => format!("renew {name}"),
             OrderKind::ForgetOldTrust { certificate } => format!("forget {certificate}"),
             OrderKind::UpgradeFeatures(upgrade) => format!("upgrade {upgrade:?}"),
             OrderKind::SetLogLevel(level) => format!("log level {level}"),
         };
-        taken.lock().unwrap().push(format!("{pod} {wish}"));
+        taken.lock().unwrap().push(format!("{pod} {kind}"));
         let state = script(&pod);
-        let (reason, sentence) = match state {
+        let (reason, message) = match state {
             OrderState::Done => ("LeafRenewed", "leaf 9f91161f is served by every listener"),
             OrderState::Running => ("Verifying", "listener CLIENT still presents leaf 5f3a91c2"),
             OrderState::Failed => ("SignerUnreachable", "the source does not answer"),
@@ -137,7 +137,7 @@ async fn run_orders(
                 accepted_at: SystemTime::now(),
                 state,
                 reason: reason.parse::<ReasonText>().unwrap(),
-                message: BoundedText::new(sentence),
+                message: BoundedText::new(message),
             });
         });
     }
@@ -148,7 +148,7 @@ pub(crate) fn run<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// The snapshot of the fixture, with its leaves good for another hour, and nothing wrong.
+/// The snapshot of the fixture without conditions, and with leaves that are valid for another hour.
 pub(crate) fn healthy_snapshot(pod: &str) -> Snapshot {
     let mut snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
     let later = SystemTime::now() + Duration::from_secs(3600);
@@ -170,7 +170,7 @@ pub(crate) fn healthy_snapshot(pod: &str) -> Snapshot {
 pub(crate) fn send_raw(address: SocketAddr, request: &[u8]) -> String {
     let mut stream = StdStream::connect(address).unwrap();
     stream.set_read_timeout(Some(LONG_TIMEOUT)).unwrap();
-    // An agent that refuses a request in its middle may have closed before all of it was written.
+    // An agent that refuses an incomplete request may close the connection before the rest is written.
     let _ = stream.write_all(request);
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer);
@@ -230,8 +230,8 @@ fn accepted_order_has_a_number_to_query_its_result() {
     let address = agent.orders.to_string();
     let deadline = || Instant::now() + LONG_TIMEOUT;
     let status = run(async {
-        let wish = OrderKind::Renew { certificate: Some(BoundedText::new("node")) };
-        let first = client::send_order(&AgentTarget::Direct(address.to_string()), &wish, deadline()).await.unwrap();
+        let kind = OrderKind::Renew { certificate: Some(BoundedText::new("node")) };
+        let first = client::send_order(&AgentTarget::Direct(address.to_string()), &kind, deadline()).await.unwrap();
         let status = loop {
             let status =
                 client::fetch_order_status(&AgentTarget::Direct(address.to_string()), first, deadline()).await.unwrap();
@@ -240,7 +240,7 @@ fn accepted_order_has_a_number_to_query_its_result() {
             }
             tokio::task::yield_now().await;
         };
-        let second = client::send_order(&AgentTarget::Direct(address.to_string()), &wish, deadline()).await.unwrap();
+        let second = client::send_order(&AgentTarget::Direct(address.to_string()), &kind, deadline()).await.unwrap();
         assert!(second > first, "{second} {first}");
         status
     });
@@ -276,8 +276,8 @@ fn orders_are_refused_when_the_queue_is_full() {
         let (sender, orders) = mpsc::channel(2);
         let asking = async {
             let give = async || {
-                let wish = OrderKind::Renew { certificate: None };
-                client::send_order(&AgentTarget::Direct(address.to_string()), &wish, Instant::now() + LONG_TIMEOUT)
+                let kind = OrderKind::Renew { certificate: None };
+                client::send_order(&AgentTarget::Direct(address.to_string()), &kind, Instant::now() + LONG_TIMEOUT)
                     .await
             };
             let number = give().await.unwrap();
@@ -396,9 +396,10 @@ fn any_response_of_a_peer_is_handled() {
             assert!(!error.to_string().contains('\u{1b}'), "{error}");
         }
     }
-    let nobody = StdListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().to_string();
+    let closed_address = StdListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().to_string();
     let error =
-        run(client::fetch_status(&AgentTarget::Direct(nobody.to_string()), Instant::now() + LONG_TIMEOUT)).unwrap_err();
+        run(client::fetch_status(&AgentTarget::Direct(closed_address.to_string()), Instant::now() + LONG_TIMEOUT))
+            .unwrap_err();
     assert_eq!((error.reason().name(), error.may_pass()), ("AgentUnreachable", true));
 }
 
@@ -410,7 +411,7 @@ struct TestFleet {
 }
 
 impl TestFleet {
-    /// `net` is the third number of the nodes' addresses, another for each test.
+    /// `net` is the third number of the nodes' addresses. It differs for each test.
     fn new(net: u8, snapshots: Vec<Snapshot>, script: OrderScript) -> Self {
         let taken = ReceivedOrders::default();
         let mut ports = (0, 0);
@@ -452,7 +453,7 @@ fn status_of_a_healthy_cluster_exits_with_0() {
     let fleet = TestFleet::new(1, vec![healthy_snapshot("demo-0"), healthy_snapshot("demo-1")], |_| OrderState::Done);
     let one = fleet.run(&["status"]);
     assert_exit(&one, 0, &[]);
-    let said = text(&one.stdout);
+    let output = text(&one.stdout);
     for want in [
         "demo-0: healthy, restart pending, node 0, broker,controller, managed, agent 0.1.0\n\nquorum: Degraded since 2027-01-15T08:00:20Z, reported by demo-0: ",
         "\nleader 1, epoch 7, high watermark 4711, 3 voters, none may fail, observed ",
@@ -465,9 +466,9 @@ fn status_of_a_healthy_cluster_exits_with_0() {
         "demo-0  replica fetcher  -         -                     -     unknown\n",
         "\ndemo-0: restart pending for log.retention.hours\n",
     ] {
-        assert!(said.contains(want), "want {want:?} in\n{said}");
+        assert!(output.contains(want), "want {want:?} in\n{output}");
     }
-    assert!(!said.contains("demo-1") && !said.contains('\u{1b}'), "{said}");
+    assert!(!output.contains("demo-1") && !output.contains('\u{1b}'), "{output}");
     let all = fleet.run(&["status", "--all", "--output", "json"]);
     assert_exit(&all, 0, &[]);
     let json: serde_json::Value = serde_json::from_slice(&all.stdout).unwrap();
@@ -494,15 +495,15 @@ fn status_shows_one_quorum_and_disagreeing_nodes() {
     let fleet = TestFleet::new(8, vec![healthy_snapshot("demo-0"), elsewhere, behind], |_| OrderState::Done);
     let all = fleet.run(&["status", "--all"]);
     assert_exit(&all, 1, &["demo-2 is not healthy: controller: Behind: "]);
-    let said = text(&all.stdout);
+    let output = text(&all.stdout);
     for want in [
         "\nnode 1 reports leader 1 in epoch 6 with voters 0, 1, 2; nodes 0, 2 report leader 1 in epoch 7 with voters 0, 1, 2\n",
         "\ndemo-1  CaughtUp  Unfenced  yes\n",
         "\ndemo-2  Behind    Unfenced  no: controller: Behind: ",
     ] {
-        assert!(said.contains(want), "want {want:?} in\n{said}");
+        assert!(output.contains(want), "want {want:?} in\n{output}");
     }
-    assert_eq!(said.matches("VOTER  STATUS").count(), 1, "{said}");
+    assert_eq!(output.matches("VOTER  STATUS").count(), 1, "{output}");
     let json = fleet.run(&["status", "--all", "--output", "json"]);
     let json: serde_json::Value = serde_json::from_slice(&json.stdout).unwrap();
     assert_eq!(json.pointer("/nodes/2/ready"), Some(&false.into()), "{json:#}");
@@ -524,9 +525,9 @@ fn status_exits_with_1_if_unhealthy_and_2_if_unknown() {
 
     let one = fleet.run(&["status"]);
     assert_exit(&one, 0, &[]);
-    let said = text(&one.stdout);
+    let output = text(&one.stdout);
     for want in ["demo-0: healthy, with warnings", "demo-0: RestartNeeded, deadline ", "  try: kubectl get pods"] {
-        assert!(said.contains(want), "want {want:?} in\n{said}");
+        assert!(output.contains(want), "want {want:?} in\n{output}");
     }
     let all = [
         "demo-1 is not healthy: RestartNeeded [HealthCheckFailed]",

@@ -1,4 +1,4 @@
-//! Into the pod: what is added, by patch and by text, and who is refused.
+//! Tests the injection as a JSON patch and as text, and its refusals.
 #![allow(clippy::unwrap_used, reason = "a test stops loudly")]
 
 use base64::Engine;
@@ -35,7 +35,7 @@ fn injection_config() -> InjectionConfig {
     InjectionConfig { image: "kraftlet:test".to_owned(), signer_ca: Some("PEM\n".to_owned()) }
 }
 
-/// A pod of the StatefulSet `events`, as the API server shows it at admission, its defaults filled in.
+/// A pod of the StatefulSet `events` with its defaults, as the API server sends it at admission.
 fn pod() -> Value {
     json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -65,7 +65,7 @@ fn manage(pod: &Value, cluster: &Cluster) -> Result<InjectionPlan, InjectionRefu
     plan::manage(pod, set, cluster, &injection_config())
 }
 
-/// The API server's way: the patch as JSON, applied by another hand than ours.
+/// Applies the JSON patch with an independent library, as the API server would.
 fn patched(pod: &Value, plan: &InjectionPlan) -> Value {
     let patch: json_patch::Patch = serde_json::from_value(serde_json::to_value(&plan.operations).unwrap()).unwrap();
     let mut patched = pod.clone();
@@ -150,24 +150,24 @@ fn settings_in_other_files_are_found() {
         let text = |bytes| String::from_utf8(bytes).unwrap();
         (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
     };
-    let (code, out, said) = inject([set, settings]);
-    assert_eq!((code, said.as_str()), (0, "StatefulSet events: injected\n"));
+    let (code, out, output) = inject([set, settings]);
+    assert_eq!((code, output.as_str()), (0, "StatefulSet events: injected\n"));
     assert!(INJECTED.ends_with(out.split_once("---\n# The cluster.").unwrap().0));
-    let (code, out, said) = inject([&deployment, settings]);
+    let (code, out, output) = inject([&deployment, settings]);
     assert_eq!((code, out), (0, format!("{deployment}---\n{settings}")));
     assert_eq!(
-        said,
+        output,
         "warning: a.yaml: Deployment events: its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed\n\
          Deployment events: skipped: it is no StatefulSet or Pod\n"
     );
-    let (code, out, said) = inject([&anchored, set]);
+    let (code, out, output) = inject([&anchored, set]);
     assert_eq!((code, out.as_str()), (64, ""));
-    assert!(said.starts_with("warning: a.yaml: a document with cluster.yaml cannot be read, so no settings are taken from it: line 5: anchors and aliases are not supported; write the value out\n"), "{said}");
+    assert!(output.starts_with("warning: a.yaml: a document with cluster.yaml cannot be read, so no settings are taken from it: line 5: anchors and aliases are not supported; write the value out\n"), "{output}");
     assert!(
-        said.contains(
+        output.contains(
             "b.yaml: StatefulSet events: there is no ConfigMap events with the settings under the key cluster.yaml"
         ),
-        "{said}"
+        "{output}"
     );
 }
 
@@ -241,7 +241,7 @@ fn api_server_token_is_mounted_only_where_needed() {
     }
 }
 
-/// What a manifest's template becomes, and what the pod made of that template becomes, are one thing.
+/// Injecting a template gives the same result as injecting a pod of that template.
 #[test]
 fn text_edit_and_json_patch_have_equal_results() {
     let documents: Vec<Value> = yaml_tree::documents(INJECTED)
@@ -482,26 +482,26 @@ fn refusal_has_a_reason_and_a_message() {
 fn accept_annotation_turns_refusal_into_warning() {
     let formed = cluster("certificates: {node: {source: {signer: {}}}}\nformed: true\n");
     let young = cluster("certificates: {node: {source: {signer: {}}}}\n");
-    let check = |cluster: &Cluster, change: &dyn Fn(&mut Value), reason: &str, sentence: &str| {
+    let check = |cluster: &Cluster, change: &dyn Fn(&mut Value), reason: &str, message: &str| {
         let mut pod = pod();
         change(&mut pod);
         let refusal = manage(&pod, cluster).unwrap_err();
         let how = format!("; if this is intended, accept it with the annotation kraftlet.dev/accept: {reason}");
-        assert_eq!((refusal.reason().name(), refusal.to_string()), (reason, format!("{sentence}{how}")));
+        assert_eq!((refusal.reason().name(), refusal.to_string()), (reason, format!("{message}{how}")));
         pod["metadata"]["annotations"]["kraftlet.dev/accept"] = json!(format!("Other, {reason}"));
-        assert_eq!(manage(&pod, cluster).unwrap().warnings, [sentence]);
+        assert_eq!(manage(&pod, cluster).unwrap().warnings, [message]);
     };
     let command = |pod: &mut Value| pod["spec"]["containers"][0]["command"] = json!(["bash", "-c", "exec x"]);
-    let sentence =
+    let message =
         "container kafka: its command does not name /run/kraftlet/server.properties, which Kafka must be started with";
-    check(&young, &command, "CommandMismatch", sentence);
+    check(&young, &command, "CommandMismatch", message);
     let disk = |pod: &mut Value| pod["spec"]["volumes"][0] = json!({"name": "data", "emptyDir": {}});
-    let sentence = "container kafka keeps Kafka's logs on the volume data, an emptyDir: they are deleted with the pod";
-    check(&formed, &disk, "DiskEphemeral", sentence);
-    // A cluster that is tried out may have such disks.
+    let message = "container kafka keeps Kafka's logs on the volume data, an emptyDir: they are deleted with the pod";
+    check(&formed, &disk, "DiskEphemeral", message);
+    // A test cluster may have such disks.
     let mut pod = pod();
     disk(&mut pod);
-    assert_eq!(manage(&pod, &young).unwrap().warnings, [sentence]);
+    assert_eq!(manage(&pod, &young).unwrap().warnings, [message]);
 }
 
 #[test]
@@ -558,7 +558,7 @@ fn fields_changed_after_injection_are_restored() {
     };
     let warning = "container kafka: the preStop hook was changed after the injection and is restored";
     assert_eq!(check(&old_hook, &[warning]), injected);
-    // Others may add to it, and a registry may be mirrored.
+    // Other webhooks may add to it, and a registry may be mirrored.
     let added = |pod: &mut Value| {
         let sidecar = &mut pod["spec"]["initContainers"][1];
         sidecar["env"].as_array_mut().unwrap().push(json!({"name": "REGION", "value": "x"}));
@@ -566,7 +566,7 @@ fn fields_changed_after_injection_are_restored() {
         sidecar["terminationMessagePath"] = json!("/dev/termination-log");
     };
     check(&added, &[]);
-    // What another version has injected stays as it is, but for what no version works without.
+    // What another version has injected stays, except for fields that every version needs.
     let older = |pod: &mut Value| {
         pod["metadata"]["annotations"]["kraftlet.dev/injected"] = json!("0.0.1");
         pod["spec"]["initContainers"][1]["args"] = json!(["serve"]);
@@ -615,7 +615,7 @@ fn containers_added_by_other_webhooks_are_ignored() {
         "kraftlet.dev/server-properties": "/opt/kafka/config/kafka.properties"
     });
     let good = Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n"));
-    let asked = |pod: &Value| {
+    let planned = |pod: &Value| {
         let question = admission_request("pods", pod, &Value::Null);
         match admission::requested(&question).unwrap() {
             InjectionRequest::Attach(attach) => admission::plan_attached(&question, &attach, &injection_config()),
@@ -626,12 +626,12 @@ fn containers_added_by_other_webhooks_are_ignored() {
         for pod in [&managed, &attached] {
             let mut pod = pod.clone();
             pod["spec"]["containers"][0]["image"] = json!(image);
-            let mut patched = patched(&pod, &asked(&pod).unwrap());
+            let mut patched = patched(&pod, &planned(&pod).unwrap());
             patched["spec"]["containers"].as_array_mut().unwrap().insert(0, proxy.clone());
-            assert_eq!(asked(&patched).unwrap(), InjectionPlan::default(), "{image}");
-            // The other one was there before us.
+            assert_eq!(planned(&patched).unwrap(), InjectionPlan::default(), "{image}");
+            // The other container was added before the injection.
             pod["spec"]["containers"].as_array_mut().unwrap().insert(0, proxy.clone());
-            assert_eq!(asked(&pod).is_ok(), image != "example/broker:1");
+            assert_eq!(planned(&pod).is_ok(), image != "example/broker:1");
         }
     }
     let set = |pod: &Value| {
@@ -648,7 +648,7 @@ fn containers_added_by_other_webhooks_are_ignored() {
     }
 }
 
-/// What is said when a StatefulSet is made.
+/// The result of the admission of a new StatefulSet.
 fn warnings_for(set: &Value, cluster: &Arc<Cluster>) -> Vec<String> {
     let question = admission_request("statefulsets", set, &Value::Null);
     let plan = match admission::requested(&question).unwrap() {
@@ -761,18 +761,18 @@ fn stateful_set(replicas: u32) -> Value {
 fn stateful_set_is_validated_at_admission() {
     let set = stateful_set;
     let good: Arc<Cluster> = Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n"));
-    let judge_with = |set: &Value, settings: &Arc<Cluster>| {
+    let evaluate_with = |set: &Value, settings: &Arc<Cluster>| {
         let question = admission_request("statefulsets", set, &Value::Null);
         let requested = admission::requested(&question).unwrap();
         assert_eq!(requested, InjectionRequest::Manage { cluster: "events".to_owned() });
         admission::plan_managed(&question, Ok(Arc::clone(settings)), &injection_config())
     };
-    let judge = |set: &Value| judge_with(set, &good);
-    assert_eq!(judge(&set(3)), Ok(InjectionPlan::default()));
-    assert_eq!(judge(&set(1)).unwrap().warnings.len(), 1);
-    assert_eq!(judge(&set(4)).unwrap_err().reason().name(), "ReplicasMismatch");
+    let evaluate = |set: &Value| evaluate_with(set, &good);
+    assert_eq!(evaluate(&set(3)), Ok(InjectionPlan::default()));
+    assert_eq!(evaluate(&set(1)).unwrap().warnings.len(), 1);
+    assert_eq!(evaluate(&set(4)).unwrap_err().reason().name(), "ReplicasMismatch");
     let dynamic = "quorum: {type: dynamic}\nformed: true\ncertificates: {node: {source: {signer: {}}}}\n";
-    assert_eq!(judge_with(&set(4), &Arc::new(cluster(dynamic))).unwrap().warnings.len(), 1);
+    assert_eq!(evaluate_with(&set(4), &Arc::new(cluster(dynamic))).unwrap().warnings.len(), 1);
     let scaled = |set_before: u32, set_after: &Value| {
         let request = admission_request("statefulsets", set_after, &set(set_before));
         admission::plan_managed(&request, Ok(Arc::clone(&good)), &injection_config())
@@ -781,10 +781,10 @@ fn stateful_set_is_validated_at_admission() {
     assert!(scaled(2, &set(2)).is_ok());
     let mut deleting = set(3);
     deleting["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
-    assert_eq!(judge(&deleting).unwrap().warnings.len(), 1);
+    assert_eq!(evaluate(&deleting).unwrap().warnings.len(), 1);
     let mut ordered = set(3);
     ordered["spec"]["podManagementPolicy"] = json!("OrderedReady");
-    assert_eq!(judge(&ordered).unwrap().warnings.len(), 1);
+    assert_eq!(evaluate(&ordered).unwrap().warnings.len(), 1);
 }
 
 #[test]
@@ -801,7 +801,7 @@ fn stateful_set_may_be_applied_before_its_settings() {
     let late =
         admission::plan_managed(&changed, Err(admission::settings_missing("prod", "events")), &injection_config());
     assert_eq!(late.unwrap_err().reason().name(), "SettingsMissing");
-    // A dry run keeps no settings, and who asks for the first time may be before them in the same folder.
+    // A dry run stores no settings, and the StatefulSet may be applied before the settings in the same folder.
     let missing = || Err(admission::settings_missing("prod", "events"));
     let dry = AdmissionRequest { dry_run: true, ..changed };
     assert_eq!(admission::plan_managed(&dry, missing(), &injection_config()).unwrap().warnings.len(), 1);
@@ -815,7 +815,7 @@ fn stateful_set_may_be_applied_before_its_settings() {
         (wrong.reason().name(), wrong.to_string().as_str()),
         ("SettingsMissing", "ConfigMap events has no key cluster.yaml; want the settings there")
     );
-    // The signer may come with the next command; pods are refused until then.
+    // The signer may be installed next. Pods are refused until then.
     let without = InjectionConfig { signer_ca: None, ..injection_config() };
     let decide = |question| admission::plan_managed(question, Ok(Arc::clone(&good)), &without);
     assert_eq!(
@@ -866,18 +866,18 @@ fn review_response_has_the_format_of_kubernetes() {
     };
     let good = cluster("certificates: {node: {source: {signer: {}}}}\n");
     let plan = manage(&pod(), &good).unwrap();
-    let said = answer(&Ok(plan.clone()));
-    assert_eq!((&said["kind"], &said["response"]["uid"]), (&json!("AdmissionReview"), &json!("u-1")));
-    assert_eq!(said["response"]["patchType"], "JSONPatch");
-    let patch = STANDARD.decode(said["response"]["patch"].as_str().unwrap()).unwrap();
+    let output = answer(&Ok(plan.clone()));
+    assert_eq!((&output["kind"], &output["response"]["uid"]), (&json!("AdmissionReview"), &json!("u-1")));
+    assert_eq!(output["response"]["patchType"], "JSONPatch");
+    let patch = STANDARD.decode(output["response"]["patch"].as_str().unwrap()).unwrap();
     assert_eq!(serde_json::from_slice::<Value>(&patch).unwrap(), serde_json::to_value(&plan.operations).unwrap());
-    let said = answer(&Ok(InjectionPlan::default()));
-    assert_eq!(said["response"], json!({"uid": "u-1", "allowed": true}));
-    let said = answer(&Err(InjectionRefusal::new(Reason::MountMissing, "a sentence")));
+    let output = answer(&Ok(InjectionPlan::default()));
+    assert_eq!(output["response"], json!({"uid": "u-1", "allowed": true}));
+    let output = answer(&Err(InjectionRefusal::new(Reason::MountMissing, "a message")));
     assert_eq!(
-        said["response"],
+        output["response"],
         json!({"uid": "u-1", "allowed": false,
-               "status": {"code": 422, "reason": "MountMissing", "message": "kraftlet: a sentence"}})
+               "status": {"code": 422, "reason": "MountMissing", "message": "kraftlet: a message"}})
     );
     for bytes in [
         &b""[..],
@@ -894,7 +894,7 @@ fn proptest_cases() -> u32 {
 }
 
 proptest! {
-    // A pod is tens of milliseconds in a build for tests; PROPTEST_CASES asks for more.
+    // A pod takes tens of milliseconds in a debug build. PROPTEST_CASES sets a higher number.
     #![proptest_config(ProptestConfig::with_cases(proptest_cases()))]
 
     /// No pod makes the webhook panic, and what was added is never added again.
@@ -907,7 +907,7 @@ proptest! {
         if let Ok(plan) = manage(&pod, &good) {
             let patched = patched(&pod, &plan);
             prop_assert_eq!(manage(&patched, &good).map(|plan| plan.operations), Ok(Vec::new()));
-            // The same, done to text.
+            // The same for a manifest as text.
             let mut text = String::from("---\n");
             for (key, value) in pod.as_object().unwrap() {
                 kraftlet::inject::yaml::write::entry(&mut text, 0, key, value);
@@ -917,7 +917,7 @@ proptest! {
         }
     }
 
-    /// A manifest is read as it was written, whatever is in it.
+    /// Any value is read as it was written.
     #[test]
     fn a_written_value_is_read_again(value in any_json()) {
         let mut text = String::new();
@@ -926,7 +926,7 @@ proptest! {
         prop_assert_eq!(&read["key"], &value, "{}", text);
     }
 
-    /// Text that is not YAML is refused, not panicked over.
+    /// Text that is not YAML causes no panic.
     #[test]
     fn any_text_is_read_or_refused(text in "[ a-c:{}\\[\\],\\-\\n#&*!|>'\"0-9\\x00-\\x1f]{0,60}") {
         let _ = yaml_tree::parse(&text);

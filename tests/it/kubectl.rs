@@ -1,4 +1,4 @@
-//! `kubectl kraftlet`: by its name or by a flag, and through whatever kubectl is on the PATH.
+//! Tests `kubectl kraftlet` with a fake kubectl on the PATH.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -32,8 +32,8 @@ use crate::fake_kubectl_proxy;
 use crate::fake_kubectl_proxy::{FakeAgentResponses, FakeCluster};
 use crate::health::{LONG_TIMEOUT, healthy_snapshot, request, send_raw};
 
-/// Does what KUBECTL_DOES says. A file of the repository: one that a test writes may still be open in a child that another
-/// test has just forked, and then nobody can run it (ETXTBSY).
+/// Runs the script in KUBECTL_DOES. It is a file of the repository: a file that a test writes may still be open in a
+/// child that another test has just forked, and then it cannot be executed (ETXTBSY).
 const KUBECTL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/kubectl");
 
 fn check(arguments: &[&str], script: &str, code: i32, want: &str) {
@@ -41,9 +41,9 @@ fn check(arguments: &[&str], script: &str, code: i32, want: &str) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
     command.env("PATH", format!("{KUBECTL}:/usr/bin:/bin")).env("KUBECTL_DOES", script);
     let output = command.env("TMPDIR", folder.path()).args(arguments).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!((output.status.code(), said.as_str()), (Some(code), want), "{arguments:?}");
-    // The folder with the socket is gone again.
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!((output.status.code(), printed.as_str()), (Some(code), want), "{arguments:?}");
+    // The folder with the socket was removed.
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
 }
 
@@ -59,7 +59,8 @@ fn error_of_kubectl_is_in_the_message() {
     check(&status, "echo 'error: current-context must exist' >&2; exit 1", 2, want);
 }
 
-/// Its last words come when it has been waited for: `$$` is kubectl itself, which answers signals until then.
+/// The error is written only after kubectl has been waited for. `$$` is kubectl itself, which accepts signals until
+/// then.
 #[test]
 fn error_that_kubectl_writes_at_its_end_is_read() {
     let script = "( while kill -0 $$ 2>/dev/null; do :; done; echo 'error: no route' >&2 ) & exit 1";
@@ -82,7 +83,7 @@ fn plugin_has_its_own_command_line() {
     }
 }
 
-/// Opens the socket of the test in place of its own, and then does nothing more.
+/// Uses the socket of the test instead of its own, and then only waits.
 pub(crate) const PROXY_SCRIPT: &str = "for one; do case $one in --unix-socket=*) ln -s \"$API\" \"${one#--unix-socket=}\"; esac; done; \
                        exec tail -f /dev/null";
 
@@ -97,7 +98,7 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
     pools:\n- {statefulSet: events, roles: [broker, controller], replicas: 2}\n\
     certificates:\n  node:\n    source: {secret: {name: events-node-tls}}\n";
 
-/// A cluster of two pods, which are ready and whose agents see nothing wrong; the first leads the quorum.
+/// A cluster of two ready pods without conditions. The first one leads the quorum.
 fn cluster() -> FakeCluster {
     let proxied = FakeCluster::default();
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 2}}));
@@ -139,7 +140,7 @@ fn cluster() -> FakeCluster {
     proxied
 }
 
-/// Has the agent of this pod say so. It may stop.
+/// Sets the status that the agent of this pod reports. The pod is safe to stop.
 fn set_agent_status(proxied: &FakeCluster, snapshot: &Snapshot) {
     let agent = FakeAgentResponses::from([
         ("/v1/status", (200, json!(snapshot))),
@@ -154,7 +155,7 @@ fn snapshot_of(proxied: &FakeCluster, pod: &str) -> Snapshot {
     status_document::parse(agents[pod]["/v1/status"].1.to_string().as_bytes()).unwrap()
 }
 
-/// The exit code, what is said of the work and what of failures.
+/// The exit code, standard output and standard error.
 pub(crate) fn run_plugin(proxied: &FakeCluster, script: &str, line: &str) -> (i32, String, String) {
     let (folder, served) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let socket = served.path().join("api");
@@ -170,7 +171,7 @@ pub(crate) fn run_plugin(proxied: &FakeCluster, script: &str, line: &str) -> (i3
     (output.status.code().unwrap(), text(&output.stdout), text(&output.stderr))
 }
 
-/// The program as it asks the API server at this socket.
+/// The command that uses the API server at this socket.
 fn plugin_command(socket: &Path, folder: &Path, script: &str, line: &str) -> StdCommand {
     let mut command = StdCommand::new(env!("CARGO_BIN_EXE_kraftlet"));
     command.env("PATH", format!("{KUBECTL}:/usr/bin:/bin")).env("KUBECTL_DOES", script).env("API", socket);
@@ -208,17 +209,17 @@ fn page_is_served_only_with_its_token() {
 #[test]
 fn status_reports_missing_pods() {
     let proxied = cluster();
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
-    assert_eq!((code, failed.as_str()), (0, ""), "{said}");
-    assert!(said.starts_with("events-0: healthy, node 0,") && said.contains("events-1: healthy"), "{said}");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
+    assert_eq!((code, failed.as_str()), (0, ""), "{printed}");
+    assert!(printed.starts_with("events-0: healthy, node 0,") && printed.contains("events-1: healthy"), "{printed}");
 
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 3}}));
     let why = "StatefulSet events has 2 pods; want 3";
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
     assert_eq!((code, failed), (1, format!("error: {why} [PodsMissing]\n")));
-    assert!(said.contains(&format!("\npods are missing: {why}\n")), "{said}");
-    let (code, said, _) = run_plugin(&proxied, PROXY_SCRIPT, "status --output json");
-    let json: Json = serde_json::from_str(&said).unwrap();
+    assert!(printed.contains(&format!("\npods are missing: {why}\n")), "{printed}");
+    let (code, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "status --output json");
+    let json: Json = serde_json::from_str(&printed).unwrap();
     assert_eq!((code, &json["missing"], &json["missingError"]), (1, &json!([why]), &Json::Null));
 
     // An invalid number does not mean that no pods are expected.
@@ -226,13 +227,13 @@ fn status_reports_missing_pods() {
     let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
     assert_eq!((code, failed.contains("[ApiServerResponseInvalid]")), (2, true), "{failed}");
 
-    // Who may not look for them is told so, and it is no news of the cluster.
+    // Without permission to read StatefulSets, the output has a note and the exit code is unchanged.
     proxied.objects.set_refusal(STATEFUL_SET, 403, "statefulsets.apps \"events\" is forbidden");
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
-    assert_eq!((code, failed.as_str()), (0, ""), "{said}");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
+    assert_eq!((code, failed.as_str()), (0, ""), "{printed}");
     let want = "\ncannot check whether pods are missing: the API server rejected the request: \
                 statefulsets.apps \"events\" is forbidden\n";
-    assert!(said.contains(want), "{said}");
+    assert!(printed.contains(want), "{printed}");
     proxied.objects.set_refusal(STATEFUL_SET, 500, "etcd is away");
     let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
     let want = "error: cannot check whether pods are missing: the API server rejected the request: etcd is away \
@@ -291,20 +292,20 @@ fn missing_portforward_permission_is_named() {
     let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
     assert_eq!(code, 2);
     assert!(failed.ends_with(&format!("error: events-1: {why} [PortNotForwarded]\n")), "{failed}");
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
-    assert_eq!(code, 2, "{said}{failed}");
-    assert!(said.contains("no permission to get and create pods/portforward"), "{said}");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+    assert_eq!(code, 2, "{printed}{failed}");
+    assert!(printed.contains("no permission to get and create pods/portforward"), "{printed}");
 }
 
 #[test]
 fn restart_evicts_one_pod_after_the_other() {
     let proxied = cluster();
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run");
     assert_eq!((code, failed.as_str()), (0, ""));
-    assert_eq!(said, "events-1: can stop now\nevents-0: can stop now\n");
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart");
-    assert_eq!((code, failed.as_str()), (0, ""), "{said}");
-    let lines: Vec<&str> = said.lines().collect();
+    assert_eq!(printed, "events-1: can stop now\nevents-0: can stop now\n");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart");
+    assert_eq!((code, failed.as_str()), (0, ""), "{printed}");
+    let lines: Vec<&str> = printed.lines().collect();
     let wants = [
         "events-1: evicted",
         "events-1: ready again after ",
@@ -312,7 +313,10 @@ fn restart_evicts_one_pod_after_the_other() {
         "events-0: ready again after ",
         "2 pods of events restarted in ",
     ];
-    assert!(lines.len() == wants.len() && lines.iter().zip(wants).all(|(line, want)| line.starts_with(want)), "{said}");
+    assert!(
+        lines.len() == wants.len() && lines.iter().zip(wants).all(|(line, want)| line.starts_with(want)),
+        "{printed}"
+    );
     let evicted = proxied.objects.get(&format!("{PODS}/events-1/eviction/events-1")).unwrap();
     assert_eq!(evicted["deleteOptions"]["preconditions"]["uid"], "uid-1");
 }
@@ -322,9 +326,9 @@ fn restart_waits_for_the_disruption_budget() {
     let proxied = cluster();
     let why = "Cannot evict pod as it would violate the pod's disruption budget.";
     proxied.objects.set_refusal(&format!("{PODS}/events-1/eviction"), 429, why);
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --timeout 1s");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --timeout 1s");
     assert_eq!(code, 1);
-    assert_eq!(said, format!("events-1 cannot stop yet: the API server rejected the request: {why}\n"));
+    assert_eq!(printed, format!("events-1 cannot stop yet: the API server rejected the request: {why}\n"));
     let want = format!(
         "error: timeout after 1s: events-1 cannot stop yet: the API server rejected the request: {why} [RestartTimedOut]\n\
          try: kubectl kraftlet restart --namespace prod --cluster events --created-until 2026-11-23T18:08:54Z  \
@@ -337,8 +341,8 @@ fn restart_waits_for_the_disruption_budget() {
 fn restart_ends_at_a_permanent_error() {
     let proxied = cluster();
     proxied.objects.set_refusal(&format!("{PODS}/events-1/eviction"), 403, "pods is forbidden");
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart");
-    assert_eq!((code, said.as_str()), (2, ""), "{failed}");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart");
+    assert_eq!((code, printed.as_str()), (2, ""), "{failed}");
     let want = "error: cannot restart the pods of events: the API server rejected the request: pods is forbidden \
                 [ApiServerRequestRejected]\n";
     assert!(failed.starts_with(want), "{failed}");
@@ -359,10 +363,10 @@ fn restart_skips_a_pod_that_could_not_start_again() {
         remedy: None,
     });
     set_agent_status(&proxied, &snapshot);
-    let (code, said, _) = run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run --only-pending");
-    assert_eq!((code, said), (0, format!("events-0: needs no restart\nevents-1: must not stop: {why}\n")));
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart");
-    assert_eq!((code, said.as_str()), (2, ""));
+    let (code, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run --only-pending");
+    assert_eq!((code, printed), (0, format!("events-0: needs no restart\nevents-1: must not stop: {why}\n")));
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart");
+    assert_eq!((code, printed.as_str()), (2, ""));
     assert!(failed.starts_with(&format!("error: events-1 is not restarted: {why} [SettingsRefused]\n")), "{failed}");
     assert_eq!(proxied.objects.get(&format!("{PODS}/events-1")).unwrap()["metadata"]["uid"], "uid-1");
 }
@@ -371,16 +375,16 @@ fn restart_skips_a_pod_that_could_not_start_again() {
 fn doctor_reports_missing_pods_and_unchecked_objects() {
     let proxied = cluster();
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 3}}));
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
-    assert_eq!(code, 1, "{said}{failed}");
-    assert!(said.contains("StatefulSet events has 2 pods; want 3"), "{said}");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+    assert_eq!(code, 1, "{printed}{failed}");
+    assert!(printed.contains("StatefulSet events has 2 pods; want 3"), "{printed}");
     for (code, want) in [
         (403, "whether pods are missing: no permission to get StatefulSets"),
         (500, "whether pods are missing: the API server rejected the request: etcd is away"),
     ] {
         proxied.objects.set_refusal(STATEFUL_SET, code, "etcd is away");
-        let (_, said, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
-        assert!(said.contains(&format!("not checked: {want}\n")), "{said}");
+        let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+        assert!(printed.contains(&format!("not checked: {want}\n")), "{printed}");
     }
 }
 
@@ -392,7 +396,7 @@ fn signer_policy_is_read_from_the_published_config_map() {
     let policy = r#"{"maxLeafLifetimeSeconds": 7776000, "maxNames": 64, "ca": "ofOneCluster", "allowedNames": ["kafka.example.com"]}"#;
     let published = json!({"data": {"events.crt": "", "events.policy.json": policy}});
     proxied.objects.put(TRUST, published);
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "signer policy");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "signer policy");
     assert_eq!((code, failed.as_str()), (0, ""));
     let want = "The signer issues to the pods of cluster events:\n\
                 lifetime     at most 90d\n\
@@ -400,18 +404,21 @@ fn signer_policy_is_read_from_the_published_config_map() {
                 names        those of the pod and of its Service, and the pod's addresses; at most 64\n\
                 other names  kafka.example.com\n\
                 usages       TLS server and TLS client\n";
-    assert_eq!(said, want);
-    let (_, said, _) = run_plugin(&proxied, PROXY_SCRIPT, "signer policy --output json");
-    assert_eq!(serde_json::from_str::<Json>(&said).unwrap(), serde_json::from_str::<Json>(policy).unwrap());
+    assert_eq!(printed, want);
+    let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "signer policy --output json");
+    assert_eq!(serde_json::from_str::<Json>(&printed).unwrap(), serde_json::from_str::<Json>(policy).unwrap());
 }
 
 #[test]
 fn explain_renders_the_properties_of_a_pod() {
     let proxied = cluster();
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1");
-    assert_eq!((code, failed.as_str()), (0, ""), "{said}");
-    assert!(said.starts_with("events-1: node 1, ") && said.contains("Kafka was started with these lines."), "{said}");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1");
+    assert_eq!((code, failed.as_str()), (0, ""), "{printed}");
+    assert!(
+        printed.starts_with("events-1: node 1, ") && printed.contains("Kafka was started with these lines."),
+        "{printed}"
+    );
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": "kind: KafkaCluster\n"}}));
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1").0, 64);
 }
@@ -420,8 +427,8 @@ fn explain_renders_the_properties_of_a_pod() {
 fn client_gets_a_certificate_and_its_configuration() {
     let proxied = cluster();
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
-    assert_eq!((code, said.as_str()), (2, ""));
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
+    assert_eq!((code, printed.as_str()), (2, ""));
     assert!(failed.starts_with("error: there is no Secret prod.events in namespace kraftlet-ca; want "), "{failed}");
 
     let (key, hour) = (generate_key(KeyAlgorithm::default()).unwrap(), Duration::from_secs(3600));
@@ -430,9 +437,9 @@ fn client_gets_a_certificate_and_its_configuration() {
     proxied.objects.put("/api/v1/namespaces/kraftlet-ca/secrets/prod.events", ca_secret);
     let trust = certificate_pem(ca.certificate()).repeat(2);
     proxied.objects.put(TRUST, json!({"data": {"events.crt": trust}}));
-    let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
     assert_eq!((code, failed.contains(" User:CN=shop needs ACLs.")), (0, true), "{failed}");
-    let manifest: Json = serde_saphyr::from_str(&said).unwrap();
+    let manifest: Json = serde_saphyr::from_str(&printed).unwrap();
     assert_eq!(manifest["metadata"], json!({"name": "events-client-shop", "namespace": "prod"}));
     assert_eq!((&manifest["kind"], &manifest["type"]), (&json!("Secret"), &json!("kubernetes.io/tls")));
     let secret: CaSecret = serde_json::from_value(manifest).unwrap();
@@ -492,18 +499,18 @@ fn features_are_finalized_only_after_a_confirmation() {
     ];
     proxied.agents.lock().unwrap().get_mut("events-0").unwrap().extend(answers);
     for line in ["upgrade", "upgrade --unblock", "upgrade --finalize --yes", "upgrade --dynamic-quorum --yes"] {
-        let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
+        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
         assert_eq!((code, failed.as_str()), (0, ""));
-        assert_eq!(said, format!("events-0: order 7 ...\nevents-0: FeaturesFinalized: {message}\n"));
+        assert_eq!(printed, format!("events-0: order 7 ...\nevents-0: FeaturesFinalized: {message}\n"));
     }
     for line in ["upgrade --finalize", "upgrade --dynamic-quorum"] {
-        let (code, said, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
-        assert_eq!((code, said.as_str()), (2, ""));
+        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
+        assert_eq!((code, printed.as_str()), (2, ""));
         assert!(failed.ends_with("want the answer yes, or --yes [UpgradeNotConfirmed]\n"), "{failed}");
     }
 }
 
-/// kubectl has ended by the same Ctrl-C before we look for it: a process that nobody has waited for is a zombie.
+/// The same Ctrl-C has ended kubectl already. It is a zombie until its parent waits for it.
 #[test]
 fn ctrl_c_is_reported_although_it_also_ends_kubectl() {
     let script = format!(

@@ -1,4 +1,4 @@
-//! Everything that is tested from outside the crate, in one binary: it links once.
+//! All tests from outside the crate. They are one binary, so that it is linked only once.
 #![allow(clippy::disallowed_methods, reason = "tests make and break files as they like")]
 #![allow(clippy::too_many_lines, reason = "a table is as long as it is")]
 

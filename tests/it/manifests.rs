@@ -1,4 +1,4 @@
-//! What people apply: every file reads, names only what the program has, and asks for what it gets.
+//! Tests the manifests: each can be parsed, uses existing commands and variables, and has the documented permissions.
 #![allow(clippy::unwrap_used, reason = "a test stops loudly")]
 
 use std::fs;
@@ -58,7 +58,7 @@ fn deployments_use_existing_commands_and_variables() {
         let help = help(container["args"][0].as_str().unwrap());
         for variable in container["env"].as_array().unwrap() {
             let name = variable["name"].as_str().unwrap();
-            assert!(help.contains(&format!("[env: {name}")), "{}: {name} is read by nobody", file.display());
+            assert!(help.contains(&format!("[env: {name}")), "{}: {name} is not read", file.display());
         }
     }
     assert_eq!(found, 2);

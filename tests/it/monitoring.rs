@@ -1,6 +1,7 @@
-//! The alerts and the dashboard name what there is: metrics that the agent gives, commands that the program has.
+//! Tests that the alerts and the dashboard use only existing metrics and commands.
 //!
-//! The case `source/alerts-and-dashboard` of e2e has promtool read the dashboard's queries, which are left in a folder for it.
+//! The queries of the dashboard are written to a folder. The case `source/alerts-and-dashboard` of e2e checks them with
+//! promtool.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -28,7 +29,7 @@ fn dashboard() -> Json {
     serde_json::from_str(&manifest("dashboard.json")).unwrap()
 }
 
-/// The values of these keys, wherever they are.
+/// The values of these keys, at any depth.
 fn values<'a>(document: &'a Json, keys: &[&str]) -> Vec<&'a str> {
     match document {
         Json::Object(fields) => fields
@@ -43,7 +44,7 @@ fn values<'a>(document: &'a Json, keys: &[&str]) -> Vec<&'a str> {
     }
 }
 
-/// Our metrics that a query names.
+/// The metrics of kraftlet that a query uses.
 fn metrics_of(query: &str) -> impl Iterator<Item = &str> {
     let words = query.split(|char: char| !(char.is_ascii_alphanumeric() || char == '_'));
     words.filter(|word| word.starts_with("kraftlet_") || word.starts_with("process_"))
@@ -61,16 +62,16 @@ pub(crate) fn all_metrics() -> String {
 
 #[test]
 fn alerts_and_dashboard_use_existing_metrics() {
-    let said = all_metrics();
+    let output = all_metrics();
     let there: BTreeSet<&str> =
-        said.lines().filter_map(|line| line.split(['{', ' ']).next()).filter(|name| *name != "#").collect();
+        output.lines().filter_map(|line| line.split(['{', ' ']).next()).filter(|name| *name != "#").collect();
     let (alerts, dashboard) = (yaml("alerts.yaml"), dashboard());
     let mut queries = values(&alerts, &["expr"]);
     queries.extend(values(&dashboard, &["expr", "definition", "query"]));
     let named: BTreeSet<&str> = queries.iter().flat_map(|query| metrics_of(query)).collect();
     assert!(named.len() > 20, "{named:?}");
     let unknown: Vec<_> = named.difference(&there).collect();
-    assert!(unknown.is_empty(), "{unknown:?} in\n{said}");
+    assert!(unknown.is_empty(), "{unknown:?} in\n{output}");
 }
 
 #[test]

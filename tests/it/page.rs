@@ -1,5 +1,6 @@
-//! The page of some nodes, healthy and not. The case `source/page-in-browser` of e2e looks at them in a browser, in the folder
-//! that they are left in.
+//! Tests the pages of healthy and unhealthy nodes. They are written to a folder, and the case `source/page-in-browser`
+//! of
+//! e2e opens them in a browser.
 
 use std::fs;
 use std::path::Path;
@@ -28,11 +29,11 @@ fn at(seconds: i64) -> SystemTime {
     if seconds < 0 { now - span } else { now + span }
 }
 
-fn voter(node_id: u32, standing: VoterStatus, lag: u64, ago_ms: u64) -> QuorumVoter {
+fn voter(node_id: u32, status: VoterStatus, lag: u64, ago_ms: u64) -> QuorumVoter {
     QuorumVoter {
         node_id: node_id.to_string().parse().unwrap(),
         directory_id: None,
-        status: standing,
+        status,
         lag: Some(lag),
         last_fetch_ago: Some(Duration::from_millis(ago_ms)),
     }
@@ -71,10 +72,10 @@ fn healthy_snapshot() -> Snapshot {
     .map(|(name, kind, status)| ChannelSnapshot { name: BoundedText::new(name), kind, status, ..channel.clone() })
     .to_vec();
     snapshot.conditions.clear();
-    let event = |days, reason: &str, sentence| AgentEvent {
+    let event = |days, reason: &str, message| AgentEvent {
         at: at(days * DAY),
         reason: reason.parse::<ReasonText>().unwrap(),
-        message: BoundedText::new(sentence),
+        message: BoundedText::new(message),
     };
     snapshot.events = RecentItems::from(vec![
         event(-3, "LeaderElected", "node 1 leads epoch 7; it was node 2"),
@@ -97,9 +98,8 @@ fn healthy_snapshot() -> Snapshot {
         spare_voters: Some(1),
         awaits_pods: false,
     });
-    let sentence = "it leads epoch 7".to_owned();
-    snapshot.controller =
-        Some(ControllerEvaluation { status: ControllerStatus::Leader, message: sentence, since: at(-3 * DAY) });
+    let message = "it leads epoch 7".to_owned();
+    snapshot.controller = Some(ControllerEvaluation { status: ControllerStatus::Leader, message, since: at(-3 * DAY) });
     snapshot.broker = Some(BrokerEvaluation {
         status: BrokerStatus::Unfenced,
         message: "brokers 0 and 2 list it, and it is 0 records behind".to_owned(),
@@ -117,7 +117,7 @@ fn healthy_snapshot() -> Snapshot {
     snapshot
 }
 
-/// Its source is away, its raft client cannot reload, and another voter is silent.
+/// Its source is unavailable, its raft client cannot reload, and another voter does not fetch.
 fn unhealthy_snapshot() -> Snapshot {
     let mut snapshot = healthy_snapshot();
     let quorum = snapshot.quorum.as_mut().unwrap();
@@ -126,7 +126,7 @@ fn unhealthy_snapshot() -> Snapshot {
     (quorum.since, quorum.spare_voters) = (at(-39), Some(0));
     quorum.voters[2] = voter(2, VoterStatus::Silent, 82_113, 41_000);
     let blocker =
-        |reason: &str, sentence: &str| StopFinding { reason: reason.parse().unwrap(), message: sentence.to_owned() };
+        |reason: &str, message: &str| StopFinding { reason: reason.parse().unwrap(), message: message.to_owned() };
     snapshot.stop.as_mut().unwrap().blockers = vec![
         blocker("QuorumNeedsThisNode", "without this node 1 of 3 voters follows; 2 are wanted"),
         blocker("PartitionsAtMinIsr", "3 partitions would have fewer in sync than min.insync.replicas, orders-4 first"),
@@ -148,9 +148,9 @@ fn unhealthy_snapshot() -> Snapshot {
     let raft = &mut snapshot.channels[3];
     raft.leaf.as_mut().unwrap().not_after = Some(at(-600));
     (raft.status, raft.restart_needed_by) = (LeafStatus::InUseUntilRestart, Some(at(-600)));
-    let condition = |reason: &str, sentence: &str, since, matters_at, remedy| HealthCondition {
+    let condition = |reason: &str, message: &str, since, matters_at, remedy| HealthCondition {
         reason: reason.parse::<ReasonText>().unwrap(),
-        message: BoundedText::new(sentence),
+        message: BoundedText::new(message),
         since: at(since),
         deadline: at(matters_at),
         remedy: Some(BoundedText::new(remedy)),
@@ -167,7 +167,7 @@ fn unhealthy_snapshot() -> Snapshot {
     snapshot
 }
 
-/// Kafka recovers its logs, and nobody has answered yet.
+/// Kafka recovers its logs, and no controller has responded yet.
 fn starting_snapshot() -> Snapshot {
     let mut snapshot = healthy_snapshot();
     snapshot.quorum = Some(QuorumEvaluation {
@@ -183,12 +183,11 @@ fn starting_snapshot() -> Snapshot {
         spare_voters: None,
         awaits_pods: false,
     });
-    let sentence = "nobody was asked yet".to_owned();
-    snapshot.controller =
-        Some(ControllerEvaluation { status: ControllerStatus::Unknown, message: sentence, since: at(-20) });
+    let message = "nobody was asked yet".to_owned();
+    snapshot.controller = Some(ControllerEvaluation { status: ControllerStatus::Unknown, message, since: at(-20) });
     snapshot.broker = Some(BrokerEvaluation {
         status: BrokerStatus::Starting,
-        message: "nobody listens at 10.0.0.7:9092 yet".to_owned(),
+        message: "no process listens at 10.0.0.7:9092 yet".to_owned(),
         since: at(-20),
         metadata_lag: None,
     });
@@ -202,7 +201,7 @@ fn starting_snapshot() -> Snapshot {
     snapshot
 }
 
-/// As much of everything as a snapshot can hold, in words that want to be markup and have no blank to break at.
+/// The largest possible snapshot. Its texts contain markup, and no space for a line break.
 fn oversized_snapshot() -> Snapshot {
     let mut snapshot = unhealthy_snapshot();
     let hostile = BoundedText::new("\"'><script>alert(1)</script><b style=position:fixed>".repeat(20));
@@ -236,10 +235,11 @@ fn page_has_a_bounded_size_and_no_foreign_markup() {
     let most = 20 * 1024;
     let node = |snapshot: Snapshot| page::render(&snapshot, at(0));
     let missing = Ok(vec![BoundedText::new("StatefulSet events has 2 pods; want 3"); 300]);
-    let cluster =
-        |said: &[cluster_page::PodResponse]| cluster_page::render(&BoundedText::new("events"), said, &missing, at(0));
-    let said = |snapshot: Snapshot| (snapshot.node.pod.clone(), Ok(snapshot));
-    let silent = (BoundedText::new("events-3"), Err(BoundedText::new("no way to it: the pod has not begun")));
+    let cluster = |responses: &[cluster_page::PodResponse]| {
+        cluster_page::render(&BoundedText::new("events"), responses, &missing, at(0))
+    };
+    let responses = |snapshot: Snapshot| (snapshot.node.pod.clone(), Ok(snapshot));
+    let silent = (BoundedText::new("events-3"), Err(BoundedText::new("unreachable: the pod has not started")));
     for (name, page, most) in [
         ("well", node(healthy_snapshot()), most),
         ("sick", node(unhealthy_snapshot()), most),
@@ -248,12 +248,17 @@ fn page_has_a_bounded_size_and_no_foreign_markup() {
         ("huge", node(oversized_snapshot()), 50 * most),
         (
             "fleet",
-            cluster(&[said(healthy_snapshot()), said(unhealthy_snapshot()), said(starting_snapshot()), silent]),
+            cluster(&[
+                responses(healthy_snapshot()),
+                responses(unhealthy_snapshot()),
+                responses(starting_snapshot()),
+                silent,
+            ]),
             most,
         ),
         (
             "fleet-huge",
-            cluster(&[vec![said(oversized_snapshot()); 12], vec![said(healthy_snapshot()); 300]].concat()),
+            cluster(&[vec![responses(oversized_snapshot()); 12], vec![responses(healthy_snapshot()); 300]].concat()),
             100 * most,
         ),
     ] {
@@ -266,7 +271,7 @@ fn page_has_a_bounded_size_and_no_foreign_markup() {
             let opened = count(&format!("<{tag} ")) + count(&format!("<{tag}>"));
             assert_eq!(opened, count(&format!("</{tag}>")), "{name}: {tag}");
         }
-        // A file has no headers, so the policy that the agent sends with the page stands in the file.
+        // A file has no headers, so the content security policy is written into it.
         let policy = format!("<head><meta http-equiv=Content-Security-Policy content=\"{CONTENT_SECURITY_POLICY}\">");
         fs::write(folder.join(format!("{name}.html")), page.replacen("<head>", &policy, 1)).unwrap();
     }

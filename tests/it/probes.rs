@@ -1,4 +1,4 @@
-//! Probes and the call before a stop, over real sockets, from a snapshot that the test publishes.
+//! Tests the probes and the preStop hook on loopback, with a snapshot that the test publishes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
@@ -25,7 +25,7 @@ use crate::fake_kafka::{LONG_TIMEOUT, TestCa};
 use crate::health::{ORDER_HEADER, SHORT_TIMEOUT, healthy_snapshot, request, run, send_raw, serving};
 use crate::program::assert_exit;
 
-/// Serves this on ports of its own for as long as the test asks there: at the read port, and at the orders port.
+/// Serves the read port and the orders port while `test` runs.
 async fn with_agent(serving: AgentServerContext, test: impl AsyncFnOnce(SocketAddr, SocketAddr)) {
     let bind = async || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let listeners = AgentSockets { read: bind().await, orders: bind().await };
@@ -36,7 +36,7 @@ async fn with_agent(serving: AgentServerContext, test: impl AsyncFnOnce(SocketAd
     }
 }
 
-/// [`raw`], beside other things.
+/// [`raw`] on a blocking thread.
 async fn send(address: SocketAddr, request: Vec<u8>) -> String {
     tokio::task::spawn_blocking(move || send_raw(address, &request)).await.unwrap()
 }
@@ -47,7 +47,7 @@ async fn probe(address: SocketAddr, path: &str) -> String {
     format!("{} {body}", &head["HTTP/1.1 ".len().."HTTP/1.1 200".len()])
 }
 
-/// One that may stop, and whose stop nobody has announced.
+/// A node that is safe to stop, and whose stop was not announced.
 fn stoppable_snapshot() -> Snapshot {
     let mut snapshot = healthy_snapshot("demo-0");
     let now = SystemTime::now();
@@ -66,8 +66,8 @@ fn probes_respond_from_the_snapshot() {
     let (publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
     let (orders, _taken) = mpsc::channel(1);
     run(with_agent(serving(snapshots, orders), async |address, _| {
-        let ready = "200 [+]listeners ok\n[+]quorum ok: Degraded: 2 of 3 voters follow leader 1 in epoch 7; voter 2 was \
-                     last heard of 41 s ago\n[+]controller ok\n[+]broker ok\nreadyz check passed\n";
+        let ready = "200 [+]listeners ok\n[+]quorum ok: Degraded: 2 of 3 voters follow leader 1 in epoch 7; voter 2 has \
+                     not fetched for 41 s\n[+]controller ok\n[+]broker ok\nreadyz check passed\n";
         for (path, want) in [
             ("/readyz", "200 ok\n"),
             ("/readyz?verbose", ready),
@@ -124,9 +124,9 @@ fn liveness_fails_only_if_a_loop_is_stuck() {
     let (orders, _taken) = mpsc::channel(1);
     let serving = serving(snapshots, orders);
     let long_ago = Instant::now().checked_sub(Duration::from_secs(60)).unwrap();
-    let pulse = Watchdog::default();
-    let observer = pulse.watch_loop("observer", Duration::from_secs(30), long_ago);
-    run(with_agent(AgentServerContext { watchdog: pulse, ..serving }, async |address, _| {
+    let watchdog = Watchdog::default();
+    let observer = watchdog.watch_loop("observer", Duration::from_secs(30), long_ago);
+    run(with_agent(AgentServerContext { watchdog, ..serving }, async |address, _| {
         let stuck = probe(address, "/livez?verbose").await;
         assert!(stuck.starts_with("503 [-]observer failed: LoopStuck: no heartbeat for 6"), "{stuck}");
         observer.record(Instant::now());
@@ -139,7 +139,7 @@ async fn call_prestop(orders: SocketAddr) -> String {
     send(orders, request("POST", "/v1/prestop", ORDER_HEADER, "")).await
 }
 
-/// A stop whose release was announced then.
+/// A stop that was released at this time.
 fn stop_released_at(released_at: Option<SystemTime>) -> StopDecision {
     StopDecision { announced_at: Some(SystemTime::now()), released_at, ..stoppable_snapshot().stop.unwrap() }
 }
@@ -156,7 +156,7 @@ fn all_prestop_hooks_end_when_the_node_may_stop() {
         stops.notified().await;
         let second = tokio::spawn(call_prestop(orders));
         stops.notified().await;
-        // A release that was there before they called was for somebody else, and an announcement is none.
+        // Neither an earlier release nor an announcement ends these calls.
         for stop in [stop_released_at(Some(SystemTime::UNIX_EPOCH)), stop_released_at(None)] {
             publish.send_modify(|snapshot| Arc::make_mut(snapshot).stop = Some(stop));
             assert_eq!(probe(address, "/livez").await, "200 ok\n");
@@ -213,11 +213,11 @@ fn agent_presents_its_leaf_to_peers() {
             (&ours, "kafka-1.kafka", Err("AgentNotAuthenticated")),
             (&other, "kafka-0.kafka", Err("AgentNotAuthenticated")),
         ] {
-            let way = AgentTarget::Tls { address: address.to_string(), tls: Box::new(trusted.client(None, name)) };
-            let status = client::fetch_status(&way, tokio::time::Instant::now() + LONG_TIMEOUT).await;
+            let target = AgentTarget::Tls { address: address.to_string(), tls: Box::new(trusted.client(None, name)) };
+            let status = client::fetch_status(&target, tokio::time::Instant::now() + LONG_TIMEOUT).await;
             assert_eq!(status.map(drop).map_err(|error| error.reason().name()), want, "{name}");
         }
-        // Kubelets and people ask without TLS at the same port.
+        // The kubelet and people use the same port without TLS.
         assert!(probe(address, "/livez").await.starts_with("200 "));
     }));
 }

@@ -1,4 +1,4 @@
-//! The renewal machine, event by event: what it does next, and what it says.
+//! Tests the state machine of renewals event by event: its next action, and its result.
 
 use std::time::{Duration, SystemTime};
 
@@ -34,14 +34,14 @@ fn policy(source: LeafIssuance) -> RenewalPolicy {
     }
 }
 
-/// Made at this day, for 90 days.
+/// A leaf that is issued on this day and valid for 90 days.
 fn leaf(name: &str, issued_on_day: u64) -> LeafIdentity {
     let not_before = start_time() + days(issued_on_day);
     let validity = Validity { not_before, not_after: not_before + days(90) };
     LeafIdentity { fingerprint: Fingerprint::of(name.as_bytes()), validity }
 }
 
-/// A machine and its clock; events go in, words for actions come out.
+/// The state machine and its clock. Actions are returned as their names.
 struct RenewalTestBench {
     policy: RenewalPolicy,
     state: RenewalState,
@@ -50,7 +50,7 @@ struct RenewalTestBench {
 }
 
 impl RenewalTestBench {
-    /// After its first verification, on the day its leaf was made.
+    /// The state after the first verification, on the day on which its leaf was issued.
     fn serving(source: LeafIssuance) -> Self {
         let now = start_time();
         let state = RenewalState::new(Some(leaf("first", 0)), None);
@@ -73,13 +73,13 @@ impl RenewalTestBench {
     fn complete_tasks<const N: usize>(&mut self, answers: [TaskResult; N]) -> String {
         let mut word = String::new();
         for answer in answers {
-            let (turn, _) = self.state.running().unwrap();
-            word = self.send(RenewalEvent::TaskEnded(turn, answer));
+            let (number, _) = self.state.running().unwrap();
+            word = self.send(RenewalEvent::TaskEnded(number, answer));
         }
         word
     }
 
-    /// To the time until which it wants to wait.
+    /// Advances the clock to the end of the current wait.
     fn advance_to_wait_end(&mut self) -> String {
         let RenewalAction::Wait { until } = self.last_action else { panic!("no wait: {:?}", self.last_action) };
         self.now = until;
@@ -95,7 +95,7 @@ impl RenewalTestBench {
         self.state.last_renewal.as_ref().unwrap().result.reason().name()
     }
 
-    /// From a fetch under way to a reload of what came.
+    /// Advances from a running fetch to the reload of the fetched leaf.
     fn install(&mut self, leaf: LeafIdentity) -> String {
         let fetched = TaskResult::Fetched { leaf, content: FetchedContent::New };
         self.complete_tasks([fetched, TaskResult::Passed, TaskResult::PeersReady, TaskResult::Installed])
@@ -136,7 +136,7 @@ fn expired_or_not_yet_valid_leaf_is_renewed_at_once() {
     assert_eq!(early.send(RenewalEvent::Tick), "Fetch");
 }
 
-/// How long it waits after each of so many failures of its source in a row.
+/// The delay after each of this many consecutive failures of the source.
 fn waits_after_failures(bench: &mut RenewalTestBench, failures: usize) -> Vec<Duration> {
     let mut waits = Vec::new();
     for _ in 0..failures {
@@ -154,7 +154,7 @@ fn failed_fetch_is_retried_in_the_slot_or_by_order() {
     assert_eq!(bench.tick_on_day(60), "Fetch");
     let waits = waits_after_failures(&mut bench, 12);
     assert!(waits.iter().all(|wait| *wait <= MINUTE * 5), "{waits:?}");
-    // From one of its instants to the next.
+    // From one slot of the node to the next.
     assert!(waits[1] >= MINUTE * 4 && waits[1..].iter().all(|wait| *wait == waits[1]), "{waits:?}");
     assert_eq!(bench.complete_tasks([failed("SignerUnreachable")]), "Wait");
     assert_eq!((bench.last_reason(), bench.state.failures), ("SignerUnreachable", 13));
@@ -199,7 +199,7 @@ fn broken_leaf_is_rolled_back_and_not_installed_again() {
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
     let again = TaskResult::Fetched { leaf: leaf("second", 60), content: FetchedContent::New };
     assert_eq!(bench.complete_tasks([again.clone()]), "Wait");
-    // A person insists, or the old leaf has run out: then it is tried again.
+    // After an order, or when the old leaf has expired, the broken one is tried again.
     assert_eq!(bench.send(RenewalEvent::Ordered), "Fetch");
     assert_eq!(bench.complete_tasks([again.clone()]), "Preflight");
     assert_eq!(bench.complete_tasks([failed("HostNotCovered")]), "Wait");
@@ -240,12 +240,12 @@ fn no_rollback_to_an_expired_or_foreign_leaf() {
 fn changed_files_of_a_passive_source_are_installed_in_the_slot() {
     let mut bench = RenewalTestBench::serving(LeafIssuance::External);
     assert_eq!(bench.tick_on_day(61), "Wait");
-    let said = bench.state.last_renewal.clone().unwrap();
-    assert_eq!(said.result.reason().name(), "SourceNotRenewed");
-    assert!(matches!(&said.result, RenewalResult::Waiting(error)
+    let last = bench.state.last_renewal.clone().unwrap();
+    assert_eq!(last.result.reason().name(), "SourceNotRenewed");
+    assert!(matches!(&last.result, RenewalResult::Waiting(error)
         if error.message.ends_with("it expires at 2027-02-21T12:00:00Z")));
     assert_eq!(bench.advance_to_wait_end(), "Wait");
-    assert_eq!(bench.state.last_renewal, Some(said));
+    assert_eq!(bench.state.last_renewal, Some(last));
     let seen_at = bench.now;
     assert_eq!(bench.send(RenewalEvent::SourceChanged), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
@@ -253,7 +253,7 @@ fn changed_files_of_a_passive_source_are_installed_in_the_slot() {
     assert_eq!(bench.install(leaf("second", 61)), "Reload(Keystore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
     assert_eq!(bench.last_reason(), "LeafRenewed");
-    // An order takes what is there, be it the same.
+    // An order installs the leaf of the source even if it is the same.
     assert_eq!(bench.send(RenewalEvent::Ordered), "Fetch");
     let same = TaskResult::Fetched { leaf: leaf("second", 61), content: FetchedContent::Unchanged };
     assert_eq!(bench.complete_tasks([same, TaskResult::Passed, TaskResult::PeersReady]), "Install(Keystore)");
@@ -373,7 +373,7 @@ fn truststore_that_is_due_again_is_installed_after_the_wait() {
     assert_eq!(bench.complete_tasks([TaskResult::Installed, failed("KafkaNotRunning")]), "Wait");
     assert_eq!(bench.send(RenewalEvent::TruststoreDue), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Install(Truststore)");
-    // What is wanted is there, and not shown.
+    // The wanted anchors are installed, but not verified.
     assert_eq!(bench.complete_tasks([TaskResult::NothingToInstall]), "Reload(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
     assert!(bench.state.has_settled_leaf());
@@ -387,7 +387,7 @@ fn unneeded_truststore_change_ends_without_a_failure() {
     assert_eq!(bench.advance_to_wait_end(), "Install(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::NothingToInstall]), "Wait");
     assert_eq!((bench.last_reason(), bench.state.failures), ("LeafVerified", 0));
-    // Before a leaf the peers are asked again, and not in a loop.
+    // The peers are checked again before a leaf is installed, but only once.
     assert_eq!(bench.tick_on_day(60), "Fetch");
     let fetched = TaskResult::Fetched { leaf: leaf("second", 60), content: FetchedContent::New };
     assert_eq!(bench.complete_tasks([fetched, TaskResult::Passed, TaskResult::TruststoreFirst]), "Install(Truststore)");
@@ -402,11 +402,11 @@ fn truststore_is_rolled_back_only_to_a_verified_one() {
     assert_eq!(bench.complete_tasks([TaskResult::Installed, failed("KafkaNotRunning")]), "Wait");
     assert_eq!(bench.send(RenewalEvent::TruststoreDue), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Install(Truststore)");
-    // The one that is kept now was never seen to work.
+    // The previous truststore was never verified.
     assert_eq!(bench.complete_tasks([TaskResult::Installed, TaskResult::Reloaded, new_leaf_broken()]), "Wait");
     assert_eq!(bench.advance_to_wait_end(), "Reload(Truststore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, TaskResult::Verified]), "Wait");
-    // After a restart there is only a leaf to verify, and nothing of the truststore is put back.
+    // After a restart only the leaf is verified, and the truststore is not rolled back.
     bench.state = RenewalState::new(bench.state.installed, bench.state.last_verified);
     assert_eq!(bench.send(RenewalEvent::Tick), "Reload(Keystore)");
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, new_leaf_broken()]), "Wait");
@@ -449,7 +449,7 @@ fn order_ends_when_its_leaf_is_verified_or_broken() {
             (bench.last_reason(), &bench.state.order),
             ("NewLeafHandshakeFailed", &RenewalOrderState::Installed)
         );
-        // Of no concern to the order.
+        // This does not affect the order.
         assert_eq!(bench.send(RenewalEvent::TruststoreDue), "Install(Truststore)");
         assert_eq!(bench.complete_tasks([failed("DiskFull")]), "Wait");
         assert_eq!(bench.state.order, RenewalOrderState::Installed);
@@ -464,7 +464,7 @@ fn order_ends_when_its_leaf_is_verified_or_broken() {
     assert_eq!(bench.complete_tasks([TaskResult::Reloaded, new_leaf_broken()]), "RollBack(Keystore)");
     assert_eq!(bench.state.order, RenewalOrderState::Finished(RenewalResult::Failed(reason("NewLeafHandshakeFailed"))));
     assert_eq!(bench.complete_tasks([TaskResult::RolledBack, TaskResult::Reloaded, TaskResult::Verified]), "Wait");
-    // The attempts after it remember the leaf that was refused.
+    // Later attempts do not install the rejected leaf.
     assert_eq!(bench.advance_to_wait_end(), "Fetch");
     let again = TaskResult::Fetched { leaf: leaf("second", 0), content: FetchedContent::New };
     assert_eq!(bench.complete_tasks([again]), "Wait");
@@ -502,12 +502,12 @@ fn broken_leaf_without_rollback_is_replaced_by_a_new_one() {
     while bench.tick_on_day(60) != "Fetch" {
         bench.complete_tasks([failed("StoreBackupMissing")]);
     }
-    // What does not pass leaves the broken one to be rolled back.
+    // If the new leaf fails the preflight checks, the broken one still has to be rolled back.
     let fetched = TaskResult::Fetched { leaf: leaf("third", 60), content: FetchedContent::New };
     assert_eq!(bench.complete_tasks([fetched, failed("HostNotCovered")]), "RollBack(Keystore)");
 }
 
-/// An agent that starts, is told at once that the source has changed, and verifies what is installed nevertheless.
+/// An agent starts and finds a changed source. It verifies the installed leaf first.
 fn started_bench(day: u64, rollback: RollbackSupport, answer: TaskResult) -> (RenewalTestBench, String) {
     let now = start_time() + days(day);
     let state = RenewalState::new(Some(leaf("first", 0)), Some(leaf("first", 0)));
@@ -531,7 +531,7 @@ fn source_changed_before_start_is_fetched_after_verification() {
         assert_eq!(bench.complete_tasks([same.clone()]), "Wait");
         assert_eq!(bench.state.last_renewal, verified);
         assert_eq!((bench.state.has_settled_leaf(), bench.state.failures), (true, 0));
-        // A newer one; there is little time left to be alone.
+        // A newer leaf. There is too little time left to wait for the slot of the node.
         let (mut bench, word) = started_bench(80, rollback, TaskResult::Verified);
         assert_eq!((word.as_str(), bench.last_reason()), ("Fetch", "LeafVerified"));
         assert_eq!(bench.install(leaf("second", 80)), "Reload(Keystore)");
@@ -545,7 +545,7 @@ fn installed_leaf_is_verified_even_if_the_source_has_another() {
     let fetched = TaskResult::Fetched { leaf: leaf("second", 80), content: FetchedContent::New };
     let started = || {
         let (bench, word) = started_bench(80, RollbackSupport::Possible, failed("NewLeafHandshakeFailed"));
-        // Kafka may be down because its leaf has run out.
+        // Kafka may be down because its leaf has expired.
         assert_eq!(word, "Fetch");
         bench
     };

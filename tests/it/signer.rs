@@ -1,4 +1,4 @@
-//! `kraftlet signer`, the built program, beside an API server in memory; and the sources that ask it.
+//! Runs `kraftlet signer` with a fake API server, and fetches certificates from it.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStderr, Command, Stdio};
@@ -34,13 +34,13 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
     pools:\n- {statefulSet: kafka, roles: [broker, controller], replicas: 3}\n\
     certificates:\n  node: {source: {signer: {}}, lifetime: 2h}\n  web: {source: {podCertificate: {}}, lifetime: 1d}\n";
 
-/// A token of this name for the signer's audience that expires in 2100. The API server in memory knows it by its whole text.
+/// A token for the signer's audience that expires in 2100. The fake API server compares its whole text.
 fn token(name: &str) -> String {
     let claims = json!({"aud": ["kraftlet-signer"], "exp": 4_102_444_800_u64, "sub": name});
     format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims.to_string()))
 }
 
-/// Signers, and what they need.
+/// Signers and their API server.
 struct SignerTestBench {
     home: tempfile::TempDir,
     objects: FakeApiObjects,
@@ -59,20 +59,20 @@ impl Drop for SignerTestBench {
 
 /// The port that the kernel has given to a signer, which is in the first lines of its log.
 fn port_in(log: &mut impl BufRead) -> u16 {
-    let mut said = String::new();
-    while log.read_line(&mut said).unwrap() > 0 {
-        if let Some((_, port)) = said.split_once("listens on port ") {
+    let mut text = String::new();
+    while log.read_line(&mut text).unwrap() > 0 {
+        if let Some((_, port)) = text.split_once("listens on port ") {
             let digits = port.find(|next: char| !next.is_ascii_digit()).unwrap();
             return port[..digits].parse().unwrap();
         }
     }
-    panic!("the signer has ended: {said}")
+    panic!("the signer has ended: {text}")
 }
 
-pub(crate) fn wait_for<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
+pub(crate) fn wait_for<T>(what: &str, poll: impl Fn() -> Option<T>) -> T {
     let end = Instant::now() + LONG_TIMEOUT;
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
         assert!(Instant::now() < end, "{what} has not come");
@@ -181,7 +181,7 @@ impl SignerTestBench {
         (!status.is_null()).then_some(status)
     }
 
-    /// What the last signer has said, once it is over.
+    /// Stops the last signer and returns its log.
     fn log(mut self) -> String {
         let (mut signer, mut rest, _) = self.signers.pop().unwrap();
         signer.kill().unwrap();
@@ -193,7 +193,7 @@ impl SignerTestBench {
 }
 
 pub(crate) fn request() -> LeafSpec {
-    // What the agent works out from the same settings; the source sends none of it.
+    // The agent derives the same from the settings. The source sends none of it.
     let hosts = vec!["kafka-0.events".parse().unwrap()];
     LeafSpec::new("events-node", hosts, KeyAlgorithm::default(), Duration::from_secs(7200)).unwrap()
 }
@@ -215,7 +215,7 @@ fn pod_gets_the_leaf_of_its_settings_and_published_trust() {
     assert_eq!(bench.objects.get(BUNDLE).unwrap()["spec"]["trustBundle"], published);
     let secret = bench.objects.get(SECRET).unwrap();
     assert!(secret["metadata"]["annotations"]["kraftlet.dev/leaves-until"].is_string(), "{secret}");
-    // A source that has written nothing keeps nothing; once it has stores, it knows whom to trust.
+    // The source caches the trust anchors only when the folder of the stores exists.
     assert!(!stores.exists());
     assert_eq!(bench.source(Duration::ZERO).current_anchors(&request()).unwrap(), None);
     std::fs::create_dir(&stores).unwrap();
@@ -255,7 +255,7 @@ fn requests_that_do_not_match_are_refused() {
     let settings = |yaml: &str, want: &str| {
         refused(&|map| map["data"]["cluster.yaml"] = json!(yaml), CONFIG_MAP, want);
     };
-    // Of the pod's Events.
+    // The number of the pod's Events.
     let event = |bench: &SignerTestBench, reason: &'static str| {
         let events = "/apis/events.k8s.io/v1/namespaces/prod/events";
         wait_for(reason, || bench.objects.objects_below(events).into_iter().find(|one| one["reason"] == reason))
@@ -281,7 +281,7 @@ fn requests_that_do_not_match_are_refused() {
             settings(&SETTINGS.replace("lifetime: 2h", "keyAlgorithm: ecdsa-p384"), "[KeyAlgorithmMismatch]")
         });
         scope.spawn(|| refused(&|map| map["data"] = json!({}), CONFIG_MAP, "[SettingsMissing]"));
-        // An unknown token is an Event of the signer's Lease: it belongs to no pod that could have one.
+        // An unknown token belongs to no pod, so its Event is about the signer's Lease.
         scope.spawn(|| {
             let bench = SignerTestBench::start(&[]);
             bench.fetch().unwrap();
@@ -289,13 +289,13 @@ fn requests_that_do_not_match_are_refused() {
             let found = bench.fetch_error();
             assert!(found.contains("[TokenInvalid]"), "{found}");
             let of_signer = "/apis/events.k8s.io/v1/namespaces/system/events";
-            let told = wait_for("an Event", || bench.objects.objects_below(of_signer).into_iter().next());
-            assert_eq!((&told["reason"], &told["regarding"]["kind"]), (&json!("TokenInvalid"), &json!("Lease")));
+            let event = wait_for("an Event", || bench.objects.objects_below(of_signer).into_iter().next());
+            assert_eq!((&event["reason"], &event["regarding"]["kind"]), (&json!("TokenInvalid"), &json!("Lease")));
         });
     });
 }
 
-/// A CA that a person has made: its certificate and its key.
+/// A CA that a person has created: its certificate and its key.
 fn create_user_ca(name: &str) -> (String, String) {
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::default();
@@ -391,14 +391,14 @@ fn pod_certificate_request_stays_open_if_it_can_still_succeed() {
         (&json!("Denied"), &json!("PodNotFound"))
     );
     let events = "/apis/events.k8s.io/v1/namespaces/prod/events";
-    let told = wait_for("the word of a pod that is not there", || {
+    let event = wait_for("the Event about a missing pod", || {
         bench.objects.objects_below(events).into_iter().find(|one| one["reason"] == "PodNotFound")
     });
     assert_eq!(
-        (&told["regarding"]["kind"], &told["regarding"]["name"]),
+        (&event["regarding"]["kind"], &event["regarding"]["name"]),
         (&json!("PodCertificateRequest"), &json!("req-b"))
     );
-    // Settings that are not there yet, and then are.
+    // The settings are created after the request.
     let settings = bench.objects.get(CONFIG_MAP).unwrap();
     bench.objects.edit(CONFIG_MAP, |map| map["data"] = json!({}));
     bench.create_pod_certificate_request("req-c", "u-0");
@@ -409,7 +409,7 @@ fn pod_certificate_request_stays_open_if_it_can_still_succeed() {
     bench.objects.put(CONFIG_MAP, settings);
     let issued = wait_for("a late answer", || bench.status_of_request("req-c"));
     assert_eq!(issued["conditions"][0]["type"], "Issued");
-    // A pod that runs is not told no: its kubelet would never ask again.
+    // The request of a running pod is not denied, because the kubelet would not repeat it.
     bench.objects.edit(POD, |pod| {
         pod["status"]["containerStatuses"] = json!([{"state": {"running": {}}}]);
         pod["metadata"]["deletionTimestamp"] = json!("2026-11-23T12:00:00Z");
@@ -427,9 +427,9 @@ fn second_signer_becomes_leader_when_the_first_stops() {
     bench.objects.set_not_served("/apis/certificates.k8s.io");
     bench.fetch().unwrap();
     bench.start_signer("two", &[]);
-    // It is asked while it does not lead, and goes on asking until it does.
+    // The source retries until the second signer has become the leader.
     let (mut first, log, _) = bench.signers.remove(0);
-    // What it has still to say finds no reader.
+    // Its further output is discarded.
     drop(log);
     assert!(Command::new("kill").arg(first.id().to_string()).status().unwrap().success());
     assert!(first.wait().unwrap().success());
@@ -443,7 +443,7 @@ fn second_signer_becomes_leader_when_the_first_stops() {
 fn next_ca_is_published_before_it_signs() {
     let bench = SignerTestBench::start(&["--ca-lifetime", "1m", "--ca-renew-at-percent", "10", "--trust-first", "1m"]);
     let first = bench.fetch().unwrap();
-    // Due after six seconds; the next look takes it a stage further.
+    // The CA is due after six seconds. The next check advances it by one stage.
     let both = wait_for("a second CA in what is published", || {
         let text = bench.objects.get(TRUST)?["data"]["events.crt"].as_str()?.to_owned();
         let anchors = chain::parse_pem(text.as_bytes()).ok()?;

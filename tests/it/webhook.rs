@@ -25,7 +25,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::fake_kafka::TestCa;
 
-/// What the webhook says to a request with this body, and this length if it is another than the body's.
+/// The response to a request with this body, and with this content length if it differs from that of the body.
 async fn send_review(port: u16, body: &[u8], length: Option<usize>) -> (u16, String) {
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
     let length = length.unwrap_or(body.len());
@@ -39,7 +39,7 @@ async fn send_review(port: u16, body: &[u8], length: Option<usize>) -> (u16, Str
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }
 
-/// A review of a pod that asks for the sidecar alone, with `more` in it.
+/// A review of a pod that requests only the sidecar, with `more` in it.
 fn review(more: &Value) -> Vec<u8> {
     let annotations = json!({
         "kraftlet.dev/inject": "true", "kraftlet.dev/mode": "attach",
@@ -54,7 +54,7 @@ fn review(more: &Value) -> Vec<u8> {
     review.to_string().into_bytes()
 }
 
-/// Serves a webhook that asks `api`, until the second is dropped.
+/// Serves a webhook that uses `api`, until the second result is dropped.
 async fn start_webhook(api: ApiClient) -> (u16, watch::Sender<()>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let at = listener.local_addr().unwrap().port();
@@ -137,26 +137,26 @@ async fn settings_reads_are_shared_and_limited_to_four() {
 #[tokio::test]
 async fn oversized_review_is_rejected_before_it_is_parsed() {
     let (at, _end) = start_webhook(ApiClient::new("127.0.0.1", "1", Path::new("/nowhere"), "kraftlet-system")).await;
-    let refused = |(code, said): (u16, String), want: &str| {
-        assert_eq!((code, said.as_str()), (400, want));
+    let refused = |(code, response): (u16, String), want: &str| {
+        assert_eq!((code, response.as_str()), (400, want));
     };
-    let (code, said) = send_review(at, b"", Some(100_000_000)).await;
-    assert!(code == 413 && said.contains("want at most 3145728 bytes"), "{code} {said}");
+    let (code, response) = send_review(at, b"", Some(100_000_000)).await;
+    assert!(code == 413 && response.contains("want at most 3145728 bytes"), "{code} {response}");
     let bomb = review(&json!(vec![json!({"": 0}); 20_000]));
     assert!(bomb.len() < 200_000);
-    let (code, said) = send_review(at, &bomb, None).await;
-    assert!(code == 400 && said.ends_with("bytes in memory; want at most 12582912\n"), "{code} {said}");
-    let (code, said) = send_review(at, &b"[".repeat(1_000_000), None).await;
-    assert!(code == 400 && said.starts_with("the review would take 193000000 bytes"), "{code} {said}");
+    let (code, response) = send_review(at, &bomb, None).await;
+    assert!(code == 400 && response.ends_with("bytes in memory; want at most 12582912\n"), "{code} {response}");
+    let (code, response) = send_review(at, &b"[".repeat(1_000_000), None).await;
+    assert!(code == 400 && response.starts_with("the review would take 193000000 bytes"), "{code} {response}");
     refused(
         send_review(at, b"{}", None).await,
         "the request body is not an AdmissionReview: missing field `request` at line 1 column 2\n",
     );
-    // What is large and plain is taken, again and again: no room is lost.
+    // A large but simple review is accepted many times, so its memory is released.
     let large = review(&json!("{[,".repeat(600_000)));
     for _ in 0..20 {
-        let (code, said) = send_review(at, &large, None).await;
-        assert!(code == 200 && said.contains("\"allowed\":true"), "{code} {said}");
+        let (code, response) = send_review(at, &large, None).await;
+        assert!(code == 200 && response.contains("\"allowed\":true"), "{code} {response}");
     }
 }
 

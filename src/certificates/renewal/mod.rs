@@ -97,8 +97,8 @@ impl RenewalState {
     }
 
     fn source_changed(&mut self, policy: &RenewalPolicy, now: SystemTime) {
-        let turn_at = self.installed.map_or(now, |leaf| policy.schedule.install_at(leaf.validity, now));
-        self.source_fetch_at.get_or_insert(turn_at);
+        let install_at = self.installed.map_or(now, |leaf| policy.schedule.install_at(leaf.validity, now));
+        self.source_fetch_at.get_or_insert(install_at);
         // The wait for the previous content of the source is over.
         if !self.has_pending_leaf() {
             self.retry_at = None;
@@ -127,7 +127,7 @@ impl RenewalState {
                 self.truststore_at = again_at;
                 self.is_truststore_due |= task == RenewalTask::Install(StoreRole::Truststore);
                 if self.has_pending_leaf() {
-                    // Earlier than the truststore, which has priority. Otherwise the leaf would never have its turn.
+                    // Earlier than the truststore, which has priority. Otherwise the leaf would never be installed.
                     self.retry_at = again_at.min(now.checked_add(PEER_RETRY_DELAY));
                 }
             }

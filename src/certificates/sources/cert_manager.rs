@@ -34,7 +34,7 @@ use crate::disk::io::SymlinkHandling;
 use crate::disk::step::DiskStep;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::{ApiClient, SERVICE_ACCOUNT_DIR};
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::{chain, csr};
@@ -158,7 +158,7 @@ impl CertManagerClient {
 
     async fn post_request(&self, name: &str, csr: &str, lifetime: Duration) -> Result<(), ApiError> {
         let api = self.api()?;
-        let all = Resource::CERTIFICATE_REQUESTS.in_namespace(api.namespace())?;
+        let all = ApiResource::CERTIFICATE_REQUESTS.in_namespace(api.namespace())?;
         let Issuer { name: issuer, kind, group } = &self.issuer;
         let uid = std::env::var("POD_UID").ok().filter(|uid| !uid.is_empty());
         let owner = uid.map(|uid| json!({"apiVersion": "v1", "kind": "Pod", "name": self.pod, "uid": uid}));
@@ -188,7 +188,7 @@ impl CertManagerClient {
     ) -> Result<Result<CertificateRequestStatus, SourceError>, SourceError> {
         let unreadable = |error| api_error(format!("cannot read CertificateRequest {name}"), error);
         let api = self.api().map_err(unreadable)?;
-        let request = Resource::CERTIFICATE_REQUESTS.named(api.namespace(), name).map_err(unreadable)?;
+        let request = ApiResource::CERTIFICATE_REQUESTS.named(api.namespace(), name).map_err(unreadable)?;
         let decision = loop {
             let cause = match api.get::<CertificateRequest>(&request).await {
                 Ok(found) => match pending_cause(name, &found.status) {

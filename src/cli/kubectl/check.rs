@@ -16,7 +16,7 @@ use crate::doctor::output::DoctorView;
 use crate::inject::annotations;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::{Resource, ResourcePath};
+use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
 
@@ -76,7 +76,7 @@ async fn check(api: &ApiClient, is_before_installation: bool) -> ApiResult<Docto
     let mut report = DoctorReport::default();
     let version = for_first_request(api).get(&ResourcePath::version()).await?;
     report.add_check(installation::kubernetes_version(&version));
-    let configuration = api.find::<Value>(&Resource::MUTATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await;
+    let configuration = api.find::<Value>(&ApiResource::MUTATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await;
     if is_before_installation {
         for (group, resource) in CREATED_RESOURCES {
             report.add_check(may_create(api, group, resource).await?);
@@ -92,14 +92,14 @@ async fn check(api: &ApiClient, is_before_installation: bool) -> ApiResult<Docto
 
 async fn check_components(api: &ApiClient, mutating: &Value, report: &mut DoctorReport) -> ApiResult<()> {
     let now = api_server_time(api).await?;
-    let find = async |resource: Resource, name| api.find::<Value>(&resource.named(NAMESPACE, name)?).await;
-    let webhook = find(Resource::DEPLOYMENTS, "kraftlet-webhook").await?;
-    let signer = find(Resource::DEPLOYMENTS, "kraftlet-signer").await?;
+    let find = async |resource: ApiResource, name| api.find::<Value>(&resource.named(NAMESPACE, name)?).await;
+    let webhook = find(ApiResource::DEPLOYMENTS, "kraftlet-webhook").await?;
+    let signer = find(ApiResource::DEPLOYMENTS, "kraftlet-signer").await?;
     let has_signer = signer.is_some();
     let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
     report.add_checks(deployments.len(), deployments.iter().filter_map(installation::replicas));
     report.add_check(installation::images(&deployments));
-    let validating = api.find(&Resource::VALIDATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
+    let validating = api.find(&ApiResource::VALIDATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
     for configuration in [mutating, &validating.unwrap_or_default()] {
         report.add_check(installation::ca_bundles(configuration, now));
     }
@@ -108,32 +108,32 @@ async fn check_components(api: &ApiClient, mutating: &Value, report: &mut Doctor
         report.add_unchecked("the signer, which is not installed");
         return Ok(());
     }
-    let lease = find(Resource::LEASES, annotations::SIGNER_LEASE).await?;
+    let lease = find(ApiResource::LEASES, annotations::SIGNER_LEASE).await?;
     report.add_check(installation::signer_leader(&lease.unwrap_or_default(), now));
-    let ca = find(Resource::CONFIG_MAPS, annotations::SERVING_CA_CONFIG_MAP).await?;
+    let ca = find(ApiResource::CONFIG_MAPS, annotations::SERVING_CA_CONFIG_MAP).await?;
     report.add_check(installation::signer_ca(&ca.unwrap_or_default(), now));
     Ok(())
 }
 
 async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<Option<DoctorFinding>> {
     let review = json!({"spec": {"resourceAttributes": {"verb": "create", "group": group, "resource": resource}}});
-    let review: Value = api.create(&Resource::SELF_ACCESS_REVIEWS.all(), &review).await?;
+    let review: Value = api.create(&ApiResource::SELF_ACCESS_REVIEWS.all(), &review).await?;
     Ok(installation::permission(resource, &review))
 }
 
 /// Every user may create a SelfSubjectReview. It is not stored, but has a time of creation.
 async fn api_server_time(api: &ApiClient) -> ApiResult<SystemTime> {
-    let review: Value = api.create(&Resource::SELF_REVIEWS.all(), &json!({})).await?;
+    let review: Value = api.create(&ApiResource::SELF_REVIEWS.all(), &json!({})).await?;
     let time = review.pointer("/metadata/creationTimestamp").and_then(|time| time.as_str()?.parse::<Timestamp>().ok());
     Ok(time.map_or_else(SystemTime::now, SystemTime::from))
 }
 
-/// Sends invalid settings, which only the webhook refuses. This tests the whole way from the API server.
+/// Sends invalid settings, which only the webhook refuses. This tests the whole path from the API server.
 async fn call_webhook(api: &ApiClient) -> ApiResult<Option<DoctorFinding>> {
     let namespace = Some(api.namespace()).filter(|name| !WITHOUT_WEBHOOK.contains(name)).unwrap_or("default");
     let data = json!({annotations::SETTINGS_KEY: "apiVersion: kraftlet.dev/v1\n"});
     let config_map = json!({"metadata": {"generateName": "kraftlet-check-"}, "data": data});
     let api = api.clone().with_response_timeout(ADMISSION_TIMEOUT);
-    let response = api.create(&Resource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await;
+    let response = api.create(&ApiResource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await;
     Ok(installation::webhook(namespace, response))
 }

@@ -16,7 +16,7 @@ use crate::cluster::certificate::parse_lifetime;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::kafka::properties;
 use crate::kubernetes::error::ApiError;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::operations::client_access::{access_note, bootstrap_servers, certificate_listener};
 use crate::pki::certificate::Certificate;
 use crate::pki::io::{generate_key, random_serial};
@@ -150,7 +150,7 @@ async fn read_ca(session: &ClusterSession, named: Option<&(String, String)>) -> 
     let (namespace, name) = named.cloned().unwrap_or_else(|| (CA_NAMESPACE.to_owned(), owner.to_string()));
     let object = format!("Secret {name} in namespace {namespace}");
     let failure = |error: ApiError| CommandAccess::Change.api_failure(&format!("cannot read {object}"), &error);
-    let path = Resource::SECRETS.named(&namespace, &name).map_err(failure)?;
+    let path = ApiResource::SECRETS.named(&namespace, &name).map_err(failure)?;
     let found = session.api.find::<CaSecret>(&path).await.map_err(failure)?;
     let mut secret = found.ok_or_else(|| {
         let want = "want the CA that the signer has created for the cluster, or another one with --ca-secret";

@@ -21,7 +21,7 @@ use crate::doctor::checks::finding::NextCommand;
 use crate::doctor::output::pluralize;
 use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods::ClusterPod;
 use crate::operations::restart_order;
 use crate::operations::restart_order::ObservedPod;
@@ -224,7 +224,7 @@ impl RollingRestart<'_> {
             "deleteOptions": {"preconditions": {"uid": pod.metadata.uid}},
         });
         self.retry_until(&format!("{name} cannot stop yet"), async || {
-            let path = Resource::PODS.named(self.session.api.namespace(), name)?.subresource("eviction");
+            let path = ApiResource::PODS.named(self.session.api.namespace(), name)?.subresource("eviction");
             let pods = self.session.list_pods().await?;
             let same = pods.iter().find(|one| one.metadata.uid == pod.metadata.uid);
             if same.is_none_or(|one| one.metadata.deletion_timestamp.is_some()) {
@@ -297,7 +297,7 @@ impl RollingRestart<'_> {
         Err(RestartCheckError::Failed(CommandError::new(Exit::ActionRequired, Reason::SettingsRefused, message)))
     }
 
-    /// Asks the pod's agent, which observes the quorum, the partitions and the other agents.
+    /// Queries the pod's agent, which observes the quorum, the partitions and the other agents.
     async fn check_may_stop(&self, pod: &ClusterPod) -> Result<(), String> {
         let address = self.session.status_port(pod).address;
         let answer = client::check_safe_to_stop(&address, Instant::now() + RESPONSE_TIMEOUT).await;

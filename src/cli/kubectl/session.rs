@@ -21,7 +21,7 @@ use crate::health::snapshot::Snapshot;
 use crate::inject::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods;
 use crate::operations::pods::ClusterPod;
 use crate::program;
@@ -132,7 +132,7 @@ impl ClusterSession {
 
     /// The clusters of all namespaces, sorted by namespace and name. `--cluster` selects those with one name.
     pub async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
-        let pods = for_first_request(api).list(&Resource::PODS.all(), annotations::CLUSTER).await;
+        let pods = for_first_request(api).list(&ApiResource::PODS.all(), annotations::CLUSTER).await;
         let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
         let mut clusters = pods::by_cluster(pods);
         clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
@@ -153,7 +153,7 @@ impl ClusterSession {
     }
 
     pub async fn config_map(&self, name: &str) -> Result<BTreeMap<String, String>, ApiError> {
-        let path = Resource::CONFIG_MAPS.named(self.api.namespace(), name)?;
+        let path = ApiResource::CONFIG_MAPS.named(self.api.namespace(), name)?;
         self.api.get::<ConfigMap>(&path).await.map(|found| found.data)
     }
 
@@ -180,7 +180,7 @@ impl ClusterSession {
         let owners: BTreeMap<_, _> = owners.map(|owner| (owner.uid.as_str(), owner)).collect();
         let mut missing = Vec::new();
         for (uid, owner) in owners {
-            let path = Resource::owner_path(self.api.namespace(), owner)?;
+            let path = ApiResource::owner_path(self.api.namespace(), owner)?;
             // If the owner was deleted, no pods are expected.
             let Some(found) = self.api.find::<Json>(&path).await? else { continue };
             let is_of = |pod: &&ClusterPod| pod.metadata.controlling_owner().is_some_and(|owner| owner.uid == uid);
@@ -253,7 +253,7 @@ pub fn for_first_request(api: &ApiClient) -> ApiClient {
 }
 
 async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {
-    api.list(&Resource::PODS.in_namespace(api.namespace())?, annotations::CLUSTER).await
+    api.list(&ApiResource::PODS.in_namespace(api.namespace())?, annotations::CLUSTER).await
 }
 
 /// Waits for a signal that ends the command, and returns its name.

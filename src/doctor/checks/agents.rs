@@ -224,7 +224,7 @@ mod tests {
         let both = [with("demo-0"), with("demo-1")];
         let second = (DoctorSeverity::Warning, reason_text, "demo-1: condition");
         check(&both, &[], &[(DoctorSeverity::Warning, reason_text, "demo-0: condition"), second]);
-        let fresh = |area, pod| CheckedObject::of_pod(area, pod, "x").critical(reason.clone(), "a fresh look");
+        let fresh = |area, pod| CheckedObject::of_pod(area, pod, "x").critical(reason.clone(), "a new observation");
         check(&both, &[fresh(DoctorArea::Kafka, "demo-0")], &[second]);
     }
 

@@ -223,13 +223,13 @@ mod tests {
             for pod in pods {
                 for listener in ["A", "B"] {
                     let end = end(by, pod, listener);
-                    let seen = ListenerHandshake { presented: vec![Fingerprint::of(pod.as_bytes())], outcome: end };
+                    let observed = ListenerHandshake { presented: vec![Fingerprint::of(pod.as_bytes())], outcome: end };
                     let (by, pod, listener) = (by.to_owned(), pod.to_owned(), listener.to_owned());
                     all.push(HandshakeResult {
                         client_pod: by,
                         pod,
                         listener,
-                        observation: seen,
+                        observation: observed,
                         leaf: None,
                         installed_leaf: None,
                     });

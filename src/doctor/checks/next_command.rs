@@ -1,6 +1,6 @@
 //! The next commands that findings suggest. They are safe to run and can be pasted into a shell.
 //!
-//! Who runs the doctor in a pod has kubectl. On a machine with all nodes there is only kraftlet itself.
+//! A person needs kubectl to run the doctor in a pod. On a machine with all nodes there is only kraftlet itself.
 
 use std::fmt;
 

@@ -5,7 +5,7 @@
 //! the doctor observes until it does. Without a leader it observes for as long as an election may take, unless too
 //! few controllers run to elect one. A healthy quorum takes two observations.
 //!
-//! The doctor knows less than an agent that observes continuously. If this node cannot query a controller, that
+//! The doctor has fewer observations than an agent. If this node cannot query a controller, that
 //! controller may be the leader, and the others may follow it.
 
 use std::time::Duration;
@@ -132,7 +132,7 @@ mod tests {
         }
     }
 
-    /// The same observation for this many seconds, in the letters of [`asked`]. `L` adds a leader at the beginning.
+    /// The same observation for this many seconds, in the letters of `observed_controllers`. `L` adds a leader at the beginning.
     fn history(letters: &str, seconds: u64) -> QuorumHistory {
         let mut history = QuorumHistory::default();
         let leader = info(1, 7, 100, &[(1, 0), (2, 300), (3, 300)]);
@@ -160,7 +160,7 @@ mod tests {
     fn observation_ends_when_nothing_can_change() {
         use QuorumState as Q;
         let idle = NodeConfig { no_op_interval: None, ..node_config(1) };
-        for (state, seen, first, now, seconds, own, want) in [
+        for (state, observed, first, now, seconds, own, want) in [
             (Q::Healthy, "L", Some(7), Some(7), 0, node_config(1), false),
             (Q::Healthy, "L", Some(7), Some(8), 1, node_config(1), true),
             (Q::Degraded, "L", Some(7), Some(8), 1, node_config(1), true),
@@ -179,10 +179,10 @@ mod tests {
             (Q::Forming, "fac", None, None, 3, node_config(1), false),
             (Q::Leaderless, "fff", None, None, 10, node_config(1), true),
         ] {
-            let looked_for = Duration::from_secs(seconds);
-            let observer = observer(quorum(state, now), history(seen, seconds), own);
-            let got = is_observation_complete(&observer, first, looked_for);
-            assert_eq!(got, want, "{state} {seen} {first:?} {now:?} {seconds}");
+            let observed_for = Duration::from_secs(seconds);
+            let observer = observer(quorum(state, now), history(observed, seconds), own);
+            let got = is_observation_complete(&observer, first, observed_for);
+            assert_eq!(got, want, "{state} {observed} {first:?} {now:?} {seconds}");
         }
     }
 
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn outage_needs_certainty_that_no_leader_is_hidden() {
         use QuorumState as Q;
-        for (state, seen, severity, reason) in [
+        for (state, observed, severity, reason) in [
             (Q::Leaderless, "ffr", DoctorSeverity::Unknown, "QuorumUnknown"),
             (Q::Leaderless, "ffa", DoctorSeverity::Unknown, "QuorumUnknown"),
             (Q::Leaderless, "ffu", DoctorSeverity::Unknown, "QuorumUnknown"),
@@ -220,8 +220,8 @@ mod tests {
             (Q::Degraded, "Lfcc", DoctorSeverity::Outage, "QuorumMajorityLost"),
             (Q::Forming, "ccc", DoctorSeverity::Critical, "QuorumForming"),
         ] {
-            let found = evaluate(&observer(quorum(state, None), history(seen, 0), node_config(1))).unwrap();
-            assert_eq!((found.severity, found.reason.as_str()), (severity, reason), "{state} {seen}");
+            let found = evaluate(&observer(quorum(state, None), history(observed, 0), node_config(1))).unwrap();
+            assert_eq!((found.severity, found.reason.as_str()), (severity, reason), "{state} {observed}");
         }
     }
 
@@ -229,11 +229,7 @@ mod tests {
     fn controller_findings_follow_the_leaders_report() {
         let reasons: Vec<String> = ControllerStatus::ALL
             .iter()
-            .map(|&standing| ControllerEvaluation {
-                status: standing,
-                message: String::new(),
-                since: SystemTime::UNIX_EPOCH,
-            })
+            .map(|&status| ControllerEvaluation { status, message: String::new(), since: SystemTime::UNIX_EPOCH })
             .filter_map(|one| evaluate_controller("demo-0", &one))
             .map(|one| one.reason.to_string())
             .collect();

@@ -99,7 +99,7 @@ pub async fn check_liveness(target: &AgentTarget, deadline: Instant) -> Result<(
     fetch(target, Probe::Livez.path(), |_| Ok(()), deadline).await
 }
 
-/// Asks the read port of an agent whether its node can be stopped safely. The inner error is the reason why not.
+/// Queries at the read port of an agent whether its node can be stopped safely. The inner error is the reason why not.
 pub async fn check_safe_to_stop(
     target: &AgentTarget,
     deadline: Instant,

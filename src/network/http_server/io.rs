@@ -369,7 +369,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::network::http_server::rate_limiter::Rate;
+    use crate::network::http_server::rate_limiter::TokenBucketRate;
     use crate::pki::io::crypto_provider;
 
     #[tokio::test]
@@ -377,7 +377,7 @@ mod tests {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let tls = ServerConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions().unwrap();
         let tls = Arc::new(tls.with_no_client_auth().with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new())));
-        let handshakes = HandshakeLimiter::new([Rate { burst: 1, every: MAX_AGE }; 2]);
+        let handshakes = HandshakeLimiter::new([TokenBucketRate { burst: 1, every: MAX_AGE }; 2]);
         let encryption = PortTls::Required(watch::channel(tls).1, handshakes);
         for is_refused in [false, true] {
             let _client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
@@ -486,7 +486,7 @@ mod tests {
             let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
             std::io::Write::write_all(&mut client, sent.as_bytes()).unwrap();
             let (stream, from) = listener.accept().await.unwrap();
-            let handshakes = HandshakeLimiter::new([Rate { burst: 1, every: MAX_AGE }; 2]);
+            let handshakes = HandshakeLimiter::new([TokenBucketRate { burst: 1, every: MAX_AGE }; 2]);
             let server = Arc::new(HttpServer {
                 answer: Box::new(|_| Box::pin(std::future::pending())),
                 response_timeout: READ_TIMEOUT,

@@ -9,7 +9,7 @@ use crate::lock::lock;
 
 /// The size of a token bucket, and how fast it fills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rate {
+pub struct TokenBucketRate {
     pub burst: u32,
     /// The time until one token is added.
     pub every: Duration,
@@ -17,7 +17,7 @@ pub struct Rate {
 
 #[derive(Debug)]
 pub struct RateLimiter {
-    rate: Rate,
+    rate: TokenBucketRate,
     max_buckets: usize,
     /// The time at which each bucket will be full again. A missing bucket is full.
     full_at: BTreeMap<String, SystemTime>,
@@ -30,19 +30,23 @@ pub struct HandshakeLimiter(Mutex<[RateLimiter; 3]>);
 
 /// The limits of an agent, per source and in total. An agent calls each other agent less than twice a second, and with
 /// NAT several have the same address. In a healthy cluster of a thousand nodes, each gets 67 requests per second.
-pub const AGENT_RATES: [Rate; 2] =
-    [Rate { burst: 64, every: Duration::from_millis(100) }, Rate { burst: 256, every: Duration::from_millis(10) }];
+pub const AGENT_RATES: [TokenBucketRate; 2] = [
+    TokenBucketRate { burst: 64, every: Duration::from_millis(100) },
+    TokenBucketRate { burst: 256, every: Duration::from_millis(10) },
+];
 
 /// The limits of webhook and signer. An API server opens a connection for each concurrent review, and with NAT all pods
 /// of a machine have the same address. A handshake takes half a millisecond.
-pub const SERVICE_RATES: [Rate; 2] =
-    [Rate { burst: 1000, every: Duration::from_millis(4) }, Rate { burst: 4000, every: Duration::from_millis(1) }];
+pub const SERVICE_RATES: [TokenBucketRate; 2] = [
+    TokenBucketRate { burst: 1000, every: Duration::from_millis(4) },
+    TokenBucketRate { burst: 4000, every: Duration::from_millis(1) },
+];
 
 const MAX_SOURCES: usize = 1024;
 
 impl RateLimiter {
     /// Keeps at most `max_buckets` buckets that are not full. A new key must wait while there are that many.
-    pub fn new(rate: Rate, max_buckets: usize) -> Self {
+    pub fn new(rate: TokenBucketRate, max_buckets: usize) -> Self {
         Self { rate, max_buckets, full_at: BTreeMap::new() }
     }
 
@@ -61,7 +65,7 @@ impl RateLimiter {
 
     /// Like [`Self::acquire`], but takes no token. Returns the time at which the bucket would be full again.
     pub fn check(&self, key: &str, now: SystemTime) -> Result<SystemTime, Duration> {
-        let Rate { burst, every } = self.rate;
+        let TokenBucketRate { burst, every } = self.rate;
         let later = |by: Duration| now.checked_add(by).unwrap_or(now);
         let fill_time = every.saturating_mul(burst);
         // If the clock was set back, a client must not be locked out for longer than a bucket takes to fill.
@@ -75,10 +79,10 @@ impl RateLimiter {
 }
 
 impl HandshakeLimiter {
-    pub fn new([per_source, in_total]: [Rate; 2]) -> Self {
+    pub fn new([per_source, in_total]: [TokenBucketRate; 2]) -> Self {
         // The handshakes of each source that do not count towards the total. Otherwise a few sources together could use
         // up the total, and the kubelet and the API server would be refused too. A hundred sources add one fifth.
-        let reserved = Rate { burst: in_total.burst / 32, every: in_total.every.saturating_mul(500) };
+        let reserved = TokenBucketRate { burst: in_total.burst / 32, every: in_total.every.saturating_mul(500) };
         let [per_source, reserved] = [per_source, reserved].map(|rate| RateLimiter::new(rate, MAX_SOURCES));
         Self(Mutex::new([per_source, reserved, RateLimiter::new(in_total, 1)]))
     }
@@ -101,7 +105,7 @@ mod tests {
 
     #[test]
     fn each_key_has_a_burst_and_then_a_rate() {
-        let mut limit = RateLimiter::new(Rate { burst: 3, every: 10 * SECOND }, 8);
+        let mut limit = RateLimiter::new(TokenBucketRate { burst: 3, every: 10 * SECOND }, 8);
         let now = testing::now();
         let results: Vec<_> = (0..4).map(|_| limit.acquire("a", now)).collect();
         assert_eq!(results, [Ok(()), Ok(()), Ok(()), Err(10 * SECOND)]);
@@ -118,7 +122,7 @@ mod tests {
 
     #[test]
     fn table_is_bounded_and_drops_full_buckets() {
-        let mut limit = RateLimiter::new(Rate { burst: 2, every: SECOND }, 3);
+        let mut limit = RateLimiter::new(TokenBucketRate { burst: 2, every: SECOND }, 3);
         let now = testing::now();
         for key in ["a", "b", "c"] {
             limit.acquire(key, now).unwrap();

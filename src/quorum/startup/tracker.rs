@@ -76,10 +76,10 @@ impl OwnListenerObservation {
 
 impl StartupTracker {
     /// Adds an observation of all log directories, and the last one of the listener.
-    pub fn record(&mut self, log_dirs: Vec<LogDir>, heard: Option<OwnListenerObservation>, now: SystemTime) {
-        self.listener = heard;
+    pub fn record(&mut self, log_dirs: Vec<LogDir>, response: Option<OwnListenerObservation>, now: SystemTime) {
+        self.listener = response;
         let was_observed = |listener, since: Option<SystemTime>| {
-            since.zip(heard).is_some_and(|(since, heard)| heard.state == listener && heard.at > since)
+            since.zip(response).is_some_and(|(since, response)| response.state == listener && response.at > since)
         };
         let has_closed = was_observed(ListenerState::Closed, self.applied_at);
         let has_responded = was_observed(ListenerState::HasMetadata, self.observed_at);
@@ -103,8 +103,8 @@ impl StartupTracker {
         let clean = log_dirs.iter().enumerate().filter(|(_, one)| one.stopped_cleanly);
         self.stopped_cleanly.extend(clean.map(|(index, _)| index));
         self.log_dirs = log_dirs;
-        let applied = heard.filter(|_| was_observed(ListenerState::HasMetadata, self.begun_at));
-        self.applied_at = self.applied_at.or(applied.map(|heard| heard.at));
+        let applied = response.filter(|_| was_observed(ListenerState::HasMetadata, self.begun_at));
+        self.applied_at = self.applied_at.or(applied.map(|response| response.at));
     }
 
     fn begin(&mut self, at: SystemTime) {
@@ -114,7 +114,7 @@ impl StartupTracker {
 
     /// The recovery that may be in progress, whose progress can be measured. It is over once the listener is open.
     pub fn ongoing_recovery(&self) -> Option<OngoingRecovery> {
-        let is_closed = self.listener.is_some_and(|heard| heard.state == ListenerState::Closed);
+        let is_closed = self.listener.is_some_and(|response| response.state == ListenerState::Closed);
         if !is_closed || self.applied_at.is_some() || self.lock == LogDirLock::Free {
             return None;
         }
@@ -151,7 +151,7 @@ mod tests {
     /// m has metadata, `-` not observed.
     fn after(observations: &str) -> StartupTracker {
         let mut start = StartupTracker::default();
-        let mut heard = None;
+        let mut response = None;
         for (second, observation) in (1..).zip(observations.split(' ')) {
             let mut letters = observation.chars();
             let (directory, port) = (letters.next().unwrap(), letters.next().unwrap());
@@ -161,14 +161,14 @@ mod tests {
                 'm' => Some(ListenerState::HasMetadata),
                 _ => None,
             };
-            heard = listener.map(|listener| OwnListenerObservation { at: at(second), state: listener }).or(heard);
+            response = listener.map(|listener| OwnListenerObservation { at: at(second), state: listener }).or(response);
             let lock = match directory {
                 'L' => LogDirLock::Held,
                 'u' => LogDirLock::Unknown,
                 _ => LogDirLock::Free,
             };
             let log_dir = LogDir { is_formatted: directory != 'n', lock, stopped_cleanly: directory == 'F' };
-            start.record(vec![log_dir], heard, at(second));
+            start.record(vec![log_dir], response, at(second));
             if let Some(recovering) = start.ongoing_recovery().filter(|one| !one.log_dirs.is_empty()) {
                 start.record_recovery(recovering.since, LogRecovery { recovered_partitions: 1, all_partitions: 3 });
             }
@@ -227,8 +227,8 @@ mod tests {
     fn possible_restart_begins_a_new_start() {
         let mut start = after("L- Lm");
         let held = vec![LogDir { is_formatted: true, lock: LogDirLock::Held, stopped_cleanly: false }];
-        let heard = Some(OwnListenerObservation { at: at(9), state: ListenerState::Closed });
-        start.record(held, heard, at(9));
+        let response = Some(OwnListenerObservation { at: at(9), state: ListenerState::Closed });
+        start.record(held, response, at(9));
         assert!(!start.progress().unwrap().metadata_applied);
         assert_eq!(start.ongoing_recovery().unwrap().since, at(2));
     }

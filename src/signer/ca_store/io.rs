@@ -19,7 +19,7 @@ use crate::health::pod_events::EventType;
 use crate::inject::annotations;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::{Resource, ResourcePath};
+use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::lock::lock;
 use crate::pki::hostname::Host;
 use crate::pki::io::{generate_key, random_serial};
@@ -172,7 +172,7 @@ impl CaStore {
 
     async fn list_ca_secrets(&self) -> Result<Vec<SecretKeys>, SignerRefusal> {
         let labels = format!("{}={}", ca_secret::COMPONENT, ca_secret::COMPONENT_CA);
-        let path = Resource::SECRETS.in_namespace(&self.namespace).map_err(SignerRefusal::api_error(CA_SECRET))?;
+        let path = ApiResource::SECRETS.in_namespace(&self.namespace).map_err(SignerRefusal::api_error(CA_SECRET))?;
         self.api.list(&path, &labels).await.map_err(SignerRefusal::api_error("the Secrets with the CAs"))
     }
 
@@ -294,7 +294,7 @@ impl CaStore {
     }
 
     fn secret_path(&self, name: &str) -> Result<ResourcePath, SignerRefusal> {
-        Resource::SECRETS.named(&self.namespace, name).map_err(SignerRefusal::api_error(CA_SECRET))
+        ApiResource::SECRETS.named(&self.namespace, name).map_err(SignerRefusal::api_error(CA_SECRET))
     }
 
     pub fn policy(&self, issuer: &IssuingCa) -> ClusterSigningPolicy {
@@ -324,7 +324,7 @@ impl CaStore {
         let labels = json!({"app.kubernetes.io/managed-by": "kraftlet-signer"});
         let metadata = json!({"namespace": namespace, "name": name, "labels": labels});
         let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
-        self.patch_or_create(&Resource::CONFIG_MAPS.named(namespace, name)?, "data", &config_map).await
+        self.patch_or_create(&ApiResource::CONFIG_MAPS.named(namespace, name)?, "data", &config_map).await
     }
 
     async fn publish_trust_bundle(&self, name: &str, pem: &str) -> ApiResult<()> {
@@ -336,7 +336,7 @@ impl CaStore {
             "metadata": {"name": name},
             "spec": {"signerName": self.signer_name, "trustBundle": pem},
         });
-        match self.patch_or_create(&Resource::CLUSTER_TRUST_BUNDLES.cluster_scoped(name)?, "spec", &bundle).await {
+        match self.patch_or_create(&ApiResource::CLUSTER_TRUST_BUNDLES.cluster_scoped(name)?, "spec", &bundle).await {
             // The API server is older than 1.37, or its ClusterTrustBundles are disabled.
             Err(error) if error.is_not_found() => {
                 if lock(&self.no_bundles_at).replace(Instant::now()).is_none() {

@@ -13,7 +13,7 @@ use crate::inject::annotations::SIGNER_LEASE;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::object_meta::ObjectMeta;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::kubernetes::response::io::with_timeout;
 use crate::program::log::LoggedReasons;
 use crate::reason::Reason;
@@ -73,8 +73,8 @@ impl LeaseCandidate {
         let mut logged = LoggedReasons::default();
         loop {
             let started_at = Instant::now();
-            let turn = with_timeout(ATTEMPT_TIMEOUT, self.try_to_lead()).await;
-            match turn.inspect(|_| logged.clear()) {
+            let attempt = with_timeout(ATTEMPT_TIMEOUT, self.try_to_lead()).await;
+            match attempt.inspect(|_| logged.clear()) {
                 Ok(true) => {
                     if !self.leads_until.borrow().is_some_and(|until| started_at < until) {
                         tracing::info!(reason = Reason::LeadershipAcquired.name(), "this replica is the leader");
@@ -92,7 +92,7 @@ impl LeaseCandidate {
     /// Releases the Lease, so that another replica can take over at once.
     pub async fn release(&mut self) {
         self.stop_leading("it is stopping");
-        let Ok(place) = Resource::LEASES.named(self.api.namespace(), SIGNER_LEASE) else { return };
+        let Ok(place) = ApiResource::LEASES.named(self.api.namespace(), SIGNER_LEASE) else { return };
         let Ok(found) = self.api.get::<Lease>(&place).await else { return };
         if let Some(spec) = self.election.released_spec(&found.spec) {
             let _ = self.api.replace::<Lease>(&place, &Lease { spec, ..found }).await;
@@ -108,7 +108,7 @@ impl LeaseCandidate {
     /// Reads the Lease and writes it if this replica may lead. Returns whether it is the leader.
     async fn try_to_lead(&mut self) -> ApiResult<bool> {
         let namespace = self.api.namespace();
-        let place = Resource::LEASES.named(namespace, SIGNER_LEASE)?;
+        let place = ApiResource::LEASES.named(namespace, SIGNER_LEASE)?;
         let found: Option<Lease> = self.api.find(&place).await?;
         let exists = found.is_some();
         let Lease { metadata, spec } = found.unwrap_or_default();

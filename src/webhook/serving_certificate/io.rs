@@ -15,7 +15,7 @@ use crate::disk::io::SymlinkHandling;
 use crate::error_chain::error_chain;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::Resource;
+use crate::kubernetes::resource::ApiResource;
 use crate::pki::certificate::Certificate;
 use crate::pki::chain;
 use crate::pki::hostname::Host;
@@ -68,7 +68,7 @@ impl WebhookCertificate {
     /// Adds the CA to the webhook configurations called `name`, so that the API server trusts the certificate.
     pub async fn publish_ca(&self, api: &ApiClient, name: &str) -> Result<(), ApiError> {
         let Some(ca) = &self.ca else { return Ok(()) };
-        for resource in [Resource::MUTATING_WEBHOOKS, Resource::VALIDATING_WEBHOOKS] {
+        for resource in [ApiResource::MUTATING_WEBHOOKS, ApiResource::VALIDATING_WEBHOOKS] {
             let path = resource.cluster_scoped(name)?;
             for tries in 1.. {
                 let mut configuration: Value = api.get(&path).await?;

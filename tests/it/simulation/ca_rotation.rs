@@ -1,8 +1,10 @@
-//! Changes of CA in small quorums, in which anything may happen between any two steps.
+//! CA rotations in small quorums, with random faults between any two steps.
 //!
-//! Each node has its stores on the disk, its channels, and an agent that looks at its peers, decides, writes and reloads,
-//! one step at a time. Between the steps of one agent come steps of the others, crashes, lost and old answers, restarts of
-//! Kafka, and the CA change itself, which reaches each node's source at another time.
+//! Each node has its stores on the disk, its channels, and an agent that observes its peers, decides, writes and
+//! reloads,
+//! one step at a time. Between two steps of an agent, there may be steps of the others, crashes, lost and old
+//! responses,
+//! restarts of Kafka, and the change of the CA, which reaches the source of each node at another time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -42,20 +44,20 @@ enum SimulatedKafka {
     Down,
 }
 
-/// What an agent does next, in memory.
+/// The next step of an agent. It is lost in a crash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum AgentStep {
-    /// After a start, and after each write: Kafka has to take what is on the disk.
+    /// After a start, and after each write: Kafka has to reload the stores.
     Reload,
     Observe,
-    /// With what it saw, which may be old by now.
+    /// With an observation of the peers, which may be outdated.
     Decide(Vec<CaRotationPeer>),
 }
 
 #[derive(Debug, Clone)]
 struct RotatingNode {
     disk: SimulatedStores,
-    /// The leaf it could go back to, while the one on the disk is not verified.
+    /// The leaf for a rollback, while the one on the disk is not verified.
     rollback_leaf: Option<SimulatedCa>,
     listeners: SimulatedStores,
     raft_client: SimulatedStores,
@@ -66,7 +68,7 @@ struct RotatingNode {
     last_decision: Option<CaRotationStep>,
 }
 
-/// For the story of a failure.
+/// Printed if the test fails.
 #[derive(Debug)]
 enum RotationEvent {
     Decided(CaRotationStep),
@@ -133,7 +135,7 @@ impl RotatingNode {
         }
     }
 
-    /// The anchors this node knows of under which a leaf verifies.
+    /// The anchors of this node with which a leaf verifies.
     fn issuers(&self, leaf: SimulatedCa) -> AnchorFingerprints {
         let known = self.disk.trust.iter().copied().chain([self.source]);
         known.filter(|anchor| anchor.signs_for(leaf)).map(SimulatedCa::fingerprint).collect()
@@ -164,14 +166,14 @@ impl RotationSimulation {
         usize::try_from(self.random.between(0, self.nodes.len() as u64)).unwrap()
     }
 
-    /// Every handshake between two nodes that are up is good, in both directions.
+    /// Checks that the handshake between any two running nodes succeeds, in both directions.
     fn check_handshakes(&self) {
         for (a, client) in self.nodes.iter().enumerate() {
             for (b, server) in self.nodes.iter().enumerate() {
                 if a == b || client.kafka == SimulatedKafka::Down || server.kafka == SimulatedKafka::Down {
                     continue;
                 }
-                // The engine reads the files again at each handshake, if it has not before.
+                // The engine loads changed files at each handshake.
                 let engine = self.reload == ReloadSetting::Engine;
                 let ours = if engine { &client.disk } else { &client.raft_client };
                 let theirs = if engine { &server.disk } else { &server.listeners };
@@ -203,7 +205,7 @@ impl RotationSimulation {
         self.check_handshakes();
     }
 
-    /// Kafka takes what is on the disk, as far as it does so without a restart, and the agent verifies it.
+    /// Kafka reloads the stores of the channels that need no restart, and the agent verifies them.
     fn load_stores(&mut self, node: usize) {
         let broken = self.random.happens_per_mille(100);
         let one = &mut self.nodes[node];
@@ -216,7 +218,7 @@ impl RotationSimulation {
                 one.raft_client = one.disk.clone();
             }
         } else if let Some(before) = one.rollback_leaf.take_if(|_| broken) {
-            // The new leaf is seen broken. It goes back, and Kafka takes that in the next step.
+            // The new leaf is broken. It is rolled back, and Kafka reloads in the next step.
             one.disk.leaf = before;
             self.log.push((node, RotationEvent::RolledBack));
         } else {
@@ -281,7 +283,7 @@ impl RotationSimulation {
         }
     }
 
-    /// The agent is killed; it starts with the disk alone.
+    /// The agent is killed and restarts. Only the disk is kept.
     fn kill_agent(&mut self, node: usize) {
         let one = &mut self.nodes[node];
         one.agent = None;
@@ -296,7 +298,7 @@ impl RotationSimulation {
         }
     }
 
-    /// Kafka stops, or starts with what is on the disk.
+    /// Kafka stops, or starts with the stores on the disk.
     fn toggle_kafka(&mut self, node: usize) {
         let one = &mut self.nodes[node];
         match one.kafka {
@@ -314,7 +316,7 @@ impl RotationSimulation {
         self.check_handshakes();
     }
 
-    /// A person restarts the Kafkas that a wait for a restart names.
+    /// A person restarts the nodes that a condition names.
     fn restart_named(&mut self) {
         let named: BTreeSet<String> = self
             .nodes
@@ -336,7 +338,7 @@ impl RotationSimulation {
         }
     }
 
-    /// Anything at all.
+    /// A random step or fault.
     fn random_step(&mut self, target: SimulatedCa) {
         let node = self.random_node();
         match self.random.between(0, 100) {
@@ -348,7 +350,7 @@ impl RotationSimulation {
         }
     }
 
-    /// Everybody is up and undisturbed, but for the answers that get lost.
+    /// All nodes run, and the only faults are lost responses.
     fn run_to_end(&mut self, target: SimulatedCa) {
         for node in 0..self.nodes.len() {
             self.nodes[node].source = target;
@@ -373,7 +375,7 @@ fn end_of_time() -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(1 << 40)
 }
 
-/// All modes and sizes, some times for each seed.
+/// All modes and sizes, several times for each seed.
 fn simulate(scenario: impl Fn(&mut RotationSimulation)) {
     for seed in seeds() {
         for round in 0..if is_full_size() { 150 } else { 20 } {

@@ -1,7 +1,7 @@
 //! Ten years of a fleet, node by node.
 //!
-//! Nodes share nothing but the calendar, so each is played by itself from its first leaf to the last year, and what it
-//! did is counted by the minute. The world around it fails at random: source, preflight, Kafka, the agent, the clock.
+//! Nodes share only the time, so each is simulated alone from its first leaf to the last year, and its renewals are
+//! counted by the minute. Source, preflight checks, Kafka, the agent and the clock fail at random.
 
 use std::time::{Duration, SystemTime};
 
@@ -24,14 +24,14 @@ const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const YEAR: u64 = 365 * DAY;
-/// 2026-11-23 12:00:00 UTC, in milliseconds. All times here are true times, after this.
+/// 2026-11-23 12:00:00 UTC, in milliseconds. All times here are true times, counted from this one.
 const BEGIN: u64 = 1_795_435_200 * SECOND;
 
-/// What goes wrong around a node.
+/// The faults that a node has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SimulatedFaults {
     None,
-    /// The source works half the time, and one thing or another fails now and then.
+    /// The source works half of the time, and other tasks fail occasionally.
     Random,
 }
 
@@ -43,14 +43,14 @@ struct FleetPlan {
     cluster_size: u64,
     duration: u64,
     lifetime: u64,
-    /// The longest time for which a source is away in a bad world, one half of all time in all. Above a quarter of a life it cannot be helped.
+    /// With faults, the source is down half of the time, at most for this long. A quarter of a lifetime is the limit.
     max_source_outage: u64,
-    /// From when to when the source of a good world is away, for all nodes alike.
+    /// The start and the end of one outage of the source, for all nodes. It applies without other faults.
     outage: (u64, u64),
     faults: SimulatedFaults,
 }
 
-/// Clusters of three controllers and four brokers, with leaves of a day, in a bad world.
+/// Clusters of three controllers and four brokers, with leaves of a day, and with faults.
 const DEFAULT_FLEET: FleetPlan = FleetPlan {
     seed: 1,
     nodes: 9_996,
@@ -62,7 +62,7 @@ const DEFAULT_FLEET: FleetPlan = FleetPlan {
     faults: SimulatedFaults::Random,
 };
 
-/// What a fleet did.
+/// The renewals of a fleet.
 #[derive(Debug, Default)]
 struct FleetCounts {
     renewals: u64,
@@ -70,7 +70,7 @@ struct FleetCounts {
     by_minute: Vec<u32>,
 }
 
-/// One node and the world around it.
+/// One node and its environment.
 struct SimulatedNode<'a> {
     plan: &'a FleetPlan,
     policy: RenewalPolicy,
@@ -78,18 +78,18 @@ struct SimulatedNode<'a> {
     state: RenewalState,
     /// True time.
     now: u64,
-    /// When faults stop, a little before the end.
+    /// When faults stop, shortly before the end.
     faults_end_at: u64,
-    /// How far the node's clock is off, and until when.
+    /// The error of the node's clock, and until when it lasts.
     clock_offset: i64,
     clock_changes_at: u64,
     source_seed: u64,
     source_works_until: u64,
     fetched: Option<LeafIdentity>,
-    /// The leaf on the disk. The state does not know it yet if the agent was killed just after it changed.
+    /// The leaf on the disk. It differs from the state if the agent was killed just after the installation.
     on_disk: Option<LeafIdentity>,
     issued_count: u64,
-    /// By its own clock: when turns began because a leaf was due.
+    /// When renewals began because a leaf was due, by the clock of the node.
     renewals_started_at: Vec<u64>,
     /// When a leaf was fetched after failures.
     retries_at: Vec<u64>,
@@ -132,7 +132,7 @@ impl<'a> SimulatedNode<'a> {
         if plan.faults == SimulatedFaults::Random {
             node.clock_changes_at = node.random.between(0, YEAR);
             node.source_seed = node.random.next() >> 1;
-            // Not for all at once: a source that comes back to all of a fleet has many guests.
+            // The nodes of a fleet must not all retry at once after an outage.
             node.faults_end_at = plan.duration - node.random.between(plan.lifetime, 2 * plan.lifetime);
         }
         node
@@ -147,7 +147,7 @@ impl<'a> SimulatedNode<'a> {
         SystemTime::UNIX_EPOCH + Duration::from_millis(at)
     }
 
-    /// A leaf as a CA with a good clock makes it.
+    /// A leaf from a CA with a correct clock.
     fn issue(&mut self) -> LeafIdentity {
         self.issued_count += 1;
         let at = |ms: u64| SystemTime::UNIX_EPOCH + Duration::from_secs((BEGIN + ms) / SECOND);
@@ -171,12 +171,12 @@ impl<'a> SimulatedNode<'a> {
             self.state = state;
             event = match action {
                 RenewalAction::Wait { until } => self.wait(until),
-                RenewalAction::Run { number: turn, task: work, .. } => {
+                RenewalAction::Run { number, task: work, .. } => {
                     if work == RenewalTask::Fetch && was_calm {
                         self.record_start();
                     }
                     match self.execute(work) {
-                        Some(answer) => RenewalEvent::TaskEnded(turn, answer),
+                        Some(answer) => RenewalEvent::TaskEnded(number, answer),
                         None => RenewalEvent::Tick,
                     }
                 }
@@ -188,7 +188,7 @@ impl<'a> SimulatedNode<'a> {
         }
     }
 
-    /// Notes a turn that begins by the calendar, and not because a clock has jumped.
+    /// Records a renewal that begins on schedule, and not because a clock has jumped.
     fn record_start(&mut self) {
         let Some(leaf) = self.state.installed else { return };
         let due_at = self.policy.schedule.due_at(leaf.validity);
@@ -198,7 +198,7 @@ impl<'a> SimulatedNode<'a> {
         }
     }
 
-    /// The agent is killed and started: all that stays are the files.
+    /// The agent is killed and restarts. Only the files are kept.
     fn restart(&mut self) {
         self.fetched = None;
         self.state = RenewalState::new(self.on_disk, self.state.last_verified);
@@ -209,7 +209,7 @@ impl<'a> SimulatedNode<'a> {
         let until = until.saturating_add_signed(-self.clock_offset).saturating_sub(BEGIN);
         assert!(self.now <= until, "a wait that is over before it begins");
         if !self.has_faults() {
-            // Clocks are right again, and stay so.
+            // From now on, clocks are correct.
             self.clock_changes_at = if self.clock_offset == 0 { u64::MAX } else { self.now };
         }
         if until < self.clock_changes_at {
@@ -222,7 +222,7 @@ impl<'a> SimulatedNode<'a> {
         RenewalEvent::Tick
     }
 
-    /// The node's clock jumps off, mostly by minutes and seldom by years, or is set right.
+    /// The node's clock jumps, mostly by minutes and rarely by years, or is corrected.
     fn change_clock(&mut self) {
         let lasts = if self.clock_offset != 0 {
             self.clock_offset = 0;
@@ -239,7 +239,7 @@ impl<'a> SimulatedNode<'a> {
         self.clock_changes_at = self.now + lasts;
     }
 
-    /// Half of each span of time, at any place in it.
+    /// The source is down for half of each period, from a random time on.
     fn source_works(&self) -> bool {
         let span = self.plan.max_source_outage;
         let now = self.now + self.source_seed % span;
@@ -252,7 +252,7 @@ impl<'a> SimulatedNode<'a> {
             || !(away_from..away_from + span / 2).contains(&(now % span))
     }
 
-    /// What becomes of this work; `None` when nobody ever says.
+    /// The result of the task; `None` if it never ends.
     fn execute(&mut self, work: RenewalTask) -> Option<TaskResult> {
         let bad = self.has_faults();
         self.now += self.random.between(1, 200);
@@ -302,7 +302,7 @@ impl<'a> SimulatedNode<'a> {
             RenewalTask::RollBack(StoreRole::Truststore) => Some(TaskResult::RolledBack),
             RenewalTask::RollBack(StoreRole::Keystore) => {
                 self.on_disk = self.state.last_verified;
-                // A leaf that Kafka cannot serve and then no other in time: nothing can help against that.
+                // Kafka cannot serve a leaf, and no other one arrives in time. No agent can prevent that.
                 self.source_works_until = self.now + HOUR;
                 Some(TaskResult::RolledBack)
             }
@@ -345,7 +345,7 @@ impl FleetCounts {
     }
 }
 
-/// Plays the clusters of a fleet, on two threads, and checks each node at its end.
+/// Simulates the clusters of a fleet on two threads, and checks each node at its end.
 fn simulate(plan: &FleetPlan) -> FleetCounts {
     let clusters = plan.nodes / plan.cluster_size;
     let part = |first: u64| {
@@ -422,7 +422,7 @@ fn voters_renew_one_by_one_after_a_source_outage() {
     for seed in seeds() {
         let mut waited = 0;
         for cluster in 0..300 {
-            // Away for so long that most voters are due meanwhile, and not so long that a leaf comes near its end.
+            // The outage is long enough for most voters to become due, but no leaf comes close to its expiry.
             let from = SeededRandom::new(seed, cluster).between(4 * HOUR, 8 * HOUR);
             let plan = FleetPlan {
                 seed,

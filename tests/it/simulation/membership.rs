@@ -29,7 +29,7 @@ struct LogRecord {
     voters: VoterDisks,
 }
 
-/// What a leader knows of another replica. Times are of its clock.
+/// The state of another replica at the leader. Times are from the leader's clock.
 #[derive(Default)]
 struct FollowerRow {
     log_end: usize,
@@ -82,7 +82,7 @@ struct QuorumSimulation {
     settings: Vec<WantedController>,
     committed: Vec<LogRecord>,
     epoch: u32,
-    /// Requests on their way to a node, with the time of their arrival.
+    /// Requests in transit to a node, with the time of their arrival.
     requests: Vec<(u64, usize, VoterChange)>,
     changes: u64,
     log: String,
@@ -307,7 +307,7 @@ impl QuorumSimulation {
         })
     }
 
-    /// The agent beside a node asks its own controller, and may send a change to it.
+    /// The agent queries its own controller, and may send a change to it.
     fn step_agent(&mut self, index: usize) -> VoterPlan {
         let info = self.describe_quorum(index);
         let now = self.start + Duration::from_millis(self.now);
@@ -464,7 +464,7 @@ impl QuorumSimulation {
         }
     }
 
-    /// All faults are over. The controllers that are not wanted are stopped, unless a vote of them may be needed.
+    /// All faults are over. The controllers that are not wanted are stopped, unless their vote may be needed.
     fn run_to_end(&mut self) {
         self.note("the faults end");
         let settings = self.settings.clone();

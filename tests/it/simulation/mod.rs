@@ -1,8 +1,10 @@
-//! Years of renewals, changes of CA and changes of voters, played against the machines without clock, disk or network.
+//! Simulates years of renewals, CA rotations and changes of voters, without clock, disk or network.
 //!
-//! Seeds are fixed and printed; `KRAFTLET_SEED=<number>` adds one. `KRAFTLET_SIMULATION=full` plays all seeds, and every fleet
-//! at its full size, which is for an optimised build: `KRAFTLET_SIMULATION=full cargo test --release --test it simulation`.
-//! The whole matrix of `e2e/test.sh --all` does it.
+//! Seeds are fixed and printed; `KRAFTLET_SEED=<number>` adds one. `KRAFTLET_SIMULATION=full` runs all seeds and every
+//! fleet
+//! at its full size. That needs an optimised build: `KRAFTLET_SIMULATION=full cargo test --release --test it
+//! simulation`.
+//! `e2e/test.sh --all` runs it.
 
 mod fleet;
 mod ca_rotation;
@@ -38,7 +40,7 @@ impl SeededRandom {
     }
 }
 
-/// The seeds to play, each printed, so that a failure can be played again.
+/// The seeds to run. Each is printed, so that a failure can be repeated.
 pub(crate) fn seeds() -> Vec<u64> {
     let own = std::env::var("KRAFTLET_SEED").ok().map(|seed| seed.parse().expect("KRAFTLET_SEED is a number"));
     let fixed: &[u64] = if is_full_size() { &[4_400, 1, 20_025] } else { &[4_400] };
@@ -47,7 +49,7 @@ pub(crate) fn seeds() -> Vec<u64> {
     seeds
 }
 
-/// Whether the whole size was asked for.
+/// Whether `KRAFTLET_SIMULATION` is `full`.
 pub(crate) fn is_full_size() -> bool {
     std::env::var("KRAFTLET_SIMULATION").is_ok_and(|size| size == "full")
 }

@@ -1,4 +1,4 @@
-//! A format that is killed anywhere ends, when run again, as one that was not; and a second run does nothing.
+//! After a format was killed at any step, the next run gives the complete result. A further run changes nothing.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -17,7 +17,7 @@ use crate::storage::{
     write_file_with_mode,
 };
 
-/// Every layout, role and kind of quorum, with the metadata log in a log directory and apart.
+/// Every layout, role and kind of quorum, with the metadata log in a log directory and in its own.
 fn all_layouts() -> Vec<(&'static str, ProcessRoles, Option<InitialVoters>, bool)> {
     let mut kinds = vec![];
     for version in ["3.7.2", "3.9.2", "4.3.1", "4.4.0"] {
@@ -43,7 +43,7 @@ fn wanted_for_layout(
     wanted.roles = *roles;
     wanted.initial_voters = initial_voters.clone();
     if *is_apart {
-        // Sorts after the others, so it is first for its role and not for its name.
+        // It sorts after the others, so only its role can make it the first.
         wanted.metadata_log_dir = root.join("volume/metadata");
     }
     wanted
@@ -81,7 +81,7 @@ fn killed_format_is_completed_by_the_next_run() {
     }
 }
 
-/// The temporary file as a kill leaves it: some of the bytes, and the mode it was made with or the last one.
+/// The temporary file after a kill: some of the bytes, with its first or its final mode.
 fn write_partial_file(step: &DiskStep, length: usize) {
     if let DiskStep::ReplaceFile { path, temporary_name, content, mode } = step {
         let half = &content.bytes()[..length.min(content.bytes().len())];
@@ -102,7 +102,7 @@ fn partial_format_of_kafkas_tool_is_completed() {
     write_file_with_mode(root.path().join("data-1/meta.properties.tmp"), b"#\n#", 0o644);
     let plan = format_disk(&wanted);
     assert!(plan.directories.iter().all(|directory| matches!(directory.outcome, LogDirOutcome::Formatted { .. })));
-    // Kafka removes this one at its start; we never delete.
+    // Kafka removes this file at its start; kraftlet deletes nothing.
     assert!(partition.join("00000000000000000000-0000000000-123456789.checkpoint.part").exists());
     assert!(make_plan(&wanted, &[], &mut TestDirectoryIds(9)).unwrap().steps.is_empty());
 }
@@ -113,7 +113,7 @@ fn added_log_dir_is_formatted_and_others_are_unchanged() {
     let mut wanted = wanted(root.path(), "4.3.1");
     format_disk(&wanted);
     write_file_with_mode(root.path().join("data-0/orders-0/00000000000000000000.log"), b"x", 0o644);
-    // Before its first start, partitions beside an empty metadata log would say that the log was lost.
+    // Before the first start, partitions beside an empty metadata log would mean that the log was lost.
     write_file_with_mode(root.path().join("data-0/__cluster_metadata-0/00000000000000000000.log"), b"x", 0o644);
     write_file_with_mode(root.path().join("data-0/__cluster_metadata-0/quorum-state"), b"{}", 0o644);
     let before = tree(root.path());

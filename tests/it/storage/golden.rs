@@ -1,4 +1,4 @@
-//! The same files with the same modes and meaning as Kafka's own tool wrote, in every golden case.
+//! In every golden case, kraftlet formats the same files as Kafka's tool, with the same modes and meaning.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ fn formatted_files_are_equivalent_to_those_of_kafkas_tool() {
             let folder = folder.unwrap().path();
             let case = fs::read(folder.join("case.json")).unwrap();
             let case: Value = serde_json::from_slice(&case).unwrap();
-            // From 4.4 on the tool takes the flag for a broker, and writes no voters; we do (`storage::controller`).
+            // From 4.4 on, the tool accepts the flag for a broker and writes no voters. kraftlet writes them.
             if case["name"] != "dynamic-broker-with-initial-controllers" || case["kafka_version"] != "4.4.0" {
                 compare(&case, &folder.join("disk"));
                 compared += 1;
@@ -41,13 +41,13 @@ fn compare(case: &Value, disk: &Path) {
     let got = got.iter().filter(|(path, _)| !path.as_os_str().is_empty());
     let got: Vec<_> = got.map(|(path, (mode, _))| format!("{} {mode:04o}", path.display())).collect();
     assert_eq!(got, want, "{disk:?}");
-    // A checkout keeps no modes, so they are left out here; and the golden cluster id is a published one.
+    // Git keeps no modes, so they are not compared here. The golden cluster id is a published one.
     let stripped = |root: &Path| -> Vec<String> {
         let cluster_ids = ["4L6g3nShT-eMCtK--X86sw", "WoNHcZcVRoKp7mPTt0CfJQ"];
         let sentences = normalised_tree(root).into_iter().skip(1);
         sentences
-            .map(|sentence| {
-                let (path, rest) = sentence.split_once(' ').unwrap();
+            .map(|message| {
+                let (path, rest) = message.split_once(' ').unwrap();
                 let rest = rest.split_once(' ').unwrap().1.to_owned();
                 let rest = cluster_ids
                     .iter()
@@ -73,7 +73,7 @@ fn wanted(case: &Value, root: &Path, disk: &Path) -> DesiredStorage {
         ["controller"] => ProcessRoles::Controller,
         _ => ProcessRoles::Combined,
     };
-    // The records are the codec's business, tested to the byte elsewhere; here they are what the tool took.
+    // The records are taken from the tool's files. `golden.rs` tests their encoding to the byte.
     let snapshot = disk.join(metadata).join(METADATA_PARTITION).join(FIRST_SNAPSHOT);
     let bootstrap = disk.join(metadata).join(BOOTSTRAP_CHECKPOINT);
     let source = if bootstrap.exists() { bootstrap } else { snapshot.clone() };

@@ -16,9 +16,9 @@ type WaitReasons = [&'static [&'static str]; 2];
 
 const NO_LEADER: &[&str] = &["EmptyDiskLeaderMissing"];
 
-/// Every combination of a segment with the files that Kafka keeps beside it, for a voter whose peers are silent.
+/// Every combination of a segment with Kafka's other files, for a voter whose peers do not respond.
 #[test]
-fn missing_log_is_told_from_one_of_a_killed_kafka() {
+fn lost_log_differs_from_log_of_a_killed_kafka() {
     const EPOCHS: &str = "leader-epoch-checkpoint";
     const STATE: &str = "quorum-state";
     const SNAPSHOT: &str = "00000000000000000500-0000000003.checkpoint";
@@ -67,7 +67,7 @@ fn check(others: &[&str], segment: Option<(&str, &str)>, initial_voters: Option<
     for (cluster, want) in [
         (ClusterFormation::NeverFormed, want[0]),
         (ClusterFormation::Formed, want[1]),
-        // A person's word is enough, and so is that of the other voters.
+        // A person's confirmation is enough, and so are the responses of the other voters.
         (ClusterFormation::FormedAndLossAccepted, &[]),
     ] {
         wanted.formation = cluster;
@@ -90,9 +90,9 @@ fn lost_log_is_reported_with_the_remaining_files() {
     write_file(root.path().join("data-0/__cluster_metadata-0/quorum-state"), state);
     let refusals = make_plan(&wanted, &[], &mut TestDirectoryIds(9)).unwrap_err();
     assert!(refusals.iter().all(StorageRefusal::is_retryable));
-    let sentence = error_chain(&refusals[0]).replace(root.path().to_str().unwrap(), "<root>");
+    let message = error_chain(&refusals[0]).replace(root.path().to_str().unwrap(), "<root>");
     assert_eq!(
-        sentence,
+        message,
         "metadata log directory <root>/data-0 of node.id 1 holds no metadata log: __cluster_metadata-0 has quorum-state, \
          which Kafka writes only beside a log segment (*.log), so its log was deleted, but no leader has confirmed that \
          the others hold all its records (none was queried); to accept that committed records may be lost, \

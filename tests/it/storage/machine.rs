@@ -1,7 +1,7 @@
-//! What only a machine can do: a full disk, a read-only one, other users.
+//! Tests with a full disk, a read-only disk, and other users.
 //!
-//! A test that needs another user or a file system of its own runs itself again inside one, by `setpriv` or
-//! `unshare`, and fails with the reason where the machine does not allow it: none of these passes unrun.
+//! A test that needs another user or its own file system runs itself again with `setpriv` or `unshare`. If the machine
+//! does not allow that, the test fails with the reason. It is never skipped.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -16,10 +16,10 @@ use crate::storage::{
     TestDirectoryIds, format_disk, make_plan, normalised_tree, observe_disk, reasons, standalone, wanted, write_file,
 };
 
-/// Says to the second run which test it is for.
+/// The variable with the name of the test, for its second run.
 const INNER_TEST_VARIABLE: &str = "KRAFTLET_TEST_INSIDE";
 
-/// An id that no image gives to anybody.
+/// A user id that no image has.
 const ORDINARY_UID: &str = "54321";
 
 fn run_test_again(test: &str, program: &Path, launcher: &[&str]) {
@@ -47,12 +47,12 @@ fn with_own_mounts(test: &str, body: impl FnOnce()) {
     run_test_again(test, &std::env::current_exe().unwrap(), unshare);
 }
 
-/// Runs `body` as somebody who is not root.
+/// Runs `body` as a user other than root.
 fn as_ordinary_user(test: &str, body: impl FnOnce()) {
     if !geteuid().is_root() {
         return body();
     }
-    // The folder of the build may be closed to others.
+    // Other users may have no access to the folder of the build.
     let folder = tempfile::tempdir().unwrap();
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let program = folder.path().join("it");
@@ -63,7 +63,7 @@ fn as_ordinary_user(test: &str, body: impl FnOnce()) {
 
 fn mount(options: &str, place: &Path) {
     let status = Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(place).status().unwrap();
-    assert!(status.success(), "this machine lets nobody mount a tmpfs with {options}");
+    assert!(status.success(), "this machine does not allow to mount a tmpfs with {options}");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn full_disk_is_refused_or_format_is_completed_later() {
         let fill = root.path().join("fill");
         write_file(&fill, b"");
         let mut failures = 0;
-        // However much room is left, it ends in an error that says so, or in a complete format.
+        // With any free space, the result is an error about the space, or a complete format.
         for free in (0..=40_960).step_by(4096) {
             let fill = fs::OpenOptions::new().write(true).open(&fill).unwrap();
             fill.set_len(0).unwrap();
@@ -103,7 +103,7 @@ fn full_disk_is_refused_or_format_is_completed_later() {
         disk::io::apply(&plan.steps).unwrap();
         fs::rename(&fill, root.path().join("data-0/fill")).unwrap();
         let mut got = normalised_tree(root.path());
-        got.retain(|sentence| !sentence.starts_with("data-0/fill"));
+        got.retain(|message| !message.starts_with("data-0/fill"));
         let want = normalised_tree(undisturbed.path());
         assert_eq!(got[1..], want[1..]);
     });
@@ -122,7 +122,7 @@ fn a_read_only_disk_is_refused_until_it_is_formatted() {
         let wanted = wanted(root.path(), "4.3.1");
         fs::create_dir(root.path().join("data-0")).unwrap();
         remount("ro", root.path());
-        // One directory is there and one is not.
+        // One directory exists, and the other one does not.
         assert_eq!(reasons(make_plan(&wanted, &[], &mut TestDirectoryIds(0))), ["DiskReadOnly", "DiskReadOnly"]);
         remount("rw", root.path());
         format_disk(&wanted);
@@ -146,7 +146,7 @@ fn a_volume_of_its_own_is_formatted_in_place() {
             mount("size=1m,mode=0755", dir);
         }
         let plan = format_disk(&wanted);
-        // The names of mount points were there before us.
+        // The mount points have existed before.
         assert!(!format!("{:?}", plan.steps).contains("SyncDir"), "{:?}", plan.steps);
         assert!(make_plan(&wanted, &[], &mut TestDirectoryIds(0)).unwrap().steps.is_empty());
     });
@@ -169,7 +169,7 @@ fn a_directory_that_may_not_be_written_is_refused_by_name() {
                  writable for this process, {uid}:{gid}"
             )]
         );
-        // Not even to be looked into.
+        // The directory cannot even be read.
         fs::set_permissions(root.path().join("data-0"), fs::Permissions::from_mode(0o000)).unwrap();
         let refusals = make_plan(&wanted, &[], &mut TestDirectoryIds(0)).unwrap_err();
         assert_eq!(refusals.iter().map(|one| one.reason().name()).collect::<Vec<_>>(), ["LogDirUnreadable"]);
@@ -216,7 +216,7 @@ fn root_is_refused_in_a_directory_of_another_user() {
         assert_eq!(reasons(make_plan(&wanted, &[], &mut TestDirectoryIds(0))), ["LogDirOwnerMismatch"]);
         return;
     }
-    // An ordinary user is root only in a user namespace, where the machine's own directories are somebody else's.
+    // An ordinary user is root only in a user namespace, where the machine's own directories have another owner.
     with_own_mounts(test, || {
         wanted.log_dirs = vec![Path::new("/tmp").join(format!("kraftlet-{}", std::process::id()))];
         wanted.metadata_log_dir = wanted.log_dirs[0].clone();

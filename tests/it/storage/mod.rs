@@ -1,4 +1,4 @@
-//! Log directories on a real disk: looked at, planned, formatted, and looked at again.
+//! Observes, plans and formats log directories on a real disk.
 
 mod crash;
 mod golden;
@@ -105,12 +105,12 @@ fn make_plan(
     plan(&observe_disk(wanted), wanted, answers, || ids.fresh(), now())
 }
 
-/// In memory where that is to be had: a flush costs nothing there, and thousands are asked for.
+/// In memory if possible, because the tests call fsync thousands of times.
 fn quick_tempdir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
-/// Look, plan, apply; the plan.
+/// Observes, plans and applies. Returns the plan.
 fn format_disk(wanted: &DesiredStorage) -> StoragePlan {
     let plan = make_plan(wanted, &[], &mut TestDirectoryIds(0)).unwrap();
     disk::io::apply(&plan.steps).unwrap();
@@ -149,7 +149,7 @@ fn tree(root: &Path) -> BTreeMap<PathBuf, (u32, Option<Vec<u8>>)> {
     all
 }
 
-/// A tree as sentences that do not depend on time or chance: random directory ids are called by their directory.
+/// A tree as lines that are the same in each run: a random directory id is replaced by the name of its directory.
 fn normalised_tree(root: &Path) -> Vec<String> {
     let tree = tree(root);
     let mut names = vec![];
@@ -176,7 +176,8 @@ fn normalised_tree(root: &Path) -> Vec<String> {
     sentences
 }
 
-/// Leader 2 of three voters, as it answers: offsets and silence of voters 2 and 3, and what it remembers of us.
+/// The response of leader 2 of three voters: the offsets and last fetches of voters 2 and 3, and its state of this
+/// node.
 fn leader_response(high_watermark: Option<i64>, others: &[(i32, i64, i64)]) -> QuorumQueryResponse {
     let state = |(node_id, log_end_offset, silent_ms): (i32, i64, i64)| ReplicaState {
         replica_id: node(node_id),

@@ -1,4 +1,4 @@
-//! Every refusal, from a directory that earns it, with its whole sentence; and nothing is written.
+//! Tests every refusal with its whole message, and that nothing is written.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -22,7 +22,7 @@ use crate::storage::{
 
 const SNAPSHOT: &str = "data-0/__cluster_metadata-0/00000000000000000000-0000000000.checkpoint";
 
-/// Prepares a disk and settings, and compares the reasons with the sentences, `<root>` standing for the directory.
+/// Prepares a disk and settings, and compares reasons and messages. `<root>` replaces the directory.
 fn check(prepare: impl FnOnce(&Path, &mut DesiredStorage), want: &[(&str, &str)]) {
     check_of("4.3.1", prepare, want);
 }
@@ -39,13 +39,13 @@ fn check_of(version: &str, prepare: impl FnOnce(&Path, &mut DesiredStorage), wan
 fn compare(refusals: Vec<StorageRefusal>, root: &Path, want: &[(&str, &str)]) {
     let mut got = vec![];
     for refusal in &refusals {
-        let mut sentence = refusal.to_string();
+        let mut message = refusal.to_string();
         let mut source = std::error::Error::source(refusal);
         while let Some(error) = source {
-            sentence = format!("{sentence}: {error}");
+            message = format!("{message}: {error}");
             source = error.source();
         }
-        got.push((refusal.reason().to_string(), sentence.replace(root.to_str().unwrap(), "<root>")));
+        got.push((refusal.reason().to_string(), message.replace(root.to_str().unwrap(), "<root>")));
     }
     let want: Vec<_> = want.iter().map(|(reason, text)| (reason.to_string(), text.to_string())).collect();
     assert_eq!(got, want);
@@ -211,7 +211,7 @@ fn log_dir_that_is_not_a_separate_directory_is_refused() {
              text and would use it twice",
         )],
     );
-    // Spelled differently, which Kafka takes for two and Rust's own comparison for one.
+    // Two spellings of a path. Kafka takes them as different, Rust as equal.
     check(
         |root, wanted| wanted.metadata_log_dir = root.join("data-1/"),
         &[(
@@ -242,7 +242,7 @@ fn foreign_entries_are_refused_for_brokers_only() {
              lost+found out of it",
         )],
     );
-    // However many others come before it.
+    // It is found after any number of other entries.
     check(
         |root, _| {
             volume_root(root);
@@ -463,13 +463,14 @@ fn initial_voters_must_match_the_settings_until_first_start() {
     format_disk(&wanted);
     write_file(root.path().join("data-0/__cluster_metadata-0/00000000000000000000.log"), b"x");
     wanted.initial_voters = voters();
-    // Once it has run, its log says who votes. It is worth a line, and so is the lost memory of votes.
+    // After the first start, the log has the voters. There is a note about that, and one about the missing quorum
+    // state.
     let notes = make_plan(&wanted, &[], &mut TestDirectoryIds(9)).unwrap().notes;
     let notes: Vec<_> = notes.iter().map(|note| note.reason().name()).collect();
     assert_eq!(notes, ["QuorumStateFileMissing", "VoterDirectoryIdMismatch"]);
 }
 
-/// A looked-at, empty pair of directories, with the facts of the second changed.
+/// The observation of two empty directories, with changes to the second one.
 fn refusals_with_access(
     change: impl Fn(&mut ObservedStorage, fn(&mut ObservedStorage) -> &mut DirectoryAccess),
 ) -> (tempfile::TempDir, Vec<StorageRefusal>) {
@@ -567,19 +568,19 @@ fn all_refusals_are_reported_together() {
     assert_eq!(may_pass, [false, false, true]);
 }
 
-/// Whether there is a need to ask, the reasons, and what becomes of the metadata log directory.
+/// Whether the quorum must be queried, the reasons, and the outcome for the metadata log directory.
 fn plan_for_empty_disk(
     wanted: &DesiredStorage,
     answers: &[QuorumQueryResponse],
 ) -> (bool, Vec<&'static str>, Option<DirectoryType>) {
-    let asks = needs_quorum_query(&observe_disk(wanted), wanted);
+    let needs_query = needs_quorum_query(&observe_disk(wanted), wanted);
     match make_plan(wanted, answers, &mut TestDirectoryIds(0)) {
-        Err(refusals) => (asks, refusals.iter().map(|one| one.reason().name()).collect(), None),
+        Err(refusals) => (needs_query, refusals.iter().map(|one| one.reason().name()).collect(), None),
         Ok(plan) => match plan.directories[0].outcome {
             LogDirOutcome::Formatted { directory_type: kind, .. } => {
-                (asks, plan.notes.iter().map(|note| note.reason().name()).collect(), Some(kind))
+                (needs_query, plan.notes.iter().map(|note| note.reason().name()).collect(), Some(kind))
             }
-            LogDirOutcome::Kept { .. } | LogDirOutcome::Skipped => (asks, vec![], None),
+            LogDirOutcome::Kept { .. } | LogDirOutcome::Skipped => (needs_query, vec![], None),
         },
     }
 }
@@ -589,7 +590,7 @@ fn empty_metadata_disk_is_formatted_only_without_data_loss() {
     let silent = || {
         vec![QuorumQueryResponse {
             node_id: node(2),
-            result: Err(QuorumQueryError::NotRunning("nobody listens".to_owned())),
+            result: Err(QuorumQueryError::NotRunning("connection refused".to_owned())),
         }]
     };
     let healthy = || vec![leader_response(Some(100), &[(1, 90, 9_000), (2, 101, 0), (3, 100, 400)])];
@@ -599,7 +600,7 @@ fn empty_metadata_disk_is_formatted_only_without_data_loss() {
     for (roles, initial_voters, cluster, answers, want) in [
         (ProcessRoles::Combined, None, NeverFormed, vec![], (true, vec![], Some(DirectoryType::Metadata))),
         (ProcessRoles::Combined, None, NeverFormed, silent(), (true, vec![], Some(DirectoryType::Metadata))),
-        // The settings are behind the times: a leader is believed.
+        // The settings are outdated. The response of a leader takes precedence.
         (ProcessRoles::Combined, None, NeverFormed, behind(), (true, vec!["EmptyDiskVotersBehind"], None)),
         (ProcessRoles::Combined, None, Formed, silent(), (true, vec!["EmptyDiskLeaderMissing"], None)),
         (ProcessRoles::Combined, None, Formed, behind(), (true, vec!["EmptyDiskVotersBehind"], None)),
@@ -711,7 +712,7 @@ fn deleted_metadata_log_counts_as_a_lost_disk() {
     let root = tempfile::tempdir().unwrap();
     let mut wanted = wanted(root.path(), "4.3.1");
     format_disk(&wanted);
-    // Formatted and never started: nothing to ask about but whether the others have begun.
+    // Formatted and never started. The only question is whether the other nodes have started.
     assert_eq!(reasons(make_plan(&wanted, &[], &mut TestDirectoryIds(9))), Vec::<&str>::new());
     assert!(needs_quorum_query(&observe_disk(&wanted), &wanted));
     fs::create_dir(root.path().join("data-0/orders-0")).unwrap();

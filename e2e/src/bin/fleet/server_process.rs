@@ -18,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use kraftlet::kubernetes::io::ApiClient;
 use kraftlet::network::http_server::io as http_server;
 use kraftlet::network::http_server::io::{HttpPort, HttpResponse, PortTls};
-use kraftlet::network::http_server::rate_limiter::{HandshakeLimiter, Rate};
+use kraftlet::network::http_server::rate_limiter::{HandshakeLimiter, TokenBucketRate};
 use kraftlet::network::http_server::table::ConnectionLimits;
 use kraftlet::pki::io::crypto_provider;
 use kraftlet::pki::stores::certificate_pem;
@@ -46,7 +46,7 @@ const SIGNER_NAME: &str = "kraftlet.dev/kafka-node";
 const DAY: Duration = Duration::from_secs(86400);
 
 /// A rate that no benchmark reaches.
-pub(crate) const UNLIMITED: Rate = Rate { burst: 1 << 30, every: Duration::from_nanos(1) };
+pub(crate) const UNLIMITED: TokenBucketRate = TokenBucketRate { burst: 1 << 30, every: Duration::from_nanos(1) };
 
 /// A simulated API server. It stores Secrets in memory. `respond` returns status and object for all other paths.
 pub(crate) fn simulated_api(respond: fn(&str) -> (u16, Value)) -> ApiClient {
