@@ -69,7 +69,7 @@ impl SnapshotPublisher {
     }
 
     fn add_event(&self, reason: ReasonText, message: BoundedText) {
-        let event = AgentEvent { at: SystemTime::now(), reason, message: message };
+        let event = AgentEvent { at: SystemTime::now(), reason, message };
         self.update(|snapshot| snapshot.events.push(event));
     }
 

@@ -170,7 +170,7 @@ impl ListenerFinding {
                 "the presented leaf is not valid yet: this machine's clock is behind, or the issuer's is ahead",
             ),
             Self::LeafInvalid if !is_client_fault => {
-                (Reason::LeafInvalid, "the presented leaf is not valid for its peers")
+                (Reason::LeafInvalid, "the presented leaf is not valid, or the truststore of the client lacks its CA")
             }
             Self::ClientRejected if is_client_fault => {
                 (Reason::LeafRejected, "its peers reject the leaf that it presents as a client")
