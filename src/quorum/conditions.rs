@@ -149,7 +149,7 @@ fn nodes_disagree(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let timeline = &evaluator.history.timeline;
     let (since, message) =
         evaluator.disagreement.as_ref().filter(|(since, _)| timeline.age(*since) >= MAX_REPORT_DIFFERENCE_TIME)?;
-    Some(condition(Reason::QuorumReportsMismatch, message, timeline.timestamp(*since), Duration::ZERO, STATUS))
+    Some(condition(Reason::NodeReportsMismatch, message, timeline.timestamp(*since), Duration::ZERO, STATUS))
 }
 
 fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = HealthCondition> {
@@ -305,7 +305,7 @@ mod tests {
             assert_eq!(conditions(&here).len(), usize::from(second == 30), "{second}");
         }
         let reported = conditions(&here);
-        assert_eq!((reported[0].reason.as_str(), reported[0].since), ("QuorumReportsMismatch", at(0)));
+        assert_eq!((reported[0].reason.as_str(), reported[0].since), ("NodeReportsMismatch", at(0)));
         here.record_peers(&[]);
         assert_eq!(conditions(&here), []);
     }

@@ -62,7 +62,7 @@ fn state_without_leader(
     let last_leader = match &history.last_report {
         Some(last) => format!("; the last leader was node {}, in epoch {}", last.leader, last.epoch),
         None if config.formed => String::new(),
-        None => return (QuorumState::Forming, since, format!("no leader has been elected yet; {counts}")),
+        None => return (QuorumState::Forming, since, format!("no leader has been observed yet; {counts}")),
     };
     let report = history.current_report();
     if history.timeline.age(since) < config.election_grace() {

@@ -228,7 +228,7 @@ fn parse_node_config(properties: &NodeProperties, channels: &NodeChannels, contr
         roles: channels.roles,
         directory_id: None,
         quorum: if is_static { QuorumKind::Static } else { QuorumKind::Dynamic },
-        // The properties do not show it. The quorum loop reads the disk.
+        // The properties do not show it.
         formed: false,
         controllers: controllers.iter().filter_map(|one| one.node_id).collect(),
         brokers: BTreeSet::new(),

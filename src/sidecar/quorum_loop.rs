@@ -97,7 +97,10 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
     let controllers = context.controllers();
     let mut state = QuorumLoop {
         // Until the disk was read, nothing shows that the quorum is still forming.
-        evaluator: QuorumEvaluator::new(NodeConfig { formed: true, ..controllers.node_config.clone() }),
+        evaluator: QuorumEvaluator::new(NodeConfig {
+            formed: context.inputs.is_some(),
+            ..controllers.node_config.clone()
+        }),
         controllers,
         endpoints: ClusterEndpoints::default(),
         controller_observer: QuorumPoller::default(),
@@ -138,7 +141,9 @@ impl QuorumLoop {
         if let Some((directory_id, has_records)) = self.disk_task.take_result().await {
             let config = &mut self.evaluator.config;
             config.directory_id = directory_id.or(config.directory_id);
-            config.formed = has_records || self.controllers.node_config.formed;
+            // An attached agent may be unable to query any controller, for example without a login. Its node has to
+            // become ready all the same, so only a leader that it has observed ends the forming.
+            config.formed = self.controllers.node_config.formed || (has_records && context.inputs.is_some());
         }
         if self.disk_task.is_due(IDLE_INTERVAL) {
             let log_dir = self.controllers.metadata_log_dir.clone();
