@@ -60,3 +60,5 @@ mod cert_manager;
 mod events;
 #[cfg(test)]
 mod kubectl;
+#[cfg(test)]
+mod sidecar;

@@ -43,10 +43,15 @@ impl LocalCluster {
     }
 
     pub(crate) fn run(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Output {
+        self.command(arguments, environment).output().unwrap()
+    }
+
+    pub(crate) fn command(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
         command.args(arguments).env_clear().envs(environment.iter().copied()).current_dir(self.folder.path());
         command.env("KRAFTLET_ENGINE_JAR", self.path("engine.jar"));
-        command.env("KRAFTLET_SETTINGS", self.path("cluster.yaml")).output().unwrap()
+        command.env("KRAFTLET_SETTINGS", self.path("cluster.yaml"));
+        command
     }
 
     pub(crate) fn init(&self, environment: &[(&str, &str)]) -> Output {
