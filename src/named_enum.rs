@@ -8,7 +8,8 @@ pub trait NamedEnum: Copy + PartialEq + fmt::Display + 'static {
     fn from_name(name: &str) -> Option<Self>;
 }
 
-/// Implements `name`, [`NamedEnum`] and `Display`: a value prints as the name of its variant, or as the text given for it.
+/// Implements `name`, [`NamedEnum`] and `Display`: a value prints as the name of its variant, or as the text given for
+/// it.
 macro_rules! named_enum {
     ($type:ident: $($variant:ident),+) => {
         $crate::named_enum::named_enum!($type: $($variant = stringify!($variant)),+);

@@ -16,7 +16,8 @@ pub enum NodeHealth {
     HealthyWithWarnings,
     /// Nothing is known to fail, but an observation is missing or outdated.
     Unknown,
-    /// A condition affects the service, a leaf has expired, or the node is not ready, for example because Kafka is down.
+    /// A condition affects the service, a leaf has expired, or the node is not ready, for example because Kafka is
+    /// down.
     Unhealthy,
 }
 

@@ -38,8 +38,8 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the files are read while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How often the renewal loop is notified that the leaf has to be replaced. It fetches within ten minutes and retries by itself,
-/// and each further event may cause another fetch at once.
+/// How often the renewal loop is notified that the leaf has to be replaced. It fetches within ten minutes and retries
+/// by itself, and each further event may cause another fetch at once.
 const LEAF_REQUEST_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 pub struct RotationPlanner {

@@ -173,8 +173,8 @@ impl CaOwner {
         Some(Self::Cluster { namespace: namespace.to_owned(), cluster: cluster.to_owned() })
     }
 
-    /// The common name of a new CA. `random_suffix` distinguishes it from the previous one: TLS libraries find the issuer
-    /// by its name first, and would reject a leaf of one CA as wrongly signed by the other.
+    /// The common name of a new CA. `random_suffix` distinguishes it from the previous one: TLS libraries find the
+    /// issuer by its name first, and would reject a leaf of one CA as wrongly signed by the other.
     pub fn common_name(&self, random_suffix: &str) -> String {
         let fixed = "kraftlet CA  ".len() + random_suffix.len();
         let owner: String = self.to_string().chars().take(MAX_COMMON_NAME.saturating_sub(fixed)).collect();

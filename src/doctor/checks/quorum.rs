@@ -132,7 +132,8 @@ mod tests {
         }
     }
 
-    /// The same observation for this many seconds, in the letters of `observed_controllers`. `L` adds a leader at the beginning.
+    /// The same observation for this many seconds, in the letters of `observed_controllers`. `L` adds a leader at the
+    /// beginning.
     fn history(letters: &str, seconds: u64) -> QuorumHistory {
         let mut history = QuorumHistory::default();
         let leader = info(1, 7, 100, &[(1, 0), (2, 300), (3, 300)]);
