@@ -7,6 +7,7 @@ use crate::health::probe::CheckResult;
 use crate::health::snapshot::Snapshot;
 use crate::named_enum::named_enum;
 use crate::quorum::status::QuorumState;
+use crate::reason::Reason;
 
 /// The health of several nodes is the greatest of theirs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +28,11 @@ named_enum!(NodeHealth: Healthy = "healthy", HealthyWithWarnings = "healthyWithW
 impl NodeHealth {
     pub fn is_healthy(self) -> bool {
         self <= Self::HealthyWithWarnings
+    }
+
+    /// The reason of a command's error, for a health that is not good.
+    pub fn error_reason(self) -> Reason {
+        if self == Self::Unhealthy { Reason::HealthCheckFailed } else { Reason::HealthUnknown }
     }
 }
 

@@ -185,7 +185,7 @@ pub fn startupz(snapshot: &Snapshot) -> ProbeResult {
     if let Some(recovery) = startup.recovery {
         let progress = format!("{} of {} logs recovered", recovery.recovered_partitions, recovery.all_partitions);
         all.push(if recovery.recovered_partitions < recovery.all_partitions {
-            ProbeCheck::failed("recovery", Reason::LogRecoveryRunning.with_message(format_args!("{progress}")))
+            ProbeCheck::failed("recovery", Reason::LogRecoveryRunning.with_message(progress))
         } else {
             ProbeCheck::ok("recovery", progress)
         });

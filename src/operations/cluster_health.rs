@@ -45,13 +45,9 @@ fn evaluate_node(name: &str, status: &Result<Snapshot, AgentError>, now: SystemT
         Err(error) => return (NodeHealth::Unknown, format!("{name}: {}", error_chain(error)), error.reason()),
     };
     let (health, causes) = snapshot.health_and_causes(now);
-    let (verdict, reason) = if health == NodeHealth::Unknown {
-        ("not known to be healthy", Reason::HealthUnknown)
-    } else {
-        ("not healthy", Reason::HealthCheckFailed)
-    };
+    let verdict = if health == NodeHealth::Unknown { "not known to be healthy" } else { "not healthy" };
     let message = BoundedText::new(format_args!("{} is {verdict}: {}", snapshot.node.pod, causes.join(", ")));
-    (health, message.to_string(), reason)
+    (health, message.to_string(), health.error_reason())
 }
 
 pub fn missing_pods_unknown(error: &ApiError) -> String {

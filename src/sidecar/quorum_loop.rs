@@ -310,9 +310,10 @@ fn log_quorum_change(publisher: &SnapshotPublisher, previous: Option<&QuorumEval
     let previous_state = previous.map_or(QuorumState::Unknown, |previous| previous.state);
     if previous_state != current.state {
         match current.state {
-            QuorumState::Healthy => publisher.publish_info(Reason::QuorumHealthy, &current.message),
-            QuorumState::Forming => publisher.publish_info(Reason::QuorumForming, &current.message),
-            QuorumState::Degraded => publisher.publish_warning(Reason::QuorumDegraded, &current.message),
+            QuorumState::Healthy | QuorumState::Forming => {
+                publisher.publish_info(current.state.reason(), &current.message)
+            }
+            QuorumState::Degraded => publisher.publish_warning(current.state.reason(), &current.message),
             QuorumState::Unknown
             | QuorumState::MajorityLost
             | QuorumState::Leaderless

@@ -47,10 +47,9 @@ pub fn run(args: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, Co
 fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {
     let failed: Vec<&ClusterSummary> = clusters.iter().filter(|one| !one.health.is_healthy()).collect();
     let ClusterSummary { session: first, health, .. } = failed.iter().rev().max_by_key(|one| one.health)?;
-    let reason = if *health == NodeHealth::Unhealthy { Reason::HealthCheckFailed } else { Reason::HealthUnknown };
     let message = format!("{} of {} clusters are not known to be healthy", failed.len(), clusters.len());
     let command = format!("kubectl kraftlet doctor{} --cluster {}", first.flags, first.cluster);
-    Some(CommandError::new(status::exit_for(*health), reason, message).with_advice(&command))
+    Some(CommandError::new(status::exit_for(*health), health.error_reason(), message).with_advice(&command))
 }
 
 impl ClusterSummary {
