@@ -127,6 +127,15 @@ impl Cluster {
         nodes
     }
 
+    /// Whether a controller at `host` is the pod that a pool has for its node id, also beyond the pool's `replicas`.
+    pub fn is_controller_pod(&self, node_id: NodeId, host: &str, namespace: Option<&str>) -> bool {
+        let host_in = |pool: &Pool| {
+            let node = self.build_node(pool, pool.pod_of(node_id)?, node_id, namespace);
+            Some(self.address(&node, self.controller_listener()?).ok()?.0)
+        };
+        self.pools.iter().filter(|pool| pool.roles.is_controller()).filter_map(host_in).any(|one| one == host)
+    }
+
     /// The listener in use for controllers. KRaft takes the first of `controller.listener.names`.
     pub fn controller_listener(&self) -> Option<&Listener> {
         self.controller_listeners().next()

@@ -114,6 +114,12 @@ impl Pool {
         NodeId::try_from(i32::try_from(id).ok()?).ok()
     }
 
+    /// The pod with a node id, also beyond `replicas`; `None` if the id is not in the pool's range.
+    pub fn pod_of(&self, node_id: NodeId) -> Option<PodName> {
+        let id = Some(node_id.get().unsigned_abs()).filter(|id| *id <= self.last_node_id)?;
+        Some(PodName::new(&self.stateful_set, id.checked_sub(self.first_node_id)?))
+    }
+
     /// The pods that the StatefulSet should have.
     pub fn pods(&self) -> impl Iterator<Item = PodName> + '_ {
         self.ordinals()

@@ -17,6 +17,12 @@ const MAX_VOTERS: i64 = 100;
 /// Each broker is an observer, and the settings allow this many replicas in a pool.
 const MAX_OBSERVERS: i64 = 10_000;
 
+/// A voter has one or two listeners. Further hosts are ignored.
+const MAX_HOSTS: usize = 100;
+
+/// The longest DNS name (RFC 1035).
+const MAX_HOST_BYTES: usize = 255;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumInfo {
     pub leader_id: Option<NodeId>,
@@ -27,6 +33,8 @@ pub struct QuorumInfo {
     pub voters: Vec<ReplicaState>,
     /// Brokers, and controllers that have not joined. The leader drops an observer that has not fetched for 300 s.
     pub observers: Vec<ReplicaState>,
+    /// The hosts of the voters' listeners, from version 2 on.
+    pub voter_hosts: Vec<(NodeId, String)>,
 }
 
 /// One replica of the metadata log. The timestamps are of the leader's clock, so only their differences are used.
@@ -57,10 +65,27 @@ pub fn decode_describe_quorum(mut reader: WireReader<'_>, version: i16) -> Resul
         let name = reader.compact_string()?;
         Ok::<_, ResponseError>((name, reader.compact_structs(|reader| decode_partition(reader, version))?))
     })?;
-    // In version 2 the voters' endpoints follow. They are not used.
     let metadata_topics = topics.into_iter().filter(|(name, _)| *name == METADATA_TOPIC);
     let partition = metadata_topics.flat_map(|(_, partitions)| partitions).find(|(index, _)| *index == 0);
-    partition.ok_or_else(|| ResponseError::missing("__cluster_metadata-0"))?.1
+    let quorum = partition.ok_or_else(|| ResponseError::missing("__cluster_metadata-0"))?.1?;
+    let voter_hosts = if version >= 2 { decode_voter_hosts(&mut reader)? } else { Vec::new() };
+    Ok(QuorumInfo { voter_hosts, ..quorum })
+}
+
+fn decode_voter_hosts(reader: &mut WireReader<'_>) -> Result<Vec<(NodeId, String)>, ResponseError> {
+    let mut hosts = Vec::new();
+    reader.compact_structs(|reader| {
+        let node_id = read_node_id(reader, "nodeId")?;
+        let listeners = reader.compact_structs(|reader| {
+            let (_name, host, _port) = (reader.compact_string()?, reader.compact_string()?, reader.u16()?);
+            if hosts.len() < MAX_HOSTS && host.len() <= MAX_HOST_BYTES {
+                hosts.push((node_id, host.to_owned()));
+            }
+            Ok::<_, ResponseError>(())
+        });
+        listeners.map(drop)
+    })?;
+    Ok(hosts)
 }
 
 /// A partition's index, and its quorum or error.
@@ -75,6 +100,7 @@ fn decode_partition(reader: &mut WireReader<'_>, version: i16) -> Result<QuorumP
         high_watermark: known(reader.i64()?),
         voters: decode_replicas(reader, version, "number of voters", MAX_VOTERS)?,
         observers: decode_replicas(reader, version, "number of observers", MAX_OBSERVERS)?,
+        voter_hosts: Vec::new(),
     };
     Ok((index, check_error_code(code, message).map(|()| quorum)))
 }
@@ -188,6 +214,8 @@ mod tests {
             let got = decode(&bytes, version).unwrap();
             assert_eq!(got.leader_id.map(NodeId::get), Some(want.leader_id.0));
             assert_eq!((got.leader_epoch, got.high_watermark), (want.leader_epoch, Some(want.high_watermark)));
+            let hosts = body.nodes.iter().map(|node| (node.node_id.0, node.listeners[0].host.as_str()));
+            assert!(got.voter_hosts.iter().map(|(node_id, host)| (node_id.get(), host.as_str())).eq(hosts));
             let replicas = want.current_voters.iter().chain(&want.observers);
             for (got, want) in got.voters.iter().chain(&got.observers).zip(replicas) {
                 assert_eq!(got.replica_id.get(), want.replica_id.0);

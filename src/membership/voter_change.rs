@@ -85,7 +85,7 @@ const REMOVE_AFTER: Duration = Duration::from_secs(120);
 
 impl VoterPlanner {
     /// Plans the next change from the leader's response. `wanted` are all controllers in the settings, `known` are those
-    /// that the settings have listed since the agent started, and `now` is monotonic.
+    /// that may be removed while they run, and `now` is monotonic.
     pub fn plan(
         &mut self,
         info: &QuorumInfo,

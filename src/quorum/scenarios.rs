@@ -368,6 +368,7 @@ fn any_info() -> impl Strategy<Value = QuorumInfo> {
     let high_watermark = prop_oneof![any::<Option<i64>>(), (0i64..9).prop_map(Some)];
     (prop::option::of(0i32..7), prop_oneof![any::<i32>(), 0i32..4], high_watermark, replicas.clone(), replicas)
         .prop_map(|(leader, leader_epoch, high_watermark, voters, observers)| QuorumInfo {
+            voter_hosts: Vec::new(),
             leader_id: leader.map(node),
             leader_epoch,
             high_watermark,

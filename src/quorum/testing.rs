@@ -63,6 +63,7 @@ pub(crate) fn info(leader: i32, epoch: i32, high_watermark: i64, voters: &[(i32,
         high_watermark: Some(high_watermark),
         voters: voters.iter().map(|(id, ago)| replica(*id, *ago, high_watermark + 1)).collect(),
         observers: [101, 102, 103].map(|id| replica(id, 400, high_watermark)).into(),
+        voter_hosts: Vec::new(),
     }
 }
 

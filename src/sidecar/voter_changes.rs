@@ -18,6 +18,7 @@ use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
+use crate::program::inputs::NodeInputs;
 use crate::quorum::conditions::{STATUS, condition};
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
@@ -28,7 +29,7 @@ use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 #[derive(Default)]
 pub struct VoterChanges {
     planner: VoterPlanner,
-    /// The controllers that the settings have listed since this agent started.
+    /// The controllers that the settings have listed since this agent started, and the voters that are pods of a pool.
     known: BTreeSet<NodeId>,
     task: BackgroundTask<(VoterChange, Result<(), ConnectionError>)>,
     /// The message of the last failure of each controller, which is logged once.
@@ -61,6 +62,7 @@ impl VoterChanges {
             (self.planner, self.waiting) = (VoterPlanner::default(), None);
             return;
         };
+        self.add_pods_of_pools(info, inputs);
         let now = Instant::now();
         match self.planner.plan(info, &wanted, &self.known, now) {
             VoterPlan::Complete => self.end_wait(),
@@ -75,6 +77,15 @@ impl VoterChanges {
                     let result = send(&endpoint, &cluster_id, &change).await;
                     (change, result)
                 }));
+            }
+        }
+    }
+
+    /// They may have left the settings before this agent started.
+    fn add_pods_of_pools(&mut self, info: &QuorumInfo, NodeInputs { cluster, facts, .. }: &NodeInputs) {
+        for (node_id, host) in &info.voter_hosts {
+            if !self.known.contains(node_id) && cluster.is_controller_pod(*node_id, host, facts.namespace.as_deref()) {
+                self.known.insert(*node_id);
             }
         }
     }
@@ -145,7 +156,20 @@ mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
     use crate::kafka::requests::{ErrorCode, ResponseError};
-    use crate::quorum::testing::{at, directory, node};
+    use crate::quorum::testing::{at, directory, info, node};
+    use crate::sidecar::testing::node_inputs;
+
+    #[test]
+    fn voters_of_other_stateful_sets_stay_unknown() {
+        let inputs = node_inputs("kafka-0", "{statefulSet: kafka, roles: [broker, controller], replicas: 3}", "");
+        let (own_host, _) =
+            inputs.cluster.address(&inputs.node, inputs.cluster.controller_listener().unwrap()).unwrap();
+        let voters = [(4, "kafka-4"), (5, "kafka-6"), (9, "other-9"), (1000, "kafka-1000")];
+        let voter_hosts = voters.map(|(id, pod)| (node(id), own_host.replace("kafka-0", pod))).into();
+        let mut changes = VoterChanges::default();
+        changes.add_pods_of_pools(&QuorumInfo { voter_hosts, ..info(1, 7, 100, &[]) }, &inputs);
+        assert_eq!(changes.known, [node(4)].into());
+    }
 
     #[test]
     fn only_a_long_wait_is_a_condition() {

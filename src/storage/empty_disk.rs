@@ -305,7 +305,8 @@ mod tests {
             })
             .collect();
         let leader_id = voters.first().map(|leader| leader.replica_id);
-        let info = QuorumInfo { leader_id, leader_epoch: epoch, high_watermark, voters, observers: Vec::new() };
+        let (observers, voter_hosts) = Default::default();
+        let info = QuorumInfo { leader_id, leader_epoch: epoch, high_watermark, voters, observers, voter_hosts };
         QuorumQueryResponse { node_id: node(9), result: Ok(info) }
     }
 

@@ -86,6 +86,11 @@ fn remove_nodes(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
     let nodes: BTreeSet<&String> = partitions.iter().flatten().collect();
     context.verify_observed("all five nodes have replicas", nodes.len() == 5, format_args!("{partitions:?}"))?;
     cluster.edit_settings(|text| text.replace("replicas: 5", "replicas: 3"))?;
+    // New agents have never had the five nodes in their settings.
+    for pod in &cluster.pods()[..3] {
+        cluster.node_mut(pod)?.sidecar.stop()?;
+        cluster.start_sidecar(pod)?;
+    }
     context.eventually("the first three nodes have all replicas of each partition", || {
         let partitions = cluster.client()?.wait_in_sync(TOPIC)?;
         wait::holds(partitions == [["0", "1", "2"]; 3], || format!("{partitions:?}"))

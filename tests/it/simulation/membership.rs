@@ -299,6 +299,7 @@ impl QuorumSimulation {
         let voters = node.voters();
         let observers = leadership.followers.keys().copied().filter(|(index, disk)| voters[*index] != *disk);
         Some(QuorumInfo {
+            voter_hosts: Vec::new(),
             leader_id: Some(node_id(leader)),
             leader_epoch: i32::try_from(node.epoch).unwrap(),
             high_watermark: leadership.high_watermark.map(signed),

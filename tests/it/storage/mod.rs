@@ -187,6 +187,7 @@ fn leader_response(high_watermark: Option<i64>, others: &[(i32, i64, i64)]) -> Q
         last_caught_up_timestamp_ms: Some(1_000_000 - silent_ms),
     };
     let info = QuorumInfo {
+        voter_hosts: Vec::new(),
         leader_id: Some(node(2)),
         leader_epoch: 7,
         high_watermark,
