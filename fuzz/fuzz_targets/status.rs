@@ -28,4 +28,5 @@ fn render_all(snapshot: &Snapshot) {
     let _ = snapshot.health(now);
     let _ = page::render(snapshot, now);
     let _ = (probe::readyz(snapshot, now), probe::startupz(snapshot), probe::safe_to_stop(snapshot, now));
+    let _ = probe::safe_to_remove(snapshot, now);
 }

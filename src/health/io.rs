@@ -134,16 +134,21 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
         Probe::Livez => server.context.watchdog.livez(began.into_std()),
         Probe::Readyz => probe::readyz(&snapshot, SystemTime::now()),
         Probe::SafeToStop => probe::safe_to_stop(&snapshot, SystemTime::now()),
+        Probe::SafeToRemove => probe::safe_to_remove(&snapshot, SystemTime::now()),
     };
     let status = if result.passes() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let answer = if probe == Probe::SafeToStop {
+    let document = |verb: &str, details| {
         let failed: Vec<_> = result.failed().map(|one| one.message.as_str()).collect();
-        let message = if failed.is_empty() { "this node is safe to stop".to_owned() } else { failed.join("; ") };
-        let body = status_document::render_stop(result.passes(), &message, snapshot.stop.as_ref());
-        response(status, "application/json", body)
-    } else {
-        let body = if verbose { result.verbose() } else { result.brief() };
-        response(status, "text/plain; charset=utf-8", body)
+        let message = if failed.is_empty() { format!("this node is safe to {verb}") } else { failed.join("; ") };
+        response(status, "application/json", status_document::render_stop(result.passes(), &message, details))
+    };
+    let answer = match probe {
+        Probe::SafeToStop => document("stop", snapshot.stop.as_ref()),
+        // Without details, because the webhook reads only a short response.
+        Probe::SafeToRemove => document("remove", None),
+        Probe::Startupz | Probe::Livez | Probe::Readyz => {
+            response(status, "text/plain; charset=utf-8", if verbose { result.verbose() } else { result.brief() })
+        }
     };
     server.probe_durations.get_or_create(&[("path", probe.path())]).observe(began.elapsed().as_secs_f64());
     answer

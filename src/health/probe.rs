@@ -38,7 +38,7 @@ use std::time::SystemTime;
 
 use crate::health::snapshot::{ChannelKind, ChannelSnapshot, Snapshot};
 use crate::network::http_server::io::PROBE_PATHS;
-use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, StopFinding};
+use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, StopDecision, StopFinding};
 use crate::quorum::stop::MAX_OBSERVATION_AGE;
 use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
@@ -50,6 +50,7 @@ pub enum Probe {
     Livez,
     Readyz,
     SafeToStop,
+    SafeToRemove,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,15 +77,16 @@ pub struct ProbeResult {
 }
 
 impl Probe {
-    pub const ALL: [Self; 4] = [Self::Startupz, Self::Livez, Self::Readyz, Self::SafeToStop];
+    pub const ALL: [Self; 5] = [Self::Startupz, Self::Livez, Self::Readyz, Self::SafeToStop, Self::SafeToRemove];
 
     pub fn path(self) -> &'static str {
-        let [startupz, livez, readyz, safe_to_stop] = PROBE_PATHS;
+        let [startupz, livez, readyz, safe_to_stop, safe_to_remove] = PROBE_PATHS;
         match self {
             Self::Startupz => startupz,
             Self::Livez => livez,
             Self::Readyz => readyz,
             Self::SafeToStop => safe_to_stop,
+            Self::SafeToRemove => safe_to_remove,
         }
     }
 }
@@ -196,6 +198,19 @@ pub fn startupz(snapshot: &Snapshot) -> ProbeResult {
 }
 
 pub fn safe_to_stop(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
+    ProbeResult { probe: "safe-to-stop", checks: stop_checks(snapshot, now, |stop| &stop.blockers) }
+}
+
+pub fn safe_to_remove(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
+    // A drain ends after its last move, when its throttle is deleted.
+    let is_drain = |reason| matches!(reason, Some(Reason::BrokerDraining | Reason::BrokerDrainBlocked));
+    let drain = snapshot.conditions.iter().filter(|one| is_drain(one.reason.known()));
+    let drain = drain.map(|one| ProbeCheck::failed("drain", format!("{}: {}", one.reason, one.message)));
+    let checks = drain.chain(stop_checks(snapshot, now, |stop| &stop.removal_blockers)).collect();
+    ProbeResult { probe: "safe-to-remove", checks }
+}
+
+fn stop_checks(snapshot: &Snapshot, now: SystemTime, blockers: fn(&StopDecision) -> &[StopFinding]) -> Vec<ProbeCheck> {
     let stop = snapshot.stop.as_ref();
     // If the clock was set back, the last check seems to be in the future. Then it counts as recent.
     let age = stop.and_then(|stop| stop.observed_at).map(|at| now.duration_since(at).unwrap_or_default());
@@ -208,10 +223,10 @@ pub fn safe_to_stop(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
             ProbeCheck::new("observation", age <= MAX_OBSERVATION_AGE, outdated)
         }
     }];
-    for StopFinding { reason, message } in stop.into_iter().flat_map(|stop| &stop.blockers) {
+    for StopFinding { reason, message } in stop.into_iter().flat_map(blockers) {
         all.push(ProbeCheck::failed("stop", format!("{reason}: {message}")));
     }
-    ProbeResult { probe: "safe-to-stop", checks: all }
+    all
 }
 
 /// Checks every listener with a certificate of this agent. While the quorum forms, one working listener is enough,

@@ -61,7 +61,7 @@ pub struct HostNames {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RouteRefusal {
     #[error(
-        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/log-level and /v1/orders/<number>"
+        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/log-level and /v1/orders/<number>"
     )]
     NotFound,
     #[error("the method is not allowed for this path; want {0}")]

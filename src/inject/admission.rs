@@ -21,7 +21,8 @@ use crate::inject::kafka_container::{
 };
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
-use crate::inject::{agent_containers, annotations, injection_request, plan, scale};
+use crate::inject::scale::{ScaleDown, check_ordinals};
+use crate::inject::{agent_containers, annotations, injection_request, plan};
 use crate::reason::Reason;
 
 /// The settings in a ConfigMap, or why no pod can use them.
@@ -62,7 +63,8 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
         }
         cluster => cluster?,
     };
-    scale::check(request, &cluster)?;
+    ScaleDown::of(request).map_or(Ok(()), |change| change.check_settings(&cluster))?;
+    plan::pool(object_name(object), &cluster).map_or(Ok(()), |pool| check_ordinals(request, pool))?;
     let mut config = config.clone();
     let mut warnings = Vec::new();
     // Only its pods are refused meanwhile; the StatefulSet itself is valid.
@@ -150,7 +152,7 @@ fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRef
 /// remain.
 ///
 /// `formed: false` is no exception, because nothing reminds users to change it once the cluster runs.
-fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal> {
+pub fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal> {
     let (old, new) = (controller_ordinals(before), controller_ordinals(now));
     let count = |pools: &BTreeMap<&str, Range<u32>>| pools.values().map(ExactSizeIterator::len).sum::<usize>();
     let in_both = old.iter().filter_map(|(set, one)| {

@@ -14,9 +14,6 @@ pub struct AdmissionRequest {
     /// Identifies the request; the response has to repeat it.
     pub uid: String,
     pub resource: AdmissionResource,
-    /// Such as `scale`; empty for the object itself.
-    #[serde(default)]
-    pub sub_resource: String,
     /// The namespace of the object. A new object may not contain it.
     #[serde(default)]
     pub namespace: String,

@@ -1,12 +1,13 @@
-//! Refuses to scale a StatefulSet below its pool in the settings.
+//! Checks a StatefulSet that is scaled down: first against its pool in the settings, then with the agents of its pods.
 //!
-//! The agents move replicas and remove votes only of nodes that have left the settings. A node that stops before that
-//! takes its replicas and its vote with it.
+//! The agents move replicas and remove votes only of nodes that have left the settings, and that takes time. A node
+//! that stops before the end takes its replicas and its vote with it.
 
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::cluster::model::Cluster;
+use crate::cluster::model::{Cluster, QuorumVoters};
+use crate::cluster::pool::Pool;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation_lists, lists, object_name};
@@ -14,8 +15,26 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::pod::name::is_dns_name;
 use crate::reason::Reason;
 
-/// The annotations of a StatefulSet that decide on a change of its subresource `scale`, which has none. The webhook
-/// reads the StatefulSets of all tenants, so it skips everything else.
+/// The change of a StatefulSet or of its `Scale` to fewer replicas.
+#[derive(Debug)]
+pub struct ScaleDown {
+    pub stateful_set: String,
+    before: u32,
+    after: u32,
+    /// Whether the changed object accepts [`Reason::NodeNotDrained`].
+    accepts_undrained: bool,
+}
+
+/// A pod that a [`ScaleDown`] deletes.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RemovedPod {
+    pub name: String,
+    /// `host:port` of its agent. The host depends on the search domains of the resolver.
+    pub agent: String,
+}
+
+/// The fields of a StatefulSet that its subresource `scale` does not have. The webhook reads the StatefulSets of all
+/// tenants, so it skips everything else.
 #[derive(Debug, Deserialize)]
 pub struct ScaledStatefulSet {
     metadata: ScaledMetadata,
@@ -23,8 +42,19 @@ pub struct ScaledStatefulSet {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct ScaledSpec {
+    #[serde(default)]
+    service_name: String,
+    #[serde(default)]
+    ordinals: ScaledOrdinals,
     template: ScaledTemplate,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct ScaledOrdinals {
+    start: u32,
 }
 
 #[derive(Debug, Deserialize)]
@@ -50,36 +80,157 @@ struct ScaledAnnotations {
     accept: Option<String>,
 }
 
-const REASON: Reason = Reason::ReplicasBelowSettings;
+/// What the later checks need of a [`ScaledStatefulSet`] whose pods kraftlet configures.
+#[derive(Debug)]
+pub struct ManagedStatefulSet {
+    /// The ConfigMap with the settings.
+    pub config_map: String,
+    service: String,
+    first_ordinal: u32,
+    accepts_undrained: bool,
+}
+
+/// With this reason accepted, the nodes are stopped only for a while. So nothing is checked.
+const BELOW_SETTINGS: Reason = Reason::ReplicasBelowSettings;
 
 impl ScaledStatefulSet {
-    /// The ConfigMap with the settings to [`check`] against; `None` if kraftlet does not configure the pods, or if the
-    /// refusal is accepted.
-    pub fn into_config_map(self) -> Option<String> {
-        let pod = self.spec.template.metadata.annotations;
+    /// `None` if its replicas need no check.
+    pub fn into_managed(self) -> Option<ManagedStatefulSet> {
+        let ScaledSpec { service_name: service, ordinals, template } = self.spec;
+        let (pod, accepted) = (template.metadata.annotations, self.metadata.annotations.accept.unwrap_or_default());
         let is_managed = pod.inject.as_deref() == Some("true") && pod.mode.as_deref() != Some("attach");
-        let is_accepted = self.metadata.annotations.accept.is_some_and(|reasons| lists(&reasons, REASON.name()));
-        pod.cluster.filter(|name| is_managed && !is_accepted && is_dns_name(name))
+        let is_checked = is_managed && !lists(&accepted, BELOW_SETTINGS.name());
+        Some(ManagedStatefulSet {
+            config_map: pod.cluster.filter(|name| is_checked && is_dns_name(name))?,
+            service: Some(service).filter(|name| is_dns_name(name)).unwrap_or_default(),
+            first_ordinal: ordinals.start,
+            accepts_undrained: lists(&accepted, Reason::NodeNotDrained.name()),
+        })
     }
 }
 
-/// Checks the change of a StatefulSet or of its `Scale`. One with fewer replicas than its pool may keep them or get
-/// more.
-pub fn check(request: &AdmissionRequest, cluster: &Cluster) -> Result<(), InjectionRefusal> {
-    // A `Scale` omits the number 0, and a new StatefulSet has no old object.
-    let replicas = |object: &Value| object.pointer("/spec/replicas").and_then(Value::as_u64).unwrap_or(0);
-    let (name, before, after) =
-        (object_name(&request.object), replicas(&request.old_object), replicas(&request.object));
-    let pool = cluster.pools.iter().find(|pool| pool.stateful_set == name);
-    let wanted = pool.map_or(0, |pool| pool.ordinals().len() as u64);
-    let accept = annotations::ACCEPT;
-    if after >= before.min(wanted) || annotation_lists(&request.object, accept, REASON.name()) {
+impl ScaleDown {
+    /// `None` if the request is another change, or needs no check.
+    pub fn of(request: &AdmissionRequest) -> Option<Self> {
+        // A `Scale` omits the number 0, and a new StatefulSet has no old object.
+        let replicas = |object: &Value| object.pointer("/spec/replicas").and_then(|one| u32::deserialize(one).ok());
+        let [before, after] = [&request.old_object, &request.object].map(|object| replicas(object).unwrap_or(0));
+        let accepts = |reason: Reason| annotation_lists(&request.object, annotations::ACCEPT, reason.name());
+        let name = object_name(&request.object);
+        let is_scaled_down = request.resource.resource == "statefulsets" && after < before && is_dns_name(name);
+        (is_scaled_down && !accepts(BELOW_SETTINGS)).then(|| Self {
+            stateful_set: name.to_owned(),
+            before,
+            after,
+            accepts_undrained: accepts(Reason::NodeNotDrained),
+        })
+    }
+
+    /// Refuses fewer replicas than the pool has.
+    pub fn check_settings(&self, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+        let Self { stateful_set: name, after, .. } = self;
+        let pool = cluster.pools.iter().find(|pool| pool.stateful_set == *name);
+        let wanted = pool.map_or(0, |pool| pool.ordinals().len());
+        if *after as usize >= wanted {
+            return Ok(());
+        }
+        let message = format!(
+            "StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. To remove nodes, \
+             lower replicas in the settings first, and wait until they are drained (docs/scaling.md). To stop them \
+             only for a while: {}",
+            self.accept_command(BELOW_SETTINGS)
+        );
+        Err(InjectionRefusal::new(BELOW_SETTINGS, message))
+    }
+
+    /// The pods that must be safe to remove. Their hosts are not those of the settings, which a tenant can choose: the
+    /// webhook connects only to pods of the StatefulSet's own Service.
+    pub fn removed_pods(
+        &self,
+        set: &ManagedStatefulSet,
+        cluster: &Cluster,
+        namespace: &str,
+    ) -> Result<impl Iterator<Item = RemovedPod> + use<>, InjectionRefusal> {
+        let end = if self.accepts_undrained || set.accepts_undrained { self.after } else { self.before };
+        let has_voters = |pool: &Pool| pool.stateful_set == self.stateful_set && pool.roles.is_controller();
+        // Each agent checks only that the quorum can do without its own node.
+        if end - self.after > 1 && cluster.quorum == QuorumVoters::Static && cluster.pools.iter().any(has_voters) {
+            return Err(self.undrained_refusal("a static quorum must lose only one controller at a time"));
+        }
+        let (stateful_set, first) = (self.stateful_set.clone(), set.first_ordinal);
+        let domain = format!("{}.{namespace}.svc:{}", set.service, cluster.agent.port);
+        Ok((self.after..end).map(move |index| {
+            let name = format!("{stateful_set}-{}", first.saturating_add(index));
+            RemovedPod { agent: format!("{name}.{domain}"), name }
+        }))
+    }
+
+    /// The refusal if a pod is not known to be drained.
+    pub fn undrained_refusal(&self, cause: &str) -> InjectionRefusal {
+        let (name, command) = (&self.stateful_set, self.accept_command(Reason::NodeNotDrained));
+        let message = format!("StatefulSet {name} cannot be scaled down yet: {cause}. To do it anyway: {command}");
+        InjectionRefusal::new(Reason::NodeNotDrained, message)
+    }
+
+    fn accept_command(&self, reason: Reason) -> String {
+        format!("kubectl annotate statefulset {} {}={reason}", self.stateful_set, annotations::ACCEPT)
+    }
+}
+
+/// Refuses to move the ordinals of a StatefulSet away from those of its pool, which deletes pods as well.
+pub fn check_ordinals(request: &AdmissionRequest, pool: &Pool) -> Result<(), InjectionRefusal> {
+    let start = |set: &Value| set.pointer("/spec/ordinals/start").and_then(Value::as_u64).unwrap_or(0);
+    let (name, found, wanted) = (&pool.stateful_set, start(&request.object), pool.ordinals().start);
+    if request.old_object.is_null() || found == start(&request.old_object) || found == u64::from(wanted) {
         return Ok(());
     }
-    let message = format!(
-        "StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. To remove nodes, lower \
-         replicas in the settings first, and wait until they are drained (docs/scaling.md). To stop them only for a \
-         while: kubectl annotate statefulset {name} {accept}={REASON}"
-    );
-    Err(InjectionRefusal::new(REASON, message))
+    let message =
+        format!("the ordinals of StatefulSet {name} would start at {found}; those of its pool start at {wanted}");
+    Err(InjectionRefusal::new(Reason::NodeIdsChanged, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::cluster::parse;
+
+    /// The agents to query if a StatefulSet with ordinals from 10 on is scaled from 5 replicas to 3.
+    fn agents(roles: &str, stored_accept: &str, new_accept: &str) -> Result<Vec<String>, Reason> {
+        let set = |replicas: u32, accept: &str| {
+            let pod = json!({"annotations": {"kraftlet.dev/inject": "true", "kraftlet.dev/cluster": "events"}});
+            json!({
+                "metadata": {"name": "broker", "annotations": {"kraftlet.dev/accept": accept}},
+                "spec": {
+                    "replicas": replicas, "serviceName": "events", "ordinals": {"start": 10},
+                    "template": {"metadata": pod},
+                },
+            })
+        };
+        let (object, stored) = (set(3, new_accept), set(5, stored_accept));
+        let request =
+            json!({"uid": "1", "resource": {"resource": "statefulsets"}, "object": object, "oldObject": stored});
+        let change = ScaleDown::of(&serde_json::from_value(request).unwrap());
+        let managed = ScaledStatefulSet::deserialize(&stored).unwrap().into_managed();
+        let Some((change, managed)) = change.zip(managed) else { return Ok(Vec::new()) };
+        let settings = format!(
+            "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
+             kafkaVersion: 4.4.0\npools:\n- {{statefulSet: broker, roles: [{roles}], replicas: 3}}\n\
+             - {{statefulSet: other, roles: [controller], replicas: 1, nodeIds: {{first: 1000}}}}\n"
+        );
+        let pods = change.removed_pods(&managed, &parse::parse("cluster.yaml", settings.as_bytes()).unwrap(), "prod");
+        Ok(pods.map_err(|refusal| refusal.reason())?.map(|pod| pod.agent).collect())
+    }
+
+    #[test]
+    fn removed_pods_are_checked_unless_that_is_accepted() {
+        let want = ["broker-13.events.prod.svc:9640", "broker-14.events.prod.svc:9640"];
+        assert_eq!(agents("broker", "", "").unwrap(), want);
+        assert_eq!(agents("broker, controller", "", ""), Err(Reason::NodeNotDrained));
+        for reason in ["NodeNotDrained", "ReplicasBelowSettings"] {
+            assert_eq!(agents("broker, controller", reason, ""), Ok(vec![]));
+            assert_eq!(agents("broker", "", reason), Ok(vec![]));
+        }
+    }
 }

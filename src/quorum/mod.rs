@@ -15,6 +15,7 @@ pub mod partitions;
 pub mod startup;
 pub mod shutdown;
 pub mod evaluator;
+pub mod removal;
 pub mod stop;
 pub mod conditions;
 pub mod io;

@@ -189,6 +189,9 @@ pub struct StopDecision {
     pub blockers: Vec<StopFinding>,
     /// Effects of a stop that waiting does not avoid.
     pub notes: Vec<StopFinding>,
+    /// Why this node must not be removed permanently, such as its replicas or its vote.
+    #[serde(default)]
+    pub removal_blockers: Vec<StopFinding>,
     /// Time of the oldest observation that this is based on; `None`: there is none yet, so no conclusion.
     #[serde(default, with = "json_format")]
     pub observed_at: Option<SystemTime>,

@@ -25,6 +25,7 @@ use crate::cluster::settings::QuorumKind;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
+use crate::quorum::removal;
 use crate::quorum::status::{BrokerStatus, QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
 use crate::quorum::timeline::format_seconds;
 use crate::quorum::voters::{count_caught_up, majority};
@@ -68,9 +69,13 @@ impl StopInputs<'_> {
         let partitions = self.evaluator.partitions.as_ref().filter(|_| self.is_serving());
         let observed_at = self.evaluator.history.timeline.observed_at;
         let blockers = self.quorum_blocker().into_iter().chain(self.broker_blockers()).chain(self.peer_blocker());
+        let mut removal_blockers = removal::blockers(self.evaluator, |at| self.is_fresh(at));
+        // A voter of a static quorum keeps its vote until after its removal.
+        removal_blockers.extend(self.quorum_blocker().filter(|_| removal_blockers.is_empty()));
         StopDecision {
             blockers: blockers.collect(),
             notes: self.quorum_note().into_iter().chain(partitions.iter().flat_map(|isr| isr.notes())).collect(),
+            removal_blockers,
             observed_at: observed_at.map(|at| partitions.map_or(at, |isr| at.min(isr.observed_at))),
             announced_at: self.announced_at,
             released_at: None,

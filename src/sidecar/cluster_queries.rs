@@ -128,14 +128,18 @@ pub async fn read_topics(
 }
 
 /// Reads from the first two brokers that return all pages; `None` if none does. A broker that is cut off from the
-/// controllers returns outdated metadata, so a result with a reason against the shutdown takes precedence.
+/// controllers returns outdated metadata, so a result with a reason against the shutdown takes precedence, and then the
+/// one with more replicas.
 pub async fn read_isr(broker: NodeId, brokers: Vec<Endpoint>) -> Option<BrokerPartitions> {
     let deadline = Instant::now() + READ_TIMEOUT;
     let mut first: Option<BrokerPartitions> = None;
     for endpoint in &brokers {
         if let Some(isr) = read_isr_from(broker, endpoint, deadline).await {
-            if first.is_some() || !isr.blockers().is_empty() {
+            if !isr.blockers().is_empty() {
                 return Some(isr);
+            }
+            if let Some(first) = first {
+                return Some(if first.count > isr.count { first } else { isr });
             }
             first = Some(isr);
         }

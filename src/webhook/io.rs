@@ -19,11 +19,10 @@ use crate::inject::admission::SettingsResult;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::injection_request::InjectionRequest;
-use crate::inject::kafka_container::object_name;
 use crate::inject::plan::{InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
-use crate::inject::scale::ScaledStatefulSet;
-use crate::inject::{admission, admission_review, agent_containers, annotations, scale};
+use crate::inject::scale::{ManagedStatefulSet, ScaleDown, ScaledStatefulSet};
+use crate::inject::{admission, admission_review, agent_containers, annotations};
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::ApiResource;
@@ -36,6 +35,7 @@ use crate::program::https_server::{response, text_response};
 use crate::reason::Reason;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
+use crate::webhook::removal_checks::io::{REMOVAL_TIMEOUT, RemovalChecks};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
 ///
@@ -89,6 +89,7 @@ pub struct Webhook {
     read_limits: Mutex<[RateLimiter; 2]>,
     /// Per caller. A message has up to 4 KiB, and without `--client-ca` any pod can cause them.
     refusal_logs: Mutex<RateLimiter>,
+    removal_checks: RemovalChecks,
     pub metrics: WebhookMetrics,
 }
 
@@ -113,6 +114,7 @@ impl Webhook {
             requires_certificate: false,
             read_limits: Mutex::new([limiter(512, 20), limiter(64, 250)]),
             refusal_logs: Mutex::new(limiter(256, 100)),
+            removal_checks: RemovalChecks::default(),
             metrics: WebhookMetrics::default(),
         }
     }
@@ -159,15 +161,14 @@ impl Webhook {
             Err(format!("the review was not read within {seconds} s, because there are too many others"))
         });
         // The permit is returned when the response is complete.
-        let (question, _permit) = match parsed {
+        let (mut question, permit) = match parsed {
             Ok(parsed) => parsed,
             Err(message) => {
                 self.metrics.count_unreadable_review();
                 return text_response(StatusCode::BAD_REQUEST, message + "\n");
             }
         };
-        let outcome = match admission::requested(&question) {
-            _ if question.sub_resource == "scale" => self.review_scale(&question, from).await,
+        let mut outcome = match admission::requested(&question) {
             Err(refusal) => Err(refusal),
             Ok(InjectionRequest::NotRequested) => Ok(InjectionPlan::default()),
             Ok(InjectionRequest::Attach(attach)) => {
@@ -188,6 +189,14 @@ impl Webhook {
                 admission::plan_managed(&question, cluster, &self.injection_config())
             }
         };
+        if let Some(change) = ScaleDown::of(&question)
+            && let Ok(plan) = outcome
+        {
+            // The agents may be slow. Meanwhile other reviews can use the memory.
+            (question.object, question.old_object) = (Value::Null, Value::Null);
+            drop(permit);
+            outcome = self.review_scale_down(&change, &question.namespace, from, plan).await;
+        }
         if let Err(refusal) = &outcome
             && self.count_refusal_log(from)
         {
@@ -200,11 +209,22 @@ impl Webhook {
         response(StatusCode::OK, "application/json", admission_review::render(&question.uid, &outcome))
     }
 
-    /// The API server sends these requests for all StatefulSets. So they are admitted if something cannot be read.
-    async fn review_scale(&self, question: &AdmissionRequest, from: IpAddr) -> PlanResult {
-        let mut plan = InjectionPlan::default();
-        match self.settings_of_stateful_set(&question.namespace, object_name(&question.object), from).await {
-            Ok(Some(cluster)) => scale::check(question, &cluster)?,
+    /// The API server sends changes of `Scale` for all StatefulSets. So they are admitted if an object cannot be read.
+    async fn review_scale_down(
+        &self,
+        change: &ScaleDown,
+        namespace: &str,
+        from: IpAddr,
+        mut plan: InjectionPlan,
+    ) -> PlanResult {
+        match self.settings_of_stateful_set(namespace, &change.stateful_set, from).await {
+            Ok(Some((set, cluster))) => {
+                change.check_settings(&cluster)?;
+                let pods = change.removed_pods(&set, &cluster, namespace)?;
+                drop(cluster);
+                let checked = self.removal_checks.check(namespace, pods, REMOVAL_TIMEOUT).await;
+                checked.map_err(|cause| change.undrained_refusal(&cause))?;
+            }
             Ok(None) => {}
             Err(refusal) => plan.warnings.push(format!("kraftlet has not checked the replicas: {refusal}")),
         }
@@ -217,8 +237,8 @@ impl Webhook {
         namespace: &str,
         name: &str,
         from: IpAddr,
-    ) -> Result<Option<Arc<Cluster>>, InjectionRefusal> {
-        let config_map = {
+    ) -> Result<Option<(ManagedStatefulSet, Arc<Cluster>)>, InjectionRefusal> {
+        let set = {
             let _permit = self.settings_reads.acquire().await;
             // One read for any size: nearly all of its bytes are skipped.
             self.count_read(namespace, from)?;
@@ -226,10 +246,11 @@ impl Webhook {
             // One message for all errors, so that a caller does not learn which names exist.
             let unreadable =
                 |_| InjectionRefusal::new(Reason::SettingsUnreadable, "the StatefulSet cannot be read".to_owned());
-            set.await.map(ScaledStatefulSet::into_config_map).map_err(unreadable)?
+            set.await.map(ScaledStatefulSet::into_managed).map_err(unreadable)?
         };
-        let Some(config_map) = config_map else { return Ok(None) };
-        self.settings(namespace, &config_map, from).await.map(Some)
+        let Some(set) = set else { return Ok(None) };
+        let cluster = self.settings(namespace, &set.config_map, from).await?;
+        Ok(Some((set, cluster)))
     }
 
     /// Parses the body of a review. The permit stands for its memory.
@@ -335,7 +356,7 @@ mod tests {
     use std::convert::Infallible;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use http_body_util::Full;
+    use http_body_util::{BodyExt, Full};
     use hyper::Response;
     use serde_json::json;
 
@@ -401,7 +422,8 @@ mod tests {
         for (of_pods, accept, before, after, want) in [
             (&managed, "", 3, json!(2), false),
             (&managed, "", 3, Value::Null, false),
-            (&managed, "", 5, json!(3), true),
+            (&managed, "NodeNotDrained", 3, json!(2), false),
+            (&managed, "NodeNotDrained", 5, json!(3), true),
             (&managed, "", 1, json!(2), true),
             (&managed, "CommandMismatch, ReplicasBelowSettings", 3, Value::Null, true),
             (&json!({}), "", 3, json!(2), true),
@@ -419,10 +441,13 @@ mod tests {
                 "uid": "1", "resource": {"resource": "statefulsets"}, "subResource": "scale", "namespace": "prod",
                 "object": scale(after.clone()), "oldObject": scale(json!(before)),
             });
-            let request = serde_json::from_value(request).unwrap();
-            let outcome = webhook.review_scale(&request, IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
-            let want = if want { Ok(InjectionPlan::default()) } else { Err("ReplicasBelowSettings") };
-            assert_eq!(outcome.map_err(|refusal| refusal.reason().name()), want, "{of_pods} {accept} {before} {after}");
+            let review = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string();
+            let response = webhook.review(review.into(), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
+            let review: Value = serde_json::from_slice(&response.collect().await.unwrap().to_bytes()).unwrap();
+            let found =
+                ["/allowed", "/status/reason", "/warnings"].map(|path| review["response"].pointer(path).cloned());
+            let reason = (!want).then(|| json!("ReplicasBelowSettings"));
+            assert_eq!(found, [Some(json!(want)), reason, None], "{of_pods} {accept} {before} {after}");
         }
     }
 

@@ -3,6 +3,7 @@
 pub mod serving_certificate;
 pub mod memory_estimate;
 pub mod metrics;
+pub mod removal_checks;
 pub mod io;
 
 use std::path::PathBuf;

@@ -779,6 +779,9 @@ fn stateful_set_is_validated_at_admission() {
     };
     assert_eq!(scaled(3, &set(2)).unwrap_err().reason().name(), "ReplicasBelowSettings");
     assert!(scaled(2, &set(2)).is_ok());
+    let mut shifted = set(3);
+    shifted["spec"]["ordinals"] = json!({"start": 2});
+    assert_eq!(scaled(3, &shifted).unwrap_err().reason().name(), "NodeIdsChanged");
     let mut deleting = set(3);
     deleting["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     assert_eq!(evaluate(&deleting).unwrap().warnings.len(), 1);

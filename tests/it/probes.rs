@@ -52,6 +52,7 @@ fn stoppable_snapshot() -> Snapshot {
     let mut snapshot = healthy_snapshot("demo-0");
     let now = SystemTime::now();
     snapshot.stop = Some(StopDecision {
+        removal_blockers: Vec::new(),
         blockers: Vec::new(),
         notes: Vec::new(),
         observed_at: Some(now),

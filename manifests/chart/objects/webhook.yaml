@@ -81,7 +81,7 @@ spec:
   selector:
     matchLabels: {kraftlet.dev/component: webhook}
 ---
-# All clients may connect, because the responses contain no secrets. The webhook connects only to the API server and to DNS.
+# All clients may connect, because the responses contain no secrets. The webhook connects to the API server, to DNS and to agents.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -97,3 +97,6 @@ spec:
   # The usual ports of API servers; the port of their Service does not matter here. Add the port of your API server if needed.
   - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
   - ports: [{port: 53, protocol: UDP}, {port: 53}]
+  # The agents of a StatefulSet that is scaled down. Add the port of clusters with another `agent.port`.
+  - to: [{namespaceSelector: {}}]
+    ports: [{port: 9640}]

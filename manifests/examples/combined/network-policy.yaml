@@ -16,8 +16,10 @@ spec:
     - podSelector:
         matchLabels: {app: events}
     ports: [{port: 9091}, {port: 9093}, {port: 9640}]
-  # Prometheus.
+  # kraftlet's webhook, when a StatefulSet is scaled down, and Prometheus.
   - from:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: kraftlet-system}
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: monitoring}
     ports: [{port: 9640}]

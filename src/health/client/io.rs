@@ -50,6 +50,9 @@ pub enum AgentError {
     Unreadable { address: String, source: DocumentError },
 }
 
+/// The response has one [`BoundedText`]. The webhook reads it from the pods of all tenants, and has little memory.
+const MAX_REMOVAL_BYTES: usize = 4096;
+
 impl AgentError {
     pub fn reason(&self) -> Reason {
         match self {
@@ -105,6 +108,14 @@ pub async fn check_safe_to_stop(
     deadline: Instant,
 ) -> Result<Result<(), BoundedText>, AgentError> {
     fetch(target, Probe::SafeToStop.path(), status_document::parse_stop, deadline).await
+}
+
+/// The same for the removal of the node.
+pub async fn check_safe_to_remove(
+    target: &AgentTarget,
+    deadline: Instant,
+) -> Result<Result<(), BoundedText>, AgentError> {
+    fetch(target, Probe::SafeToRemove.path(), status_document::parse_stop, deadline).await
 }
 
 /// Sends an order to the orders port of an agent, and returns its number.
@@ -177,8 +188,9 @@ async fn send_request(
     };
     let timed_out = |_| AgentError::TimedOut { address: target.to_string() };
     let (status, body) = timeout_at(deadline, response).await.map_err(timed_out)??;
-    // 503 is the regular response of a node that is not safe to stop.
-    let is_stop_status = path == Probe::SafeToStop.path() && status == StatusCode::SERVICE_UNAVAILABLE;
+    // 503 is the regular response of a node that is not safe to stop or to remove.
+    let is_stop_check = [Probe::SafeToStop, Probe::SafeToRemove].map(Probe::path).contains(&path);
+    let is_stop_status = is_stop_check && status == StatusCode::SERVICE_UNAVAILABLE;
     if status.is_success() || is_stop_status { Ok(body) } else { Err(refused(target, status, &body)) }
 }
 
@@ -187,7 +199,9 @@ async fn exchange(
     stream: impl ByteStream + 'static,
     request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Bytes), AgentError> {
-    let response = http_client::exchange(Box::new(stream), request, status_document::MAX_BYTES).await;
+    let is_short = request.uri().path() == Probe::SafeToRemove.path();
+    let max_bytes = if is_short { MAX_REMOVAL_BYTES } else { status_document::MAX_BYTES };
+    let response = http_client::exchange(Box::new(stream), request, max_bytes).await;
     response.map_err(|error| not_an_agent(target, error))
 }
 

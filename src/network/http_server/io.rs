@@ -55,7 +55,7 @@ const AGENT_LIMITS: ConnectionLimits =
     ConnectionLimits { connections: 64, body_bytes: 4 * 1024, all_body_bytes: 8 * 1024 * 1024 };
 
 /// Requests for these paths are answered even if the port is busy.
-pub const PROBE_PATHS: [&str; 4] = ["/startupz", "/livez", "/readyz", "/v1/safe-to-stop"];
+pub const PROBE_PATHS: [&str; 5] = ["/startupz", "/livez", "/readyz", "/v1/safe-to-stop", "/v1/safe-to-remove"];
 
 /// A request has a few hundred bytes. The smallest buffer that hyper accepts is 8 KiB.
 pub(crate) const MAX_HEADER_BYTES: usize = 8 * 1024;

@@ -1,0 +1,125 @@
+//! Queries the agents of the pods that a StatefulSet would lose whether their nodes can be removed.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::health::client::agent_target::AgentTarget;
+use crate::health::client::io::{AgentError, check_safe_to_remove};
+use crate::inject::scale::RemovedPod;
+use crate::lock::lock;
+
+/// The namespaces with a check in progress. Each has at most one, because a tenant decides how slow its pods respond.
+#[derive(Debug, Default)]
+pub struct RemovalChecks(Mutex<BTreeSet<String>>);
+
+/// Ends a check, also if the API server has closed the connection of its review.
+struct RunningCheck<'a>(&'a RemovalChecks, &'a str);
+
+/// For all pods. The API server admits a `Scale` after 5 s (manifests/chart/objects/webhook-configuration.yaml).
+pub const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Each takes one of the webhook's connections for that time.
+const MAX_CHECKS: usize = 16;
+
+impl RemovalChecks {
+    /// The error is why the pods must remain. A pod without an agent is no exception: it may be restarting in the
+    /// middle of its drain.
+    pub async fn check(
+        &self,
+        namespace: &str,
+        pods: impl Iterator<Item = RemovedPod>,
+        timeout: Duration,
+    ) -> Result<(), String> {
+        let _running = self.start(namespace).ok_or("other StatefulSets are being checked; try again")?;
+        let deadline = Instant::now() + timeout;
+        for RemovedPod { name, agent } in pods {
+            let verdict = check_safe_to_remove(&AgentTarget::Direct(agent), deadline).await;
+            let verdict = verdict.map_err(|error| not_queried(&name, &error))?;
+            verdict.map_err(|message| format!("{name} reports {message}"))?;
+        }
+        Ok(())
+    }
+
+    fn start<'a>(&'a self, namespace: &'a str) -> Option<RunningCheck<'a>> {
+        let mut running = lock(&self.0);
+        (running.len() < MAX_CHECKS && running.insert(namespace.to_owned())).then(|| RunningCheck(self, namespace))
+    }
+}
+
+impl Drop for RunningCheck<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.0).remove(self.1);
+    }
+}
+
+fn not_queried(pod: &str, error: &AgentError) -> String {
+    let cause = match error {
+        AgentError::Unreachable(error) if error.is_peer_absent() => format!("it does not run ({error})"),
+        AgentError::Unreachable(_) | AgentError::TimedOut { .. } => {
+            "a NetworkPolicy may block the connection".to_owned()
+        }
+        // Without the text of the response, which may be from any program in the pod.
+        other => other.reason().name().to_owned(),
+    };
+    format!("the agent of {pod} cannot be queried: {cause}")
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+    use crate::health::status_document::render_stop;
+
+    /// A pod whose agent responds once.
+    async fn pod(status: u16, body: String) -> RemovedPod {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let agent = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
+            let response = format!("HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            stream.write_all(response.as_bytes()).await.unwrap();
+            let _ = stream.read_to_end(&mut Vec::new()).await;
+        });
+        RemovedPod { name: "events-4".to_owned(), agent }
+    }
+
+    #[tokio::test]
+    async fn every_node_must_be_safe_to_remove() {
+        let (checks, safe) = (RemovalChecks::default(), render_stop(true, "", None));
+        let invalid = Err("the agent of events-4 cannot be queried: AgentResponseInvalid".to_owned());
+        for (status, body, want) in [
+            (200, safe.clone(), Ok(())),
+            (503, render_stop(false, "7 replicas", None), Err("events-4 reports 7 replicas".to_owned())),
+            (200, "secret".to_owned(), invalid.clone()),
+            (200, safe.clone() + &" ".repeat(5000), invalid),
+        ] {
+            let pods = [pod(200, safe.clone()).await, pod(status, body).await];
+            assert_eq!(checks.check("prod", pods.into_iter(), Duration::from_secs(300)).await, want);
+        }
+    }
+
+    #[tokio::test]
+    async fn pod_without_an_agent_must_remain() {
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let agent = closed.local_addr().unwrap().to_string();
+        let want = format!("the agent of events-3 cannot be queried: it does not run (cannot connect to {agent})");
+        let pods = [RemovedPod { name: "events-3".to_owned(), agent }];
+        assert_eq!(RemovalChecks::default().check("prod", pods.into_iter(), Duration::from_secs(300)).await, Err(want));
+    }
+
+    #[test]
+    fn namespace_has_one_check_at_a_time() {
+        let checks = RemovalChecks::default();
+        let first = checks.start("prod");
+        assert!(first.is_some() && checks.start("prod").is_none() && checks.start("dev").is_some());
+        drop(first);
+        assert!(checks.start("prod").is_some());
+    }
+}
