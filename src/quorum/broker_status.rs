@@ -111,11 +111,16 @@ impl BrokerStatusEvaluator {
         let listed = format!("{unfenced} of {all} other brokers list it as unfenced");
         // If fewer peer brokers respond than are needed, the leader's contact decides.
         let wanted = config.other_brokers().clamp(1, MIN_FENCING_PEERS);
+        let is_fenced = fenced >= wanted && fenced > unfenced;
+        let listed_as_fenced = format!("{fenced} of {all} other brokers list it as fenced");
         match self.leader_contact(history, config) {
             lost @ BrokerEvidence::Fenced(_) => lost,
-            _ if fenced >= wanted && fenced > unfenced => {
-                BrokerEvidence::Fenced(format!("{fenced} of {all} other brokers list it as fenced"))
-            }
+            // A broker without a registration continues to fetch, and never registers again (`STALE_BROKER_EPOCH`).
+            BrokerEvidence::Serving(contact) if is_fenced => BrokerEvidence::Fenced(format!(
+                "{listed_as_fenced} or do not list it, although {contact}; if its registration was removed \
+                 while it ran, delete its pod"
+            )),
+            BrokerEvidence::Nothing if is_fenced => BrokerEvidence::Fenced(listed_as_fenced),
             BrokerEvidence::Serving(contact) => BrokerEvidence::Serving(match unfenced {
                 0 if all == 0 => format!("{contact}, and no other broker responded"),
                 0 => format!("{contact}, although {listed}"),
