@@ -95,7 +95,7 @@ impl KraftletClient {
     }
 
     /// Sends requests on a new connection.
-    fn query<T>(
+    pub fn query<T>(
         &self,
         address: &str,
         requests: impl AsyncFnOnce(&mut KafkaConnection) -> Result<T, ConnectionError>,

@@ -5,9 +5,11 @@
 use libfuzzer_sys::fuzz_target;
 
 use kraftlet::kafka::configs::{
-    ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_topic_configs, parse_min_insync_replicas,
+    ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs,
+    parse_min_insync_replicas,
 };
 use kraftlet::kafka::describe_cluster::decode_describe_cluster;
+use kraftlet::kafka::describe_log_dirs::decode_describe_log_dirs;
 use kraftlet::kafka::describe_quorum::decode_describe_quorum;
 use kraftlet::kafka::node_id::NodeId;
 use kraftlet::kafka::raft_voters::decode_voter_change;
@@ -47,9 +49,11 @@ fuzz_target!(|bytes: &[u8]| {
         }
         b'm' => drop(decode_metadata(response)),
         b'n' => drop(decode_alter_reassignments(response, 0)),
-        b'l' => drop(decode_list_reassignments(response, NodeId::try_from(4).unwrap())),
+        b'l' => drop(decode_list_reassignments(response, &|_, index, _| index != 7)),
         b'd' => drop(decode_registration_change(response)),
         b'c' => drop(decode_topic_configs(response, &["a", "b"], MIN_INSYNC_REPLICAS, parse_min_insync_replicas)),
+        b'y' => drop(decode_dynamic_config(response, MIN_INSYNC_REPLICAS)),
+        b'g' => drop(decode_describe_log_dirs(response, 5, Some(&[("a".to_owned(), 0)].into()))),
         b'h' => drop(decode_sasl_handshake(response)),
         b'a' => drop(decode_sasl_authenticate(response)),
         b's' => scram(body),

@@ -107,6 +107,7 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::ForgetOldTrust) => accept_order(&server, OrderKind::parse_forget_old_trust(&body)),
         Ok(HttpRoute::LogLevel) => accept_order(&server, OrderKind::parse_log_level(&body)),
         Ok(HttpRoute::UpgradeFeatures(upgrade)) => accept_order(&server, Ok(OrderKind::UpgradeFeatures(upgrade))),
+        Ok(HttpRoute::Rebalance(step)) => accept_order(&server, Ok(OrderKind::Rebalance(step))),
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
         Ok(HttpRoute::Status) => json_response(StatusCode::OK, &**snapshots.borrow()),
         Ok(HttpRoute::Metrics) => {

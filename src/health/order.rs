@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 
 use crate::health::log_level::LogLevel;
 use crate::named_enum::{NamedEnum, named_enum};
+use crate::reason::Reason;
 use crate::reporting::json_format;
 use crate::reporting::text::{BoundedText, ReasonText};
 
@@ -25,6 +26,8 @@ pub enum OrderKind {
     ForgetOldTrust { certificate: BoundedText },
     /// Raises the levels of Kafka's features.
     UpgradeFeatures(FeatureUpgrade),
+    /// One step towards this broker's share of the replicas.
+    Rebalance(RebalanceStep),
     /// Applies until the agent restarts.
     SetLogLevel(LogLevel),
 }
@@ -39,6 +42,15 @@ pub enum FeatureUpgrade {
     Unblock,
     /// Changes a static quorum into a dynamic one.
     DynamicQuorum,
+}
+
+/// The caller repeats the order until the broker has its share. So the moves end when the caller does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RebalanceStep {
+    /// Only reports what is left to move.
+    Check,
+    /// Also starts the next moves.
+    Move,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +76,9 @@ pub enum OrderState {
     /// Not done; a person must change something before it can succeed.
     Refused,
 }
+
+/// The state, the reason and the message with which an order ends.
+pub type OrderResult = (OrderState, Reason, String);
 
 named_enum!(OrderState: Running, Done, Failed, Refused);
 
@@ -100,7 +115,7 @@ impl OrderKind {
         match self {
             Self::Renew { certificate } => certificate.as_ref(),
             Self::ForgetOldTrust { certificate } => Some(certificate),
-            Self::UpgradeFeatures(_) | Self::SetLogLevel(_) => None,
+            Self::UpgradeFeatures(_) | Self::Rebalance(_) | Self::SetLogLevel(_) => None,
         }
     }
 
@@ -112,6 +127,8 @@ impl OrderKind {
             Self::UpgradeFeatures(FeatureUpgrade::Finalize) => FINALIZE_FEATURES_PATH,
             Self::UpgradeFeatures(FeatureUpgrade::Unblock) => UNBLOCK_FEATURES_PATH,
             Self::UpgradeFeatures(FeatureUpgrade::DynamicQuorum) => DYNAMIC_QUORUM_PATH,
+            Self::Rebalance(RebalanceStep::Check) => CHECK_REBALANCE_PATH,
+            Self::Rebalance(RebalanceStep::Move) => REBALANCE_PATH,
             Self::SetLogLevel(_) => LOG_LEVEL_PATH,
         }
     }
@@ -130,6 +147,8 @@ pub const CHECK_FEATURES_PATH: &str = "/v1/check-features";
 pub const FINALIZE_FEATURES_PATH: &str = "/v1/finalize-features";
 pub const UNBLOCK_FEATURES_PATH: &str = "/v1/unblock-features";
 pub const DYNAMIC_QUORUM_PATH: &str = "/v1/dynamic-quorum";
+pub const CHECK_REBALANCE_PATH: &str = "/v1/check-rebalance";
+pub const REBALANCE_PATH: &str = "/v1/rebalance";
 pub const LOG_LEVEL_PATH: &str = "/v1/log-level";
 
 fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {

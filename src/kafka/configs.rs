@@ -5,7 +5,8 @@
 //! (`DynamicConfigPublisher.reloadUpdatedFilesWithoutConfigChange`). The principal needs ALTER_CONFIGS on the resource.
 //!
 //! DescribeConfigs, request 32, version 4, reads one key of topics. The value is the effective one: of the topic, of
-//! the cluster, or the default. The principal needs DESCRIBE_CONFIGS on the topic.
+//! the cluster, or the default. It also reads the dynamic value of a broker. The principal needs DESCRIBE_CONFIGS on
+//! the resource.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +28,9 @@ const BROKER: i8 = 4;
 /// `AlterConfigOp.OpType`.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
+
+/// `DescribeConfigsResponse.ConfigSource`.
+const DYNAMIC_BROKER_CONFIG: i8 = 2;
 
 pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
@@ -90,7 +94,7 @@ pub fn decode_topic_configs<T>(
         let outcome = check_error_code(reader.i16()?, reader.compact_nullable_string()?);
         let resource = (reader.i8()?, reader.compact_string()?);
         let values = reader.compact_structs(|reader| decode_value(reader, key))?;
-        Ok::<_, ResponseError>((resource, outcome.map(|()| values.into_iter().flatten().next())))
+        Ok::<_, ResponseError>((resource, outcome.map(|()| values.into_iter().find_map(|one| one.effective))))
     })?;
     let mut outcomes: BTreeMap<_, _> = outcomes.into_iter().collect();
     let mut found = BTreeMap::new();
@@ -105,16 +109,45 @@ pub fn decode_topic_configs<T>(
     Ok(found)
 }
 
-/// Returns the value if it is that of the `wanted` key.
-fn decode_value<'a>(reader: &mut WireReader<'a>, wanted: &str) -> Result<Option<&'a str>, ResponseError> {
-    let (key, value) = (reader.compact_string()?, reader.compact_nullable_string()?);
+pub fn encode_dynamic_config(broker: NodeId, key: &str) -> WireWriter {
+    let mut body = WireWriter::new();
+    body.compact_length(1).i8(BROKER).compact_string(&broker.to_string()).compact_length(1).compact_string(key);
+    // `includeSynonyms` yes, `includeDocumentation` no.
+    body.no_tagged_fields().i8(1).i8(0).end_body()
+}
+
+pub fn decode_dynamic_config(mut reader: WireReader<'_>, key: &str) -> Result<Option<String>, ResponseError> {
+    let _throttle_time_ms = reader.i32()?;
+    let mut dynamic = None;
+    reader.compact_structs(|reader| {
+        check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
+        let _resource = (reader.i8()?, reader.compact_string()?);
+        let values = reader.compact_structs(|reader| decode_value(reader, key))?;
+        dynamic = values.into_iter().find_map(|one| one.dynamic).map(str::to_owned);
+        Ok::<_, ResponseError>(())
+    })?;
+    Ok(dynamic)
+}
+
+#[derive(Default)]
+struct ConfigValue<'a> {
+    effective: Option<&'a str>,
+    /// Of this broker, from the synonyms. Kafka does not normalize it.
+    dynamic: Option<&'a str>,
+}
+
+/// Another key than the `wanted` one has no values.
+fn decode_value<'a>(reader: &mut WireReader<'a>, wanted: &str) -> Result<ConfigValue<'a>, ResponseError> {
+    let (key, effective) = (reader.compact_string()?, reader.compact_nullable_string()?);
     let (_read_only, _source, _is_sensitive) = (reader.i8()?, reader.i8()?, reader.i8()?);
-    let _synonyms = reader.compact_structs(|reader| {
-        let (_name, _value, _source) = (reader.compact_string()?, reader.compact_nullable_string()?, reader.i8()?);
+    let mut dynamic = None;
+    reader.compact_structs(|reader| {
+        let (_name, value, source) = (reader.compact_string()?, reader.compact_nullable_string()?, reader.i8()?);
+        dynamic = dynamic.or(value.filter(|_| source == DYNAMIC_BROKER_CONFIG));
         Ok::<_, ResponseError>(())
     })?;
     let (_type, _documentation) = (reader.i8()?, reader.compact_nullable_string()?);
-    Ok(value.filter(|_| key == wanted))
+    Ok(if key == wanted { ConfigValue { effective, dynamic } } else { ConfigValue::default() })
 }
 
 pub fn parse_min_insync_replicas(value: &str) -> Result<u32, ResponseError> {
@@ -241,10 +274,11 @@ mod tests {
         let text = StrBytes::from_static_str;
         let results = entries.iter().map(|(resource, topic, code, key, value)| {
             let synonym = DescribeConfigsSynonym::default().with_name(text("s")).with_value(Some(text("9")));
+            let dynamic = synonym.clone().with_value(Some(text(" 7"))).with_source(DYNAMIC_BROKER_CONFIG);
             let config = DescribeConfigsResourceResult::default()
                 .with_name(text(key))
                 .with_value(value.map(text))
-                .with_synonyms(vec![synonym])
+                .with_synonyms(vec![synonym, dynamic])
                 .with_config_type(3)
                 .with_documentation(Some(text("how many")));
             DescribeConfigsResult::default()
@@ -271,6 +305,19 @@ mod tests {
         });
         let body = DescribeConfigsRequest::default().with_resources(resources.to_vec());
         check_request(KafkaApi::DESCRIBE_CONFIGS, encode_topic_configs(&["a", "b.c"], MIN_INSYNC_REPLICAS), &body);
+    }
+
+    #[test]
+    fn dynamic_value_is_that_of_its_synonym() {
+        let text = StrBytes::from_static_str;
+        let broker = DescribeConfigsResource::default().with_resource_type(4).with_resource_name(text("7"));
+        let resources = vec![broker.with_configuration_keys(Some(vec![text("key")]))];
+        let body = DescribeConfigsRequest::default().with_resources(resources).with_include_synonyms(true);
+        check_request(KafkaApi::DESCRIBE_CONFIGS, encode_dynamic_config(7.try_into().unwrap(), "key"), &body);
+        let decode =
+            |code, key| decode_dynamic_config(WireReader::new(&response(&[(4, "7", code, key, Some("7"))])), "key");
+        assert_eq!([decode(0, "key"), decode(0, "other")], [Ok(Some(" 7".to_owned())), Ok(None)]);
+        assert!(decode(31, "key").is_err());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use rustls_pki_types::ServerName;
 
 use crate::kafka::sasl::SaslLogin;
+use crate::network::io::host_and_port;
 use crate::pki::handshake::TlsClient;
 
 #[derive(Debug, Clone)]
@@ -20,6 +21,18 @@ pub struct EndpointTls {
     pub client: TlsClient,
     /// The name for which the listener's leaf must be valid.
     pub server_name: ServerName<'static>,
+}
+
+impl Endpoint {
+    /// The same listener of another node; `None` if its address is not valid.
+    pub fn at_address(&self, address: &str) -> Option<Self> {
+        let (host, _) = host_and_port(address).ok()?;
+        let tls = match &self.tls {
+            Some(tls) => Some(EndpointTls::new(tls.client.clone(), host)?),
+            None => None,
+        };
+        Some(Self { address: address.to_owned(), tls, login: self.login.clone() })
+    }
 }
 
 impl EndpointTls {

@@ -15,11 +15,14 @@ use crate::error_chain::error_chain;
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster, encode_describe_cluster};
+use crate::kafka::describe_log_dirs::{
+    BrokerLogDirs, PartitionSet, decode_describe_log_dirs, encode_describe_log_dirs,
+};
 use crate::kafka::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::reassignments::{OngoingReassignment, ReplicaAssignment};
+use crate::kafka::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
 use crate::kafka::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
 use crate::kafka::requests::{ApiVersions, KafkaApi, MAX_RESPONSE_BYTES, ResponseError};
 use crate::kafka::sasl::{LoginMechanism, SaslLogin};
@@ -50,6 +53,20 @@ pub struct KafkaConnection {
 pub async fn describe_quorum(endpoint: &Endpoint, deadline: Instant) -> Result<QuorumInfo, ConnectionError> {
     let mut connection = KafkaConnection::open(endpoint, deadline).await?;
     let response = connection.describe_quorum().await;
+    connection.close().await;
+    response
+}
+
+/// Opens a connection for a single DescribeLogDirs request. `None` requests all partitions.
+pub async fn describe_log_dirs(
+    endpoint: &Endpoint,
+    partitions: Option<&PartitionSet>,
+    deadline: Instant,
+) -> Result<BrokerLogDirs, ConnectionError> {
+    let mut connection = KafkaConnection::open(endpoint, deadline).await?;
+    let api = connection.require_common_version(KafkaApi::DESCRIBE_LOG_DIRS).await?;
+    let decode = |reader: WireReader<'_>| decode_describe_log_dirs(reader, api.version, partitions);
+    let response = connection.send_request(api, encode_describe_log_dirs(partitions), decode).await;
     connection.close().await;
     response
 }
@@ -138,6 +155,12 @@ impl KafkaConnection {
         Ok(values)
     }
 
+    /// Returns the dynamic value of a broker's `key` as it was set. Only that broker answers.
+    pub async fn dynamic_config(&mut self, broker: NodeId, key: &str) -> Result<Option<String>, ConnectionError> {
+        let decode = |reader: WireReader<'_>| configs::decode_dynamic_config(reader, key);
+        self.send_request(KafkaApi::DESCRIBE_CONFIGS, configs::encode_dynamic_config(broker, key), decode).await
+    }
+
     /// Sets or deletes a dynamic value. If a node has none to delete, it reloads its stores, after the response.
     pub async fn alter_config(
         &mut self,
@@ -158,13 +181,17 @@ impl KafkaConnection {
         self.send_request(api, request, decode).await
     }
 
-    /// Returns the reassignments in progress of partitions with a replica on `broker`, by topic and partition.
-    pub async fn reassignments_of(
+    /// Returns the reassignments in progress of partitions with a replica on `broker`.
+    pub async fn reassignments_of(&mut self, broker: NodeId) -> Result<OngoingReassignments, ConnectionError> {
+        self.list_reassignments(&|_, _, replicas| replicas.contains(&broker)).await
+    }
+
+    pub async fn list_reassignments(
         &mut self,
-        broker: NodeId,
-    ) -> Result<BTreeMap<(String, i32), OngoingReassignment>, ConnectionError> {
+        is_kept: PartitionFilter<'_>,
+    ) -> Result<OngoingReassignments, ConnectionError> {
         let api = self.require_common_version(KafkaApi::LIST_REASSIGNMENTS).await?;
-        let decode = |reader: WireReader<'_>| reassignments::decode_list_reassignments(reader, broker);
+        let decode = |reader: WireReader<'_>| reassignments::decode_list_reassignments(reader, is_kept);
         self.send_request(api, reassignments::encode_list_reassignments(), decode).await
     }
 

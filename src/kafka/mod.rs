@@ -22,6 +22,7 @@ pub mod describe_cluster;
 pub mod configs;
 pub mod topics;
 pub mod reassignments;
+pub mod describe_log_dirs;
 pub mod registrations;
 pub mod sasl;
 pub mod endpoint;

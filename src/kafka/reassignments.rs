@@ -26,6 +26,12 @@ pub struct OngoingReassignment {
     pub removing: Vec<NodeId>,
 }
 
+/// By topic and partition.
+pub type OngoingReassignments = BTreeMap<(String, i32), OngoingReassignment>;
+
+/// Selects partitions by topic, index and replicas.
+pub type PartitionFilter<'a> = &'a (dyn Fn(&str, i32, &[NodeId]) -> bool + Sync);
+
 /// Shorter than the deadlines of the callers. The controller drops a request that it cannot start within this time.
 const TIMEOUT_MS: i32 = 4000;
 
@@ -86,12 +92,11 @@ pub fn encode_list_reassignments() -> WireWriter {
     WireWriter::new().i32(TIMEOUT_MS).null().end_body()
 }
 
-/// Returns the reassignments of partitions with a replica on `broker`, by topic and partition. Another tool may reassign
-/// all partitions of a large cluster at once.
+/// Keeps only some reassignments, because another tool may reassign all partitions of a large cluster at once.
 pub fn decode_list_reassignments(
     mut reader: WireReader<'_>,
-    broker: NodeId,
-) -> Result<BTreeMap<(String, i32), OngoingReassignment>, ResponseError> {
+    is_kept: PartitionFilter<'_>,
+) -> Result<OngoingReassignments, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
     check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
     let mut reassignments = BTreeMap::new();
@@ -106,12 +111,12 @@ pub fn decode_list_reassignments(
             let mut node_ids = || reader.compact_array(|reader| read_node_id(reader, "replicas"));
             let (replicas, adding, removing) = (node_ids()?, node_ids()?, node_ids()?);
             reader.skip_tagged_fields()?;
-            if !replicas.contains(&broker) {
+            if !is_kept(topic, partition, &replicas) {
                 return Ok(());
             }
             reassignments.insert((topic.to_owned(), partition), OngoingReassignment { replicas, adding, removing });
             if reassignments.len() > MAX_REASSIGNMENTS {
-                let message = format!("more than {MAX_REASSIGNMENTS} partitions of broker {broker} are reassigned");
+                let message = format!("more than {MAX_REASSIGNMENTS} partitions are reassigned");
                 return Err(ResponseError::Invalid(message));
             }
             Ok(())
@@ -229,13 +234,16 @@ mod tests {
     fn reassignments_in_progress_are_listed() {
         let ongoing =
             OngoingReassignment { replicas: node_ids(&[3, 1, 4]), adding: node_ids(&[3]), removing: node_ids(&[4]) };
-        let listed = |broker| decode_list_reassignments(WireReader::new(&list_response("a")), node_ids(&[broker])[0]);
+        let listed = |broker| {
+            let is_kept = |_: &str, _, replicas: &[NodeId]| replicas.contains(&node_ids(&[broker])[0]);
+            decode_list_reassignments(WireReader::new(&list_response("a")), &is_kept)
+        };
         assert_eq!(listed(4), Ok(BTreeMap::from([(("a".to_owned(), 7), ongoing)])));
         assert_eq!(listed(2), Ok(BTreeMap::new()));
         for (length, want) in [(249, true), (250, false)] {
             let response = list_response(&"a".repeat(length));
             assert_eq!(
-                decode_list_reassignments(WireReader::new(&response), node_ids(&[4])[0]).is_ok(),
+                decode_list_reassignments(WireReader::new(&response), &|_, _, _| true).is_ok(),
                 want,
                 "{length}"
             );
@@ -251,7 +259,7 @@ mod tests {
         }
         let whole = list_response("a");
         for end in 0..whole.len() - 1 {
-            assert!(decode_list_reassignments(WireReader::new(&whole[..end]), node_ids(&[4])[0]).is_err(), "{end}");
+            assert!(decode_list_reassignments(WireReader::new(&whole[..end]), &|_, _, _| true).is_err(), "{end}");
         }
     }
 
@@ -259,7 +267,7 @@ mod tests {
         #[test]
         fn decoding_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..100), version in 0i16..=1) {
             let _ = decode_alter_reassignments(WireReader::new(&bytes), version);
-            let _ = decode_list_reassignments(WireReader::new(&bytes), node_ids(&[4])[0]);
+            let _ = decode_list_reassignments(WireReader::new(&bytes), &|_, _, _| true);
         }
 
         #[test]
@@ -274,7 +282,7 @@ mod tests {
                 }
             }
             let _ = decode_alter_reassignments(WireReader::new(&altered), 1);
-            let _ = decode_list_reassignments(WireReader::new(&listed), node_ids(&[4])[0]);
+            let _ = decode_list_reassignments(WireReader::new(&listed), &|_, _, _| true);
         }
     }
 }

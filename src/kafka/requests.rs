@@ -134,6 +134,7 @@ impl KafkaApi {
     pub const API_VERSIONS: Self = Self { name: "ApiVersions", key: 18, oldest: 3, version: 3 };
     pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12 };
     pub const DESCRIBE_CONFIGS: Self = Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4 };
+    pub const DESCRIBE_LOG_DIRS: Self = Self { name: "DescribeLogDirs", key: 35, oldest: 4, version: 5 };
     pub const ALTER_CONFIGS: Self = Self { name: "IncrementalAlterConfigs", key: 44, oldest: 1, version: 1 };
     pub const ALTER_REASSIGNMENTS: Self = Self { name: "AlterPartitionReassignments", key: 45, oldest: 0, version: 1 };
     pub const LIST_REASSIGNMENTS: Self = Self { name: "ListPartitionReassignments", key: 46, oldest: 0, version: 0 };

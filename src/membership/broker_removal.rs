@@ -8,9 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crate::kafka::describe_cluster::ListedBroker;
+use crate::kafka::describe_log_dirs::PartitionSet;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::reassignments::{OngoingReassignment, ReplicaAssignment};
+use crate::kafka::reassignments::{OngoingReassignment, OngoingReassignments, ReplicaAssignment};
 use crate::kafka::topics::{TopicPage, TopicPartitionInfo};
+use crate::membership::disk_space::DiskSpace;
+use crate::membership::portion::{MAX_MOVES, MovePortion};
 
 /// The next moves of a broker's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +23,8 @@ pub struct DrainPlan {
     pub moves: Vec<ReplicaAssignment>,
     /// Why no replica can be moved, now or later.
     pub blocked: Option<String>,
+    /// Whether a partition has more replicas than the settings have brokers.
+    pub is_broker_needed: bool,
 }
 
 /// Collects the replicas of one broker, page by page, and plans the next moves. It needs little memory even for a
@@ -28,12 +33,15 @@ pub struct DrainPlanner {
     broker: NodeId,
     /// All that Kafka lists or the settings have.
     brokers: BTreeMap<NodeId, BrokerLoad>,
-    reassignments: BTreeMap<(String, i32), OngoingReassignment>,
+    /// How many of them the settings have.
+    wanted: usize,
+    reassignments: OngoingReassignments,
     /// The first partitions to move, with their present replicas.
     movable: Vec<ReplicaAssignment>,
     remaining: u64,
     in_progress: usize,
     blocked: Option<String>,
+    is_broker_needed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -42,26 +50,29 @@ struct BrokerLoad {
     is_wanted: bool,
     is_running: bool,
     replicas: u64,
+    /// The partitions whose preferred leader it is.
+    leaders: u64,
 }
 
 /// The brokers that have stopped and are not in the settings, and since when.
 #[derive(Debug, Default)]
 pub struct StoppedBrokers(BTreeMap<NodeId, Instant>);
 
-/// Each move copies a whole partition. Kafka's own tool starts all of them at once.
-const MAX_MOVES: usize = 20;
+/// The moves in progress whose sizes are requested: at least those of five drains.
+const MAX_SIZED_MOVES: usize = 5 * MAX_MOVES;
 
 /// The kubelet updates a ConfigMap within about a minute. With outdated settings, a broker that was just added is not
 /// in them, and it is fenced while it starts.
 const UNREGISTER_AFTER: Duration = Duration::from_secs(120);
 
 impl DrainPlanner {
-    /// `listed` are the brokers of the cluster, and `wanted` those in the settings.
+    /// `listed` are the brokers of the cluster, and `wanted` those in the settings. `reassignments` has those of all
+    /// brokers that are drained, because they need space on the same targets.
     pub fn new(
         broker: NodeId,
         listed: Vec<ListedBroker>,
         wanted: &BTreeSet<NodeId>,
-        reassignments: BTreeMap<(String, i32), OngoingReassignment>,
+        reassignments: OngoingReassignments,
     ) -> Self {
         let load = |id: &NodeId| (*id, BrokerLoad { is_wanted: true, ..BrokerLoad::default() });
         let mut brokers: BTreeMap<NodeId, BrokerLoad> = wanted.iter().map(load).collect();
@@ -69,7 +80,17 @@ impl DrainPlanner {
             let load = brokers.entry(one.node_id).or_default();
             (load.rack, load.is_running) = (one.rack, !one.is_fenced);
         }
-        Self { broker, brokers, reassignments, movable: Vec::new(), remaining: 0, in_progress: 0, blocked: None }
+        Self {
+            broker,
+            brokers,
+            wanted: wanted.len(),
+            reassignments,
+            movable: Vec::new(),
+            remaining: 0,
+            in_progress: 0,
+            blocked: None,
+            is_broker_needed: false,
+        }
     }
 
     pub fn add_page(&mut self, page: &TopicPage) {
@@ -79,10 +100,8 @@ impl DrainPlanner {
     }
 
     fn add(&mut self, topic: &str, partition: &TopicPartitionInfo) {
-        for id in &partition.replicas {
-            if let Some(load) = self.brokers.get_mut(id) {
-                load.replicas = load.replicas.saturating_add(1);
-            }
+        for (position, id) in partition.replicas.iter().enumerate() {
+            self.count_replica(*id, position);
         }
         if !partition.replicas.contains(&self.broker) {
             return;
@@ -92,18 +111,20 @@ impl DrainPlanner {
             self.in_progress = self.in_progress.saturating_add(1);
             return;
         };
-        if self.is_moved_by_another_agent(&replicas) {
-            return;
-        }
         let (index, count) = (partition.index, replicas.len());
-        if !self.brokers.iter().any(|(id, load)| load.is_wanted && !replicas.contains(id)) {
-            let wanted = self.brokers.values().filter(|load| load.is_wanted).count();
-            let message = || format!("{topic}-{index} has {count} replicas, and the settings have {wanted} brokers");
+        if count > self.wanted {
+            let message =
+                || format!("{topic}-{index} has {count} replicas, and the settings have {} brokers", self.wanted);
             self.blocked.get_or_insert_with(message);
+            self.is_broker_needed = true;
+        } else if self.is_moved_by_another_agent(&replicas) || self.movable.len() == MAX_MOVES {
+            // Not in this plan.
         } else if let Some(id) = replicas.iter().find(|id| self.is_missing(id)) {
             // Kafka 3.8 and newer complete a move only when all replicas are in sync (KAFKA-15665).
             self.blocked.get_or_insert_with(|| format!("{topic}-{index} has a replica on broker {id}, which is down"));
-        } else if self.movable.len() < MAX_MOVES && self.target(&replicas).is_some() {
+        } else if self.targets(&replicas).next().is_none() || self.count_running() < count {
+            self.blocked.get_or_insert_with(|| format!("the brokers that may get {topic}-{index} are down"));
+        } else {
             self.movable.push(ReplicaAssignment { topic: topic.to_owned(), partition: partition.index, replicas });
         }
     }
@@ -115,6 +136,11 @@ impl DrainPlanner {
         replicas.iter().any(|id| *id < self.broker && is_leaving(id))
     }
 
+    /// Of the brokers in the settings.
+    fn count_running(&self) -> usize {
+        self.brokers.values().filter(|load| load.is_wanted && load.is_running).count()
+    }
+
     fn is_missing(&self, id: &NodeId) -> bool {
         self.brokers.get(id).is_some_and(|load| load.is_wanted && !load.is_running)
     }
@@ -124,47 +150,91 @@ impl DrainPlanner {
         let Some(ongoing) = self.reassignments.get(&(topic.to_owned(), partition.index)) else {
             return Some(partition.replicas.clone());
         };
-        // A broker that has stopped and is not in the settings will never get its replica. One that restarts will.
-        let is_lost = |id: &NodeId| self.brokers.get(id).is_none_or(|load| !load.is_wanted && !load.is_running);
-        let is_hopeless = ongoing.removing.contains(&self.broker) && ongoing.adding.iter().any(is_lost);
         let before = ongoing.replicas.iter().filter(|id| !ongoing.adding.contains(id));
-        is_hopeless.then(|| before.copied().collect())
+        self.is_hopeless(ongoing).then(|| before.copied().collect())
     }
 
-    /// The broker that gets the next replica: in a rack without another one if possible, and with the fewest replicas.
-    fn target(&self, replicas: &[NodeId]) -> Option<NodeId> {
+    /// A broker that has stopped and is not in the settings will never get its replica. One that restarts will.
+    fn is_hopeless(&self, ongoing: &OngoingReassignment) -> bool {
+        let is_lost = |id: &NodeId| self.brokers.get(id).is_none_or(|load| !load.is_wanted && !load.is_running);
+        ongoing.removing.contains(&self.broker) && ongoing.adding.iter().any(is_lost)
+    }
+
+    /// The first replica is the preferred leader.
+    fn count_replica(&mut self, broker: NodeId, position: usize) {
+        if let Some(load) = self.brokers.get_mut(&broker) {
+            load.replicas = load.replicas.saturating_add(1);
+            load.leaders = load.leaders.saturating_add((position == 0).into());
+        }
+    }
+
+    /// The running brokers that may get the next replica. If a broker in the settings is in a rack without another
+    /// replica, only such brokers may: a later move would not repair a lost rack.
+    fn targets<'a>(&'a self, replicas: &'a [NodeId]) -> impl Iterator<Item = (&'a NodeId, &'a BrokerLoad)> {
         let remaining = replicas.iter().filter_map(|id| self.brokers.get(id)).filter(|load| load.is_wanted);
         let racks: BTreeSet<&str> = remaining.filter_map(|load| load.rack.as_deref()).collect();
-        let can_take = |id: &NodeId, load: &BrokerLoad| load.is_wanted && load.is_running && !replicas.contains(id);
-        let targets = self.brokers.iter().filter(|(id, load)| can_take(id, load));
-        let shares_rack = |load: &BrokerLoad| load.rack.as_deref().is_some_and(|rack| racks.contains(rack));
-        targets.min_by_key(|(id, load)| (shares_rack(load), load.replicas, **id)).map(|(id, _)| *id)
+        let shares_rack = move |load: &BrokerLoad| load.rack.as_deref().is_some_and(|rack| racks.contains(rack));
+        let others = self.brokers.iter().filter(|(id, load)| load.is_wanted && !replicas.contains(id));
+        // The rack of a broker that Kafka does not list is unknown.
+        let must_share = others
+            .clone()
+            .filter(|(_, load)| load.is_running || load.rack.is_some())
+            .all(|(_, load)| shares_rack(load));
+        others.filter(move |(_, load)| load.is_running && (must_share || !shares_rack(load)))
     }
 
-    /// Replaces this broker, and then the others that are not in the settings.
-    fn replace_leaving(&mut self, replicas: &mut [NodeId]) {
+    /// Replaces this broker, and then the others that are not in the settings. Returns whether all were replaced: Kafka
+    /// 4.4 rejects an assignment that keeps a cordoned broker (`validateManualPartitionAssignment`).
+    fn replace_leaving(&mut self, replicas: &mut [NodeId], bytes: u64, space: &mut DiskSpace) -> bool {
         let is_leaving = |id: &NodeId| self.brokers.get(id).is_none_or(|load| !load.is_wanted);
-        let mut leaving: Vec<NodeId> = replicas.iter().copied().filter(is_leaving).collect();
-        leaving.sort_by_key(|id| *id != self.broker);
-        for broker in leaving {
-            let Some(target) = self.target(replicas) else { return };
-            // The first replica is the preferred leader, so the order is kept.
+        let mut leaving: Vec<_> = replicas.iter().copied().enumerate().filter(|(_, id)| is_leaving(id)).collect();
+        leaving.sort_by_key(|(_, id)| *id != self.broker);
+        for (position, broker) in leaving {
+            // The target keeps the position, so it may become the preferred leader.
+            let leaders = |load: &BrokerLoad| if position == 0 { load.leaders } else { 0 };
+            let targets = self.targets(replicas).filter(|(id, _)| space.fits(**id, bytes));
+            let lightest = targets.min_by_key(|(id, load)| (leaders(load), load.replicas, **id));
+            let Some(target) = lightest.map(|(id, _)| *id) else { return false };
             replicas.iter_mut().filter(|id| **id == broker).for_each(|id| *id = target);
-            if let Some(load) = self.brokers.get_mut(&target) {
-                load.replicas = load.replicas.saturating_add(1);
+            self.count_replica(target, position);
+            space.reserve(target, bytes);
+        }
+        true
+    }
+
+    /// After the last page: the partitions whose sizes [`Self::plan`] needs. Empty if no move can start.
+    pub fn partitions(&self) -> PartitionSet {
+        let movable = self.movable.iter().map(|one| (one.topic.clone(), one.partition));
+        let can_start = !self.movable.is_empty() && self.in_progress < MAX_MOVES;
+        movable.chain(self.reassignments.keys().take(MAX_SIZED_MOVES).cloned()).filter(|_| can_start).collect()
+    }
+
+    pub fn plan(mut self, mut space: DiskSpace) -> DrainPlan {
+        let mut portion = MovePortion::default();
+        for ((topic, partition), one) in &self.reassignments {
+            // With all its bytes, because Kafka does not report how many are copied.
+            let bytes = space.size_of(topic, *partition);
+            one.adding.iter().for_each(|target| space.reserve(*target, bytes));
+            if one.replicas.contains(&self.broker) && !self.is_hopeless(one) {
+                portion.add(bytes);
             }
         }
-    }
-
-    /// To be called after the last page.
-    pub fn plan(mut self) -> DrainPlan {
         let mut moves = std::mem::take(&mut self.movable);
-        moves.truncate(MAX_MOVES.saturating_sub(self.in_progress));
-        for one in &mut moves {
-            self.replace_leaving(&mut one.replicas);
-        }
+        moves.retain_mut(|ReplicaAssignment { topic, partition, replicas }| {
+            let bytes = space.size_of(topic, *partition);
+            if portion.is_full() {
+                false
+            } else if self.replace_leaving(replicas, bytes, &mut space) {
+                portion.add(bytes);
+                true
+            } else {
+                self.blocked.get_or_insert_with(|| space.describe_shortage(topic, *partition));
+                false
+            }
+        });
         let is_blocked = moves.is_empty() && self.in_progress == 0;
-        DrainPlan { remaining: self.remaining, moves, blocked: self.blocked.filter(|_| is_blocked) }
+        let Self { remaining, blocked, is_broker_needed, .. } = self;
+        DrainPlan { remaining, moves, blocked: blocked.filter(|_| is_blocked), is_broker_needed }
     }
 }
 
@@ -190,9 +260,10 @@ impl StoppedBrokers {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::kafka::topics::TopicDescription;
+    use crate::membership::disk_space::tests::space;
     use crate::quorum::testing::{node, partition};
 
     fn nodes(ids: &[i32]) -> Vec<NodeId> {
@@ -200,7 +271,7 @@ mod tests {
     }
 
     /// Brokers such as `1a 2b 3x`: the letter is the rack, and `x` is fenced.
-    fn listed(text: &str) -> Vec<ListedBroker> {
+    pub(crate) fn listed(text: &str) -> Vec<ListedBroker> {
         let broker = |word: &str| {
             let (id, rack) = word.split_at(word.find(char::is_alphabetic).unwrap_or(word.len()));
             ListedBroker {
@@ -215,13 +286,22 @@ mod tests {
 
     /// The plan for broker 4. `wanted` are the brokers in the settings, and each partition has these replicas.
     fn plan(brokers: &str, wanted: &[i32], partitions: &[&[i32]], ongoing: Option<OngoingReassignment>) -> DrainPlan {
+        planner(brokers, wanted, partitions, ongoing).plan(space(&[9000; 5]))
+    }
+
+    fn planner(
+        brokers: &str,
+        wanted: &[i32],
+        partitions: &[&[i32]],
+        ongoing: Option<OngoingReassignment>,
+    ) -> DrainPlanner {
         let reassignments = ongoing.map(|one| (("orders".to_owned(), 0), one)).into_iter().collect();
         let wanted = nodes(wanted).into_iter().collect();
         let mut planner = DrainPlanner::new(node(4), listed(brokers), &wanted, reassignments);
         let partitions = (0..).zip(partitions).map(|(index, replicas)| partition(index, replicas, &[])).collect();
         let topics = vec![TopicDescription { name: "orders".to_owned(), partitions }];
         planner.add_page(&TopicPage { topics, next: None });
-        planner.plan()
+        planner
     }
 
     fn moved(plan: &DrainPlan) -> Vec<Vec<i32>> {
@@ -231,16 +311,18 @@ mod tests {
     #[test]
     fn replicas_move_to_other_racks_and_lighter_brokers() {
         for (brokers, wanted, partitions, want) in [
-            ("1 2 3 4", &[1, 2, 3][..], &[&[4, 1][..], &[1, 4], &[2, 3]][..], vec![vec![2, 1], vec![1, 3]]),
+            ("1 2 3 4", &[1, 2, 3][..], &[&[4, 1][..], &[1, 4], &[2, 3]][..], vec![vec![3, 1], vec![1, 2]]),
             ("1 2 3 4", &[1, 2, 3], &[&[1, 2]], vec![]),
             // Broker 3 has more replicas, but its rack has none of this partition.
             ("1a 2a 3b 4b", &[1, 2, 3], &[&[1, 4], &[3], &[3]], vec![vec![1, 3]]),
             ("1a 2a 3a 4b", &[1, 2, 3], &[&[1, 4], &[3]], vec![vec![1, 2]]),
             // Broker 5 is to be removed as well, and broker 2 is restarting.
             ("1 2x 3 4 5", &[1, 2, 3], &[&[4, 1]], vec![vec![3, 1]]),
-            ("1 2x 3 4", &[1, 2, 3], &[&[4, 1, 3]], vec![]),
             ("1 2 3 4 5", &[1, 2, 3], &[&[5, 1, 4]], vec![vec![3, 1, 2]]),
-            ("1 2 4 5", &[1, 2], &[&[5, 1, 4]], vec![vec![5, 1, 2]]),
+            // Broker 1 has more replicas, but leads fewer partitions.
+            ("1 2 3 4", &[1, 2, 3], &[&[4, 3], &[2, 1], &[3, 1]], vec![vec![1, 3]]),
+            // Broker 3 has never started.
+            ("1a 2a 4a", &[1, 2, 3], &[&[1, 4]], vec![vec![1, 2]]),
             // Broker 0 is to be removed as well, and its agent moves both replicas.
             ("0 1 2 3 4", &[1, 2, 3], &[&[4, 0], &[4, 1]], vec![vec![2, 1]]),
             ("0x 1 2 3 4", &[1, 2, 3], &[&[4, 0]], vec![vec![1, 2]]),
@@ -251,19 +333,47 @@ mod tests {
     }
 
     #[test]
-    fn partition_with_a_replica_that_is_down_waits() {
-        let plan = plan("1 2x 3 4", &[1, 2, 3], &[&[4, 2]], None);
-        assert_eq!((moved(&plan), plan.remaining), (vec![], 1));
-        assert_eq!(plan.blocked.as_deref(), Some("orders-0 has a replica on broker 2, which is down"));
+    fn partition_waits_for_brokers_that_are_down() {
+        for (brokers, replicas, want) in [
+            ("1 2x 3 4", &[4, 2][..], "orders-0 has a replica on broker 2, which is down"),
+            ("1 2x 3 4", &[4, 1, 3], "the brokers that may get orders-0 are down"),
+            ("1 2x 3 4 5", &[4, 5, 1], "the brokers that may get orders-0 are down"),
+            // Broker 3 would put both replicas in rack a.
+            ("1a 2x 3a 4b", &[4, 1], "the brokers that may get orders-0 are down"),
+        ] {
+            let plan = plan(brokers, &[1, 2, 3], &[replicas], None);
+            assert_eq!((moved(&plan), plan.remaining, plan.blocked.as_deref()), (vec![], 1, Some(want)));
+        }
+    }
+
+    #[test]
+    fn no_target_runs_out_of_space() {
+        let full = "no broker that may get orders-0 reports space for its 10 MiB; 10 % of each disk must stay free";
+        let moving = OngoingReassignment { replicas: nodes(&[1, 4]), adding: nodes(&[1]), removing: nodes(&[4]) };
+        for (mib, ongoing, want, blocked) in [
+            ([0, 15, 99], None, vec![1, 2, 2, 2], None),
+            ([0, 15, 15], None, vec![1, 2], None),
+            ([0, 15, 15], Some(moving), vec![2], None),
+            ([0, 10, 0], None, vec![], Some(full)),
+        ] {
+            let planner = planner("1 2 4", &[1, 2], &[&[4][..]; 4], ongoing);
+            assert_eq!(planner.partitions().len(), 4);
+            let plan = planner.plan(space(&mib));
+            assert_eq!((moved(&plan).concat(), plan.blocked.as_deref()), (want, blocked), "{mib:?}");
+        }
     }
 
     #[test]
     fn partition_with_too_many_replicas_blocks_only_at_the_end() {
         let message = "orders-0 has 3 replicas, and the settings have 2 brokers";
         let both = plan("1 2 4", &[1, 2], &[&[1, 2, 4], &[4]], None);
-        assert_eq!((moved(&both), both.blocked, both.remaining), (vec![vec![1]], None, 2));
-        let last = plan("1 2 4", &[1, 2], &[&[1, 2, 4]], None);
-        assert_eq!((last.moves, last.blocked.as_deref(), last.remaining), (vec![], Some(message), 1));
+        assert!(both.is_broker_needed);
+        assert_eq!((moved(&both), both.blocked, both.remaining), (vec![vec![2]], None, 2));
+        // Broker 0 is to be removed as well.
+        for replicas in [&[1, 2, 4], &[0, 1, 4]] {
+            let last = plan("0 1 2 4", &[1, 2], &[replicas], None);
+            assert_eq!((last.moves, last.blocked.as_deref(), last.is_broker_needed), (vec![], Some(message), true));
+        }
     }
 
     #[test]
@@ -281,9 +391,10 @@ mod tests {
             let plan = plan("1 2 3x 4", &[1, 2, 3], &[&[9, 1, 4]], ongoing);
             assert_eq!((moved(&plan), plan.remaining, plan.blocked), (want, 1, None), "{name}");
         }
-        let many: Vec<&[i32]> = vec![&[1, 4]; 50];
-        assert_eq!(plan("1 2 4", &[1, 2], &many, None).moves.len(), MAX_MOVES);
-        assert_eq!(plan("1 2 4", &[1, 2], &many, reassignment(&[2], &[4])).moves.len(), MAX_MOVES - 1);
+        let many: Vec<&[i32]> = vec![&[1, 4]; 300];
+        // Each has 10 MiB.
+        assert_eq!(plan("1 2 4", &[1, 2], &many, None).moves.len(), 103);
+        assert_eq!(plan("1 2 4", &[1, 2], &many, reassignment(&[2], &[4])).moves.len(), 102);
     }
 
     #[test]

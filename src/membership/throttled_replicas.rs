@@ -1,19 +1,19 @@
-//! Plans the lists of throttled replicas of a topic while a broker is drained (KIP-73).
+//! Plans the lists of throttled replicas of a topic while a broker is drained or rebalanced (KIP-73).
 //!
 //! A list has entries `partition:broker`. A partition that is being moved has one for each of its old and new replicas,
-//! and a marker: an entry with a broker id that does not exist, derived from the id of the drained broker. So an agent
-//! that restarts finds its own entries, and leaves those of other drains and tools.
+//! and a marker: an entry with a broker id that does not exist, derived from the id of the agent's broker. So an agent
+//! that restarts finds its own entries, and leaves those of other agents and tools.
 
 use std::collections::BTreeSet;
 
 use crate::kafka::node_id::NodeId;
 
 /// The list that replaces `present`; `None` if it needs no change. `moving` has the partitions that are being moved
-/// away from `drained`, once with each of their replicas.
-pub fn plan(present: &str, drained: NodeId, moving: &BTreeSet<(i32, NodeId)>) -> Option<String> {
+/// from or to the broker `own_id`, once with each of their replicas.
+pub fn plan(present: &str, own_id: NodeId, moving: &BTreeSet<(i32, NodeId)>) -> Option<String> {
     // `*` throttles all replicas, and Kafka accepts no other entries beside it.
     let entries = parse(present)?;
-    let marker = i32::MAX - drained.get();
+    let marker = i32::MAX - own_id.get();
     let is_moving = |partition: i32| moving.iter().any(|(one, _)| *one == partition);
     let has_ended = |partition: i32| entries.contains(&(partition, marker)) && !is_moving(partition);
     let kept = entries.iter().copied().filter(|(partition, _)| !has_ended(*partition));
@@ -23,7 +23,7 @@ pub fn plan(present: &str, drained: NodeId, moving: &BTreeSet<(i32, NodeId)>) ->
     (wanted != entries).then(|| texts.join(","))
 }
 
-/// Whether a list has the marker of any drain.
+/// Whether a list has the marker of any agent.
 pub fn is_marked(list: &str) -> bool {
     parse(list).is_some_and(|entries| entries.iter().any(|(_, broker)| *broker > i32::MAX / 2))
 }

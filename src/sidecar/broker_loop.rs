@@ -1,4 +1,4 @@
-//! The loop that removes a broker from the cluster when the settings no longer list it.
+//! The loop that removes a broker from the cluster when the settings no longer list it, and rebalances one on order.
 //!
 //! The agent beside that broker moves its replicas to the others, so there is one actor for each broker. After the stop
 //! of the broker, the agent of the first broker in the settings removes its registration, which would block an upgrade.
@@ -8,20 +8,23 @@ use std::future::pending;
 use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
-use tokio::time::sleep;
+use tokio::sync::mpsc;
+use tokio::time::timeout_at;
 
 use crate::error_chain::error_chain;
+use crate::health::order::OrderState;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
-use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
-use crate::membership::broker_removal::{DrainPlan, DrainPlanner, StoppedBrokers};
+use crate::membership::broker_removal::{DrainPlan, StoppedBrokers};
+use crate::membership::drain_progress::DrainProgress;
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
-use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
+use crate::sidecar::cluster_queries::read_topics;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::drain_throttle::DrainThrottle;
+use crate::sidecar::orders::RebalanceOrder;
 use crate::sidecar::removed_nodes::has_stopped;
+use crate::sidecar::replica_mover::{ReplicaMover, connect, replica_bytes};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// The interval between the moves of a few replicas each.
@@ -30,14 +33,7 @@ const DRAIN_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval at which a broker without replicas, or one in the settings, looks for changes.
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// For the requests of one iteration. Reading a million partitions takes about 10 s.
-const ITERATION_TIMEOUT: Duration = Duration::from_secs(30);
-
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// A broker applies a change of the metadata within milliseconds. Without this pause, a move that has just ended would
-/// be in neither the list of reassignments nor the metadata of the broker.
-const METADATA_DELAY: Duration = Duration::from_secs(1);
 
 /// An election or the restart of another broker ends within this number of idle intervals.
 const MAX_FAILURES: u32 = 5;
@@ -53,40 +49,38 @@ struct BrokerDrain {
     remaining: Option<u64>,
     /// Consecutive iterations without progress.
     failures: u32,
-}
-
-struct ReplicaMover<'a> {
-    context: &'a SidecarContext,
-    endpoints: &'a ClusterEndpoints,
-    throttle: &'a mut DrainThrottle,
+    progress: DrainProgress,
 }
 
 /// Never returns.
-pub async fn run(context: Rc<SidecarContext>) {
+pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<RebalanceOrder>) {
     if !context.channels.roles.is_broker() || context.inputs.is_none() {
+        while let Some(RebalanceOrder { progress, .. }) = orders.recv().await {
+            progress.report(OrderState::Refused, Reason::RebalanceBlocked, "the node is not a broker, or is attached");
+        }
         return pending().await;
     }
     let heartbeat = context.state.watchdog.watch_loop("brokers", HEARTBEAT_TIMEOUT, Instant::now());
     let own_id = context.channels.node_id;
-    let mut endpoints = ClusterEndpoints::default();
+    let mut mover = ReplicaMover::new(Rc::clone(&context));
     let (mut drain, mut stopped) = (BrokerDrain::default(), StoppedBrokers::default());
-    let mut throttle = DrainThrottle::default();
     loop {
         heartbeat.record(Instant::now());
-        endpoints.refresh(&context);
+        mover.endpoints.refresh(&context);
         let controllers = context.controllers();
-        let (wanted, endpoint) = (controllers.wanted_brokers(), endpoints.own_broker.as_ref());
+        let own_broker = mover.endpoints.own_broker.clone();
+        let (wanted, endpoint) = (controllers.wanted_brokers(), own_broker.as_ref());
         let mut conditions = Vec::new();
         let mut interval = IDLE_INTERVAL;
-        let mut mover = ReplicaMover { context: &context, endpoints: &endpoints, throttle: &mut throttle };
         if let Some(endpoint) = endpoint.filter(|_| !controllers.is_draining()) {
             // The next iteration tries again. A failure of the broker itself is a condition of the quorum loop.
-            let _ = mover.end_throttle(endpoint).await;
+            let _ = mover.clean_up(endpoint).await;
         }
         match wanted.zip(endpoint) {
             Some((wanted, endpoint)) if !wanted.contains(&own_id) => {
-                let result = mover.move_replicas(endpoint, wanted).await;
-                conditions.extend(drain.record(&context.publisher, own_id, result));
+                let result = mover.drain(endpoint, wanted).await;
+                let bytes = replica_bytes(endpoint).await;
+                conditions.extend(drain.record(&context.publisher, own_id, result, bytes));
                 // Kafka logs each request that it rejects.
                 if drain.remaining != Some(0) && drain.failures == 0 {
                     interval = DRAIN_INTERVAL;
@@ -101,17 +95,37 @@ pub async fn run(context: Rc<SidecarContext>) {
             _ => drain = BrokerDrain::default(),
         }
         context.publisher.set_conditions("brokers", conditions);
-        sleep(interval).await;
+        let next_at = Instant::now() + interval;
+        while let Ok(order) = timeout_at(next_at.into(), orders.recv()).await {
+            // The channel is closed only while the sidecar ends.
+            let Some(order) = order else { return pending().await };
+            heartbeat.record(Instant::now());
+            rebalance(&mut mover, endpoint, order).await;
+        }
     }
 }
 
+async fn rebalance(
+    mover: &mut ReplicaMover,
+    own: Option<&Endpoint>,
+    RebalanceOrder { step, progress }: RebalanceOrder,
+) {
+    let result = match own {
+        Some(own) => mover.rebalance(own, step).await.map_err(|error| error_chain(&error)),
+        None => Err("the agent has no certificate for its broker yet".to_owned()),
+    };
+    let (state, reason, message) = result.unwrap_or_else(|cause| (OrderState::Failed, Reason::RebalanceBlocked, cause));
+    progress.report(state, reason, &message);
+}
+
 impl BrokerDrain {
-    /// Logs the end, and returns the condition until then.
+    /// Logs the end, and returns the condition until then. `bytes` is the size of the broker's replicas.
     fn record(
         &mut self,
         publisher: &SnapshotPublisher,
         broker: NodeId,
         result: Result<DrainPlan, ConnectionError>,
+        bytes: Option<u64>,
     ) -> Option<HealthCondition> {
         let now = SystemTime::now();
         let since = *self.since.get_or_insert(now);
@@ -131,8 +145,9 @@ impl BrokerDrain {
             }
             return None;
         }
-        let remaining = self.remaining.map_or_else(|| "its".to_owned(), |count| count.to_string());
-        let message = format!("broker {broker} is not in the settings; {remaining} replicas are left to move");
+        let left = self.remaining.map(|replicas| self.progress.describe(replicas, bytes, Instant::now()));
+        let left = left.as_deref().unwrap_or("its replicas are left to move");
+        let message = format!("broker {broker} is not in the settings; {left}");
         let Some(failure) = failure.filter(|_| self.failures >= MAX_FAILURES) else {
             return Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + DAY));
         };
@@ -144,50 +159,6 @@ impl BrokerDrain {
     }
 }
 
-impl ReplicaMover<'_> {
-    /// Starts the next moves of the replicas of this node's broker, whose endpoint this is.
-    async fn move_replicas(
-        &mut self,
-        endpoint: &Endpoint,
-        wanted: &BTreeSet<NodeId>,
-    ) -> Result<DrainPlan, ConnectionError> {
-        let broker = self.context.channels.node_id;
-        let mut connection = KafkaConnection::open(endpoint, deadline()).await?;
-        let listed = connection.describe_cluster().await?;
-        let reassignments = connection.reassignments_of(broker).await?;
-        sleep(METADATA_DELAY).await;
-        let mut planner = DrainPlanner::new(broker, listed, wanted, reassignments);
-        read_topics(&mut connection, async |_, page| {
-            planner.add_page(page);
-            Ok(())
-        })
-        .await?;
-        let mut plan = planner.plan();
-        if self.throttle.needs_update(self.context.controllers().drain_throttle(), plan.remaining > 0) {
-            self.throttle.assume_in_use();
-            self.throttle.update(self.context, self.endpoints, &mut connection, &plan.moves).await?;
-        }
-        if !plan.moves.is_empty() {
-            // Another tool may have started one meanwhile.
-            let started = connection.reassignments_of(broker).await?;
-            plan.moves.retain(|one| !started.contains_key(&(one.topic.clone(), one.partition)));
-            connection.reassign_partitions(&plan.moves).await?;
-        }
-        connection.close().await;
-        Ok(plan)
-    }
-
-    /// For a broker that is not drained any more: removes the throttle when the last moves have ended.
-    async fn end_throttle(&mut self, endpoint: &Endpoint) -> Result<(), ConnectionError> {
-        if self.throttle.needs_update(self.context.controllers().drain_throttle(), false) {
-            let mut connection = KafkaConnection::open(endpoint, deadline()).await?;
-            self.throttle.update(self.context, self.endpoints, &mut connection, &[]).await?;
-            connection.close().await;
-        }
-        Ok(())
-    }
-}
-
 /// Removes the registration of a stopped broker that is not in the settings. Those that still have replicas are kept,
 /// with a condition: only the brokers themselves have their data.
 async fn unregister_stopped(
@@ -196,7 +167,7 @@ async fn unregister_stopped(
     endpoint: &Endpoint,
     wanted: &BTreeSet<NodeId>,
 ) -> Result<Option<HealthCondition>, ConnectionError> {
-    let mut connection = KafkaConnection::open(endpoint, deadline()).await?;
+    let mut connection = connect(endpoint).await?;
     let listed = connection.describe_cluster().await?;
     let due = stopped.update(&listed, wanted, Instant::now());
     let mut with_replicas = BTreeSet::new();
@@ -224,10 +195,6 @@ async fn unregister_stopped(
     Ok((!with_replicas.is_empty()).then(|| HealthCondition::new(Reason::StoppedBrokerHasReplicas, &message, now, now)))
 }
 
-fn deadline() -> tokio::time::Instant {
-    tokio::time::Instant::now() + ITERATION_TIMEOUT
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -241,8 +208,13 @@ mod tests {
         let before = publisher.latest().events.iter().count();
         let mut drain = BrokerDrain::default();
         let mut check = |remaining, blocked: Option<&str>, want: Option<(&str, &str)>| {
-            let plan = DrainPlan { remaining, moves: Vec::new(), blocked: blocked.map(str::to_owned) };
-            let found = drain.record(&publisher, node(4), Ok(plan));
+            let plan = DrainPlan {
+                remaining,
+                moves: Vec::new(),
+                blocked: blocked.map(str::to_owned),
+                is_broker_needed: false,
+            };
+            let found = drain.record(&publisher, node(4), Ok(plan), None);
             let found = found.as_ref().map(|one| (one.reason.as_str(), one.message.as_str()));
             assert_eq!(found, want, "{remaining}");
         };
@@ -266,7 +238,7 @@ mod tests {
         let (publisher, _snapshots) = SnapshotPublisher::new(full_snapshot());
         let mut drain = BrokerDrain { failures: MAX_FAILURES - 1, ..BrokerDrain::default() };
         let error = ConnectionError::Dial(DialError::ConnectTimedOut { address: "kafka-4:9091".to_owned() });
-        let found = drain.record(&publisher, node(4), Err(error)).unwrap();
+        let found = drain.record(&publisher, node(4), Err(error), None).unwrap();
         let message = "broker 4 is not in the settings; its replicas are left to move: ";
         assert_eq!(found.reason.as_str(), "BrokerDrainBlocked");
         assert!(found.message.as_str().starts_with(message), "{}", found.message.as_str());

@@ -180,7 +180,7 @@ impl QuorumClientConfig {
     }
 
     /// In bytes per second.
-    pub fn drain_throttle(&self) -> Option<u32> {
+    pub fn throttle_rate(&self) -> Option<u32> {
         self.membership.throttle_bytes_per_second.map(u32::from)
     }
 

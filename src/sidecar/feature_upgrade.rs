@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::error_chain::error_chain;
-use crate::health::order::{FeatureUpgrade, OrderState};
+use crate::health::order::{FeatureUpgrade, OrderResult, OrderState};
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_quorum::ReplicaState;
 use crate::kafka::endpoint::Endpoint;
@@ -24,9 +24,6 @@ use crate::reason::Reason;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::removed_nodes::release_controllers;
-
-/// The state of the order, with its reason and its message.
-pub type OrderResult = (OrderState, Reason, String);
 
 /// For the requests of one step. Kafka responds within tens of milliseconds.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -22,7 +22,9 @@ pub mod channel_loop;
 pub mod background_task;
 pub mod voter_changes;
 pub mod quorum_loop;
-pub mod drain_throttle;
+pub mod replication_throttle;
+pub mod cordon;
+pub mod replica_mover;
 pub mod broker_loop;
 pub mod log_dir_observer;
 pub mod startup_loop;
@@ -144,10 +146,11 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         let (context, stores) = (Rc::clone(&context), Rc::clone(stores));
         loops.spawn_local(renewal_loop::run(renewal_loop::SystemEnvironment, context, stores, receiver));
     }
-    loops.spawn_local(orders::dispatch(Rc::clone(&context), received_orders, renewal_loops));
+    let (rebalance_orders, received_rebalances) = mpsc::channel(ORDER_QUEUE_LENGTH);
+    loops.spawn_local(orders::dispatch(Rc::clone(&context), received_orders, renewal_loops, rebalance_orders));
     loops.spawn_local(channel_loop::run(Rc::clone(&context)));
     loops.spawn_local(quorum_loop::run(Rc::clone(&context), prestop_calls));
-    loops.spawn_local(broker_loop::run(Rc::clone(&context)));
+    loops.spawn_local(broker_loop::run(Rc::clone(&context), received_rebalances));
     loops.spawn_local(startup_loop::run(Rc::clone(&context)));
     loops.spawn_local(settings_loop::run(Rc::clone(&context), inputs));
     loops.spawn_local(events_loop::run(Rc::clone(&context), snapshots));

@@ -1,4 +1,4 @@
-//! Dispatches orders to the renewal loops or to Kafka, and tracks their progress.
+//! Dispatches orders to the loops or to Kafka, and tracks their progress.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use crate::certificates::ca_rotation::AnchorFingerprints;
 use crate::certificates::renewal::RenewalState;
 use crate::certificates::renewal_task::{LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult};
-use crate::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus};
+use crate::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus, RebalanceStep};
 use crate::program::log;
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
@@ -23,6 +23,12 @@ use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 /// An order for one certificate.
 pub struct CertificateOrder {
     pub kind: OrderKind,
+    pub progress: Rc<OrderProgress>,
+}
+
+/// An order for the broker loop.
+pub struct RebalanceOrder {
+    pub step: RebalanceStep,
     pub progress: Rc<OrderProgress>,
 }
 
@@ -44,18 +50,25 @@ pub struct OpenOrders {
 /// People give one order at a time, but orders accumulate while a renewal waits for peers.
 const MAX_OPEN_ORDERS: usize = 32;
 
-/// Dispatches orders to the renewal loops of their certificates, and executes the others. Returns when `orders` is
-/// closed.
+/// Dispatches orders to the broker loop or to the renewal loops of their certificates, and executes the others. Returns
+/// when `orders` is closed.
 pub async fn dispatch(
     context: Rc<SidecarContext>,
     mut orders: mpsc::Receiver<AcceptedOrder>,
     renewal_loops: BTreeMap<String, mpsc::Sender<CertificateOrder>>,
+    broker_loop: mpsc::Sender<RebalanceOrder>,
 ) {
     while let Some(order) = orders.recv().await {
         let progress = Rc::new(OrderProgress::new(context.publisher.clone(), order.number));
         if let OrderKind::UpgradeFeatures(upgrade) = order.kind {
             let (state, reason, message) = feature_upgrade::execute(&context, upgrade).await;
             progress.report(state, reason, &message);
+            continue;
+        }
+        if let OrderKind::Rebalance(step) = order.kind {
+            if broker_loop.try_send(RebalanceOrder { step, progress: Rc::clone(&progress) }).is_err() {
+                progress.report_limit_exceeded();
+            }
             continue;
         }
         if let OrderKind::SetLogLevel(level) = order.kind {
@@ -90,7 +103,7 @@ impl OrderProgress {
 
     /// Reports the state for one certificate. An order is done when it is done for every certificate, and fails if it
     /// fails for one.
-    fn report(&self, state: OrderState, reason: Reason, message: &str) {
+    pub fn report(&self, state: OrderState, reason: Reason, message: &str) {
         if self.result.get() == Some(OrderState::Failed) && state != OrderState::Failed {
             return;
         }
@@ -104,7 +117,7 @@ impl OrderProgress {
     }
 
     fn report_limit_exceeded(&self) {
-        let message = "too many orders for this certificate are open; try again later";
+        let message = "too many orders of this kind are open; try again later";
         self.report(OrderState::Failed, Reason::OrderLimitExceeded, message);
     }
 }
@@ -138,8 +151,8 @@ impl OpenOrders {
                 let message = "kraftlet does not write this truststore: the node is attached";
                 order.progress.report(OrderState::Failed, Reason::StoreNotManaged, message);
             }
-            // `dispatch` has executed it.
-            OrderKind::UpgradeFeatures(_) | OrderKind::SetLogLevel(_) => {}
+            // `dispatch` does not send them here.
+            OrderKind::UpgradeFeatures(_) | OrderKind::Rebalance(_) | OrderKind::SetLogLevel(_) => {}
         }
         RenewalEvent::Tick
     }

@@ -121,6 +121,7 @@ async fn run_orders(
             OrderKind::Renew { certificate: Some(name) } => format!("renew {name}"),
             OrderKind::ForgetOldTrust { certificate } => format!("forget {certificate}"),
             OrderKind::UpgradeFeatures(upgrade) => format!("upgrade {upgrade:?}"),
+            OrderKind::Rebalance(step) => format!("rebalance {step:?}"),
             OrderKind::SetLogLevel(level) => format!("log level {level}"),
         };
         taken.lock().unwrap().push(format!("{pod} {kind}"));

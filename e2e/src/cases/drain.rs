@@ -1,4 +1,5 @@
-//! A broker leaves the settings, and its replicas are moved no faster than the throttle allows.
+//! A broker leaves the settings, and its replicas are moved no faster than the throttle allows. Then it returns,
+//! and gets its share of them again.
 
 use std::time::Instant;
 
@@ -10,9 +11,15 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
 use crate::wait;
 
-const TOPIC: &str = "drained";
+/// The pod that is drained, and the one that stays.
+const POD: &str = "demo-broker-1";
+const OTHER_POD: &str = "demo-broker-0";
 
-/// More partitions than are moved at a time, with 2 MB each.
+const TOPIC: &str = "drained";
+const SAFE_TO_REMOVE: &str = "/v1/safe-to-remove";
+const CORDON: &str = "cordoned.log.dirs";
+
+/// With 2 MB each.
 const PARTITIONS: u32 = 30;
 const RECORDS: u32 = 20;
 const RECORD_BYTES: u32 = 100_000;
@@ -33,12 +40,28 @@ pub fn cases() -> Vec<TestCase> {
             drain(context, &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?)
         })
     };
-    vec![case("4.4.0"), case("3.9.2").only_in_all()]
+    let rebalance = |release: &'static str| {
+        let spec = ClusterSpec::new(release, NodeLayout::Dedicated).replicas(2);
+        let case =
+            TestCase::standalone(CaseTag::Kafka, format!("kafka/rebalance/{release}"), spec.nodes(), move |context| {
+                let cluster = &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?;
+                drain(context, cluster)?;
+                restore_broker(context, cluster)?;
+                rebalance(context, cluster)?;
+                unregister_running_broker(context, cluster)
+            });
+        case.only_in_all()
+    };
+    vec![case("4.4.0"), rebalance("4.4.0"), rebalance("3.9.2")]
+}
+
+/// A line for the settings.
+pub fn throttle(bytes_per_second: u32) -> String {
+    format!("membership: {{throttleBytesPerSecond: {bytes_per_second}}}\n")
 }
 
 fn drain(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
-    const POD: &str = "demo-broker-1";
-    cluster.edit_settings(|text| format!("{text}membership: {{throttleBytesPerSecond: {BYTES_PER_SECOND}}}\n"))?;
+    cluster.edit_settings(|text| text + &throttle(BYTES_PER_SECOND))?;
     cluster.edit_settings(|text| {
         format!("{text}properties: {{broker: {{replica.fetch.response.max.bytes: {FETCH_BYTES}}}}}\n")
     })?;
@@ -62,6 +85,10 @@ fn drain(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
         }
         wait::holds(is_throttled, String::new)
     })?;
+    let agent = cluster.node(POD)?.agent()?;
+    context.eventually("the broker is not safe to remove, and the bytes to move are reported", || {
+        agent.check_response_contains(SAFE_TO_REMOVE, " MiB are left to move")
+    })?;
     // The agent of the broker that stays must not take the throttle for its own.
     for pod in cluster.brokers()? {
         context.note(format_args!("killing the agent of {pod}"));
@@ -80,11 +107,77 @@ fn drain(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
         wait::holds(lists.is_empty(), || lists)
     })?;
     for pod in cluster.brokers()? {
-        let id = cluster.node(&pod)?.id()?.to_string();
-        context.eventually(&format!("{pod} has no dynamic configuration"), || {
-            let keys = cluster.client()?.call(&["dynamic", &id])?;
-            wait::holds(keys.is_empty(), || format!("{keys:?}"))
-        })?;
+        let is_cordoned = pod == POD && cluster.release.version != "3.9.2";
+        expect_dynamic_keys(context, cluster, &pod, if is_cordoned { &[CORDON] } else { &[] })?;
     }
-    Ok(())
+    context
+        .eventually("the broker is safe to remove", || agent.check_response_contains(SAFE_TO_REMOVE, "\"safe\": true"))
+}
+
+/// A new agent must remove the cordon of the drain, and no agent that of a person. With the new throttle, no move ends.
+fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    if cluster.release.version != "3.9.2" {
+        let id = cluster.node(POD)?.id()?.to_string();
+        context.eventually("Kafka puts no new partition on the cordoned broker", || {
+            let error =
+                cluster.client()?.call(&["fill", "new", &id, "1", "0", "0"]).err().map(|error| format!("{error:#}"));
+            wait::holds(error.as_ref().is_some_and(|error| error.contains("cordoned")), || format!("{error:?}"))
+        })?;
+        cluster.client()?.call(&["alter", &cluster.node(OTHER_POD)?.id()?.to_string(), CORDON, "*"])?;
+    }
+    cluster.brokers()?.iter().try_for_each(|pod| cluster.node_mut(pod)?.sidecar.kill())?;
+    cluster.edit_settings(|text| {
+        text.replace("replicas: 1", "replicas: 2").replace(&throttle(BYTES_PER_SECOND), &throttle(1))
+    })?;
+    cluster.brokers()?.iter().try_for_each(|pod| cluster.start_sidecar(pod))?;
+    expect_dynamic_keys(context, cluster, POD, &[])
+}
+
+fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    let (agent, id) = (cluster.node(POD)?.agent()?, cluster.node(POD)?.id()?.to_string());
+    let expect = |path: &str, want: &str| {
+        context.eventually(&format!("the result of {path} is {want:?}"), || {
+            let message = agent.execute_order(path)?;
+            wait::holds(message.contains(want), || message)
+        })
+    };
+    let count = || -> Result<usize> {
+        Ok(cluster.client()?.call(&["in-sync", TOPIC, "1", "60"])?.concat().iter().filter(|one| **one == id).count())
+    };
+    expect("/v1/check-rebalance", "15 replicas are left to move")?;
+    context.verify("a check moves nothing", count()? == 0)?;
+    expect("/v1/rebalance", "partitions are being moved")?;
+    let keys = cluster.client()?.call(&["dynamic", &id])?.concat();
+    context.verify_observed(
+        "the moves are throttled",
+        keys.iter().any(|key| key.contains("throttled")),
+        keys.join(", "),
+    )?;
+    cluster.edit_settings(|text| text.replace(&throttle(1), &throttle(100 * BYTES_PER_SECOND)))?;
+    expect("/v1/rebalance", "has its share")?;
+    let count = count()?;
+    context.verify_observed("the broker has half of the replicas", count == 15, count)?;
+    expect_dynamic_keys(context, cluster, POD, &[])?;
+    expect_dynamic_keys(context, cluster, OTHER_POD, if cluster.release.version == "3.9.2" { &[] } else { &[CORDON] })
+}
+
+fn expect_dynamic_keys(context: &CaseContext<'_>, cluster: &TestCluster, pod: &str, want: &[&str]) -> Result<()> {
+    let id = cluster.node(pod)?.id()?.to_string();
+    context.eventually(&format!("the dynamic configurations of {pod} are {want:?}"), || {
+        let keys = cluster.client()?.call(&["dynamic", &id])?.concat();
+        wait::holds(keys == want, || format!("{keys:?}"))
+    })
+}
+
+/// Kafka accepts this, and the broker continues to run without serving.
+fn unregister_running_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    let (node, other) = (cluster.node(POD)?, cluster.node(OTHER_POD)?);
+    let (id, client) = (node.id()?.cast_signed().try_into()?, KraftletClient::read(&other.store_folder())?);
+    client.query(&other.listener_at(9091)?, async |connection| connection.unregister_broker(id).await)?;
+    context.eventually("the agent of an unregistered broker reports the remedy", || {
+        node.agent()?.check_response_contains("/readyz", "if its registration was removed while it ran, delete its pod")
+    })?;
+    cluster.node_mut(POD)?.kafka.kill()?;
+    cluster.start_kafka(POD)?;
+    cluster.wait_for_all_brokers()
 }

@@ -24,6 +24,7 @@ pub mod page;
 pub mod scripts;
 pub mod kubernetes;
 pub mod benchmarks;
+pub mod drain_benchmark;
 pub mod interruption;
 
 use crate::harness::case::{TestCase, WHOLE_MACHINE};
@@ -58,6 +59,7 @@ pub fn all() -> Vec<TestCase> {
         interruption::cases(),
         scripts::long_cases(),
         benchmarks::cases(),
+        drain_benchmark::cases(),
     ];
     let mut cases: Vec<TestCase> = groups.into_iter().flatten().collect();
     cases.sort_by_key(|case| case.weight == WHOLE_MACHINE);

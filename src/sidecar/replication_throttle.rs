@@ -1,4 +1,4 @@
-//! Limits the speed at which the replicas of a drained broker are copied, and removes the limit afterwards (KIP-73).
+//! Limits the speed at which replicas are moved from or to this broker, and removes the limit afterwards (KIP-73).
 //!
 //! Kafka throttles a replica if its topic lists it and its broker has a rate. Both are dynamic configurations, which
 //! remain until they are deleted. Replicas that are in sync are never throttled.
@@ -9,7 +9,7 @@ use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::reassignments::ReplicaAssignment;
+use crate::kafka::reassignments::{OngoingReassignment, ReplicaAssignment};
 use crate::kafka::topics::TopicDescription;
 use crate::membership::throttled_replicas;
 use crate::pki::reported_error::ReportedError;
@@ -22,7 +22,7 @@ type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;
 
 /// What one agent has configured in Kafka.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub enum DrainThrottle {
+pub enum ReplicationThrottle {
     /// The agent has just started. It may have set a throttle before.
     #[default]
     Unknown,
@@ -35,12 +35,12 @@ const LIST_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower
 
 const RATE_KEYS: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 
-impl DrainThrottle {
+impl ReplicationThrottle {
     /// Whether [`Self::update`] may have something to do. Without a `rate`, a throttle of other tools is never changed.
-    pub fn needs_update(&self, rate: Option<u32>, is_draining: bool) -> bool {
+    pub fn needs_update(&self, rate: Option<u32>, has_moves: bool) -> bool {
         match self {
             Self::Unknown => rate.is_some(),
-            Self::Removed => rate.is_some() && is_draining,
+            Self::Removed => rate.is_some() && has_moves,
             Self::InUse(_) => true,
         }
     }
@@ -61,7 +61,7 @@ impl DrainThrottle {
         broker: &mut KafkaConnection,
         next: &[ReplicaAssignment],
     ) -> Result<(), ConnectionError> {
-        let (drained, leader) = (context.channels.node_id, context.publisher.leader());
+        let (own_id, leader) = (context.channels.node_id, context.publisher.leader());
         let leader = endpoints.controllers.iter().find(|one| leader.is_some() && one.node_id == leader);
         let unknown = ReportedError::new(Reason::QuorumUnknown, "the leader of the quorum is unknown");
         let leader = leader.ok_or(ConnectionError::Other(unknown))?;
@@ -69,13 +69,21 @@ impl DrainThrottle {
         let mut add = |topic: &str, partition: i32, replicas: &[NodeId]| {
             moving.entry(topic.to_owned()).or_default().extend(replicas.iter().map(|id| (partition, *id)));
         };
-        let ongoing = broker.reassignments_of(drained).await?;
-        for ((topic, partition), one) in ongoing.iter().filter(|(_, one)| one.removing.contains(&drained)) {
+        let ongoing = broker.reassignments_of(own_id).await?;
+        // The agent may have been restarted during a rebalance. Its throttle remains until these moves have ended.
+        if *self == Self::Unknown && ongoing.values().any(|one| one.adding.contains(&own_id)) {
+            return Ok(());
+        }
+        // Any agent or tool may move replicas to this broker. They count as its own only if it has set the throttle.
+        let may_add = matches!(self, Self::InUse(_));
+        let is_own =
+            |one: &OngoingReassignment| one.removing.contains(&own_id) || (may_add && one.adding.contains(&own_id));
+        for ((topic, partition), one) in ongoing.iter().filter(|(_, one)| is_own(one)) {
             add(topic, *partition, &one.replicas);
         }
         next.iter().for_each(|one| add(&one.topic, one.partition, &one.replicas));
         let brokers = broker.describe_cluster().await?.iter().map(|one| one.node_id).collect();
-        let rate = context.controllers().drain_throttle().filter(|_| !moving.is_empty());
+        let rate = context.controllers().throttle_rate().filter(|_| !moving.is_empty());
         if rate.is_none() {
             moving.clear();
         }
@@ -87,7 +95,7 @@ impl DrainThrottle {
             for key in LIST_KEYS {
                 for (topic, present) in broker.topic_configs(&names, key, |list| Ok(list.to_owned())).await? {
                     let none = BTreeSet::new();
-                    let changed = throttled_replicas::plan(&present, drained, moving.get(&topic).unwrap_or(&none));
+                    let changed = throttled_replicas::plan(&present, own_id, moving.get(&topic).unwrap_or(&none));
                     has_markers |= throttled_replicas::is_marked(changed.as_ref().unwrap_or(&present));
                     let Some(list) = changed else { continue };
                     if !matches!(self, Self::InUse(_)) {

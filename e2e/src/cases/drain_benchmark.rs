@@ -1,0 +1,121 @@
+//! The drain of a broker with a thousand partitions and 2 GB, with a restart of its agent in the middle.
+//!
+//! For comparison, the partitions first move to that broker all at once with the same throttle, as Kafka's tool does.
+
+use std::time::Instant;
+
+use anyhow::{Context, Result};
+use kraftlet::kafka::configs::ConfigResource;
+use kraftlet::kafka::node_id::NodeId;
+use kraftlet::kafka::reassignments::ReplicaAssignment;
+use regex::Regex;
+
+use crate::bench::BenchmarkFigure;
+use crate::cases::drain::throttle;
+use crate::cluster::TestCluster;
+use crate::cluster::spec::{ClusterSpec, NodeLayout};
+use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
+use crate::kraftlet_client::KraftletClient;
+use crate::process::resident_kb;
+use crate::{bench, wait};
+
+const POD: &str = "demo-broker-1";
+const TOPIC: &str = "large";
+const PARTITIONS: i32 = 1000;
+const BYTES: f64 = 2e9;
+const BYTES_PER_SECOND: u32 = 20_000_000;
+
+pub fn cases() -> Vec<TestCase> {
+    vec![TestCase::standalone(CaseTag::Bench, "bench/drain", WHOLE_MACHINE, run).only_on_request()]
+}
+
+fn run(context: &CaseContext<'_>) -> Result<()> {
+    let spec = ClusterSpec::new("4.4.0", NodeLayout::Dedicated).replicas(2);
+    let cluster = &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?;
+    cluster.programs.kraftlet = bench::build_release_binary(&[])?;
+    bring_up(cluster)?;
+    cluster.client()?.call(&["fill", TOPIC, "0", &PARTITIONS.to_string(), "20", "100000"])?;
+    let at_once_s = move_at_once(context, cluster)?;
+
+    cluster.edit_settings(|text| text.replace("replicas: 2", "replicas: 1") + &throttle(BYTES_PER_SECOND))?;
+    let started_at = Instant::now();
+    cluster.start_sidecars()?;
+    let (_, mib, _) = wait_for_progress(context, cluster, PARTITIONS)?;
+    let (left, _, minutes) = wait_for_progress(context, cluster, PARTITIONS * 6 / 10)?;
+    let (first_peak_kb, interrupted_at) = (resident_kb(cluster.node(POD)?.sidecar.pid()?, "VmHWM")?, Instant::now());
+    cluster.node_mut(POD)?.sidecar.kill()?;
+    cluster.start_sidecar(POD)?;
+    context.eventually("the broker is drained", || cluster.node(POD)?.sidecar.check_logged(0, &["BrokerDrained"]))?;
+    let (seconds, rest_s) = (started_at.elapsed().as_secs_f64(), interrupted_at.elapsed().as_secs());
+    let peak_kb = resident_kb(cluster.node(POD)?.sidecar.pid()?, "VmHWM")?.max(first_peak_kb);
+
+    context.report(&format!("drain {seconds:.0} s, all at once {at_once_s:.0} s; {mib} MiB were reported at first\n"));
+    context.report(&format!("with {left} replicas left, {minutes} min were reported, and {rest_s} s were needed\n"));
+    context.verify_observed(
+        "the reported size is right",
+        (f64::from(mib) * 1_048_576.0 / BYTES - 1.0).abs() < 0.01,
+        mib,
+    )?;
+    let figures = [
+        BenchmarkFigure::at_most(
+            "rate, % of the throttle",
+            100.0 * BYTES / seconds / f64::from(BYTES_PER_SECOND),
+            100.0,
+            110.0,
+        ),
+        BenchmarkFigure::at_most("time, times that of all at once", seconds / at_once_s, 1.25, 3.0),
+        BenchmarkFigure::at_most("sidecar, peak memory, KB", peak_kb, 10_000.0, 12_000.0),
+    ];
+    bench::report(context, &figures)
+}
+
+/// With the optimizing compiler of the JVM, which other cases turn off. Without it, TLS is slower than the throttle.
+fn bring_up(cluster: &mut TestCluster) -> Result<()> {
+    cluster.init_all()?;
+    for node in cluster.nodes.values_mut() {
+        let mut java =
+            cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
+        // This variable takes precedence over the command line.
+        node.kafka.start(java.env("_JAVA_OPTIONS", "-XX:TieredStopAtLevel=4"))?;
+    }
+    cluster.wait_for_all_brokers()
+}
+
+/// Moves all partitions from broker 0 to broker 1, and returns the seconds.
+fn move_at_once(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<f64> {
+    let broker = cluster.first_broker()?;
+    let (client, address) = (KraftletClient::read(&broker.store_folder())?, broker.listener_at(9091)?);
+    let set_throttle = |replicas: Option<&str>, rate: &[&str]| -> Result<()> {
+        for (side, id) in [("leader", "0"), ("follower", "1")] {
+            let key = |name: &str| format!("{side}.replication.throttled.{name}");
+            let topic = ConfigResource::Topic(TOPIC);
+            client.query(&address, async |one| one.alter_config(topic, &key("replicas"), replicas).await)?;
+            cluster.client()?.call(&[&["alter", id, &key("rate")], rate].concat())?;
+        }
+        Ok(())
+    };
+    set_throttle(Some("*"), &[&BYTES_PER_SECOND.to_string()])?;
+    let target = NodeId::try_from(1)?;
+    let assignment = |partition| ReplicaAssignment { topic: TOPIC.to_owned(), partition, replicas: vec![target] };
+    let (moves, started_at): (Vec<_>, _) = ((0..PARTITIONS).map(assignment).collect(), Instant::now());
+    client.query(&address, async |one| one.reassign_partitions(&moves).await)?;
+    context.eventually("all partitions have moved", || {
+        let left = client.query(&address, async |one| one.reassignments_of(target).await)?.len();
+        wait::holds(left == 0, || format!("{left} are left"))
+    })?;
+    let seconds = started_at.elapsed().as_secs_f64();
+    set_throttle(None, &[])?;
+    Ok(seconds)
+}
+
+/// Waits until the agent reports at most so many replicas. Returns them, their MiB, and the minutes if it has them.
+fn wait_for_progress(context: &CaseContext<'_>, cluster: &TestCluster, most: i32) -> Result<(i32, u32, String)> {
+    let pattern = Regex::new(r"(\d+) replicas with (\d+) MiB are left to move(?:, for about (\d+) min)?")?;
+    context.eventually(&format!("at most {most} replicas are left"), || {
+        let conditions = cluster.node(POD)?.agent()?.status()?["conditions"].to_string();
+        let found = pattern.captures(&conditions).with_context(|| conditions.clone())?;
+        let (left, minutes): (i32, _) = (found[1].parse()?, found.get(3).map_or("no", |one| one.as_str()));
+        wait::holds(left <= most, || conditions.clone())?;
+        Ok((left, found[2].parse()?, minutes.to_owned()))
+    })
+}

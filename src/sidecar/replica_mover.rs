@@ -1,0 +1,215 @@
+//! Starts the moves of replicas from or to this node's broker, with the throttle and the cordon that they need.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::error_chain::error_chain;
+use crate::health::order::{OrderResult, OrderState, RebalanceStep};
+use crate::kafka::connection_error::ConnectionError;
+use crate::kafka::describe_cluster::ListedBroker;
+use crate::kafka::describe_log_dirs::PartitionSet;
+use crate::kafka::endpoint::Endpoint;
+use crate::kafka::io::{KafkaConnection, describe_log_dirs};
+use crate::kafka::node_id::NodeId;
+use crate::kafka::reassignments::ReplicaAssignment;
+use crate::membership::broker_removal::{DrainPlan, DrainPlanner};
+use crate::membership::disk_space::DiskSpace;
+use crate::membership::rebalance::RebalancePlanner;
+use crate::program::run_concurrently;
+use crate::reason::Reason;
+use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
+use crate::sidecar::context::SidecarContext;
+use crate::sidecar::cordon::BrokerCordon;
+use crate::sidecar::replication_throttle::ReplicationThrottle;
+
+pub struct ReplicaMover {
+    context: Rc<SidecarContext>,
+    pub endpoints: ClusterEndpoints,
+    throttle: ReplicationThrottle,
+    cordon: BrokerCordon,
+}
+
+/// For the requests on one connection. Reading a million partitions takes about 10 s.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// For the log directories of one broker, which responds from memory.
+const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Each TLS connection needs about 50 kB.
+const MAX_CONNECTIONS: usize = 8;
+
+/// A broker applies a change of the metadata within milliseconds. Without this pause, a move that has just ended would
+/// be in neither the list of reassignments nor the metadata of the broker.
+const METADATA_DELAY: Duration = Duration::from_secs(1);
+
+impl ReplicaMover {
+    pub fn new(context: Rc<SidecarContext>) -> Self {
+        let (endpoints, throttle, cordon) = Default::default();
+        Self { context, endpoints, throttle, cordon }
+    }
+
+    /// Starts the next moves of the replicas of this node's broker, whose endpoint this is.
+    pub async fn drain(&mut self, own: &Endpoint, wanted: &BTreeSet<NodeId>) -> Result<DrainPlan, ConnectionError> {
+        let broker = self.context.channels.node_id;
+        let mut connection = connect(own).await?;
+        let listed = connection.describe_cluster().await?;
+        let is_drained = |_: &str, _, replicas: &[NodeId]| replicas.iter().any(|id| !wanted.contains(id));
+        let reassignments = connection.list_reassignments(&is_drained).await?;
+        sleep(METADATA_DELAY).await;
+        let mut planner = DrainPlanner::new(broker, listed.clone(), wanted, reassignments);
+        read_topics(&mut connection, async |_, page| {
+            planner.add_page(page);
+            Ok(())
+        })
+        .await?;
+        let space = self.disk_space(own, &listed, planner.partitions()).await?;
+        let mut plan = planner.plan(space);
+        // With too few other brokers, no topic like the existing ones could be created.
+        self.update_cordon(&mut connection, !plan.is_broker_needed).await?;
+        if self.context.controllers().throttle_rate().is_some() {
+            self.throttle.assume_in_use();
+        }
+        self.start_moves(&mut connection, &mut plan.moves, plan.remaining > 0).await?;
+        connection.close().await;
+        Ok(plan)
+    }
+
+    /// Starts the next moves of replicas to this node's broker when the last ones have ended, or only describes them.
+    /// Returns the result of the order.
+    pub async fn rebalance(&mut self, own: &Endpoint, step: RebalanceStep) -> Result<OrderResult, ConnectionError> {
+        let (broker, controllers) = (self.context.channels.node_id, self.context.controllers());
+        let blocked = |state, message| Ok((state, Reason::RebalanceBlocked, message));
+        if !controllers.node_config.brokers.contains(&broker) {
+            return blocked(OrderState::Refused, format!("broker {broker} is not in the settings"));
+        }
+        let mut connection = connect(own).await?;
+        let listed = connection.describe_cluster().await?;
+        let ongoing = connection.reassignments_of(broker).await?.len();
+        if ongoing > 0 {
+            connection.close().await;
+            return Ok((OrderState::Done, Reason::BrokerRebalancing, format!("{ongoing} partitions are being moved")));
+        }
+        sleep(METADATA_DELAY).await;
+        let mut planner = match RebalancePlanner::new(broker, &listed, &controllers.node_config.brokers) {
+            Ok(planner) => planner,
+            Err(stopped) => return blocked(OrderState::Failed, format!("broker {stopped} is down")),
+        };
+        for add_page in [RebalancePlanner::count_page, RebalancePlanner::plan_page] {
+            read_topics(&mut connection, async |_, page| {
+                add_page(&mut planner, page);
+                Ok(())
+            })
+            .await?;
+        }
+        let (remaining, skipped) = (planner.remaining, planner.skipped.take());
+        let space = self.disk_space(own, &listed, planner.partitions()).await?;
+        let state_if_full = if space.failure.is_some() { OrderState::Failed } else { OrderState::Refused };
+        let mut moves = match planner.next_moves(space) {
+            Ok(moves) => moves,
+            Err(message) => return blocked(state_if_full, message),
+        };
+        let names: Vec<String> = moves.iter().take(3).map(|one| format!("{}-{}", one.topic, one.partition)).collect();
+        if step == RebalanceStep::Move {
+            self.start_moves(&mut connection, &mut moves, remaining > 0).await?;
+        }
+        connection.close().await;
+        if remaining > 0 {
+            let message =
+                format!("{remaining} replicas are left to move to broker {broker}, first {}", names.join(", "));
+            return Ok((OrderState::Done, Reason::BrokerRebalancing, message));
+        }
+        let note = skipped.map(|name| format!(", without partitions that are drained or not in sync, such as {name}"));
+        Ok((
+            OrderState::Done,
+            Reason::BrokerRebalanced,
+            format!("broker {broker} has its share{}", note.unwrap_or_default()),
+        ))
+    }
+
+    /// `has_moves` is also true for moves that are in progress or follow later.
+    async fn start_moves(
+        &mut self,
+        own: &mut KafkaConnection,
+        moves: &mut Vec<ReplicaAssignment>,
+        has_moves: bool,
+    ) -> Result<(), ConnectionError> {
+        if self.throttle.needs_update(self.context.controllers().throttle_rate(), has_moves) {
+            self.throttle.update(&self.context, &self.endpoints, own, moves).await?;
+        }
+        if moves.is_empty() {
+            return Ok(());
+        }
+        // Another agent or tool may have started one meanwhile.
+        let is_planned =
+            |topic: &str, index, _: &[NodeId]| moves.iter().any(|one| one.partition == index && one.topic == topic);
+        let started = own.list_reassignments(&is_planned).await?;
+        moves.retain(|one| !started.contains_key(&(one.topic.clone(), one.partition)));
+        own.reassign_partitions(moves).await
+    }
+
+    /// For a broker that is not drained: removes the cordon, and the throttle when the last moves have ended.
+    pub async fn clean_up(&mut self, own: &Endpoint) -> Result<(), ConnectionError> {
+        let (broker, controllers) = (self.context.channels.node_id, self.context.controllers());
+        // A drain also pauses while the settings have errors.
+        let is_cordoned = self.cordon != BrokerCordon::Removed && controllers.node_config.brokers.contains(&broker);
+        let is_throttled = self.throttle.needs_update(controllers.throttle_rate(), false);
+        if !is_cordoned && !is_throttled {
+            return Ok(());
+        }
+        let mut connection = connect(own).await?;
+        if is_cordoned {
+            self.update_cordon(&mut connection, false).await?;
+        }
+        if is_throttled {
+            self.throttle.update(&self.context, &self.endpoints, &mut connection, &[]).await?;
+        }
+        connection.close().await;
+        Ok(())
+    }
+
+    /// A rejection must not block moves or the removal of a throttle. The next call tries again.
+    async fn update_cordon(&mut self, own: &mut KafkaConnection, is_wanted: bool) -> Result<(), ConnectionError> {
+        match self.cordon.update(own, self.context.channels.node_id, is_wanted).await {
+            Err(error) if error.is_rejection() => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Queries the running brokers, unless there are no `partitions`. Another broker that fails gets no replica.
+    async fn disk_space(
+        &self,
+        own: &Endpoint,
+        listed: &[ListedBroker],
+        partitions: PartitionSet,
+    ) -> Result<DiskSpace, ConnectionError> {
+        let partitions = Arc::new(partitions);
+        let queries = listed.iter().filter(|one| !one.is_fenced && !partitions.is_empty()).filter_map(|one| {
+            let (broker, endpoint, partitions) = (one.node_id, own.at_address(&one.address)?, Arc::clone(&partitions));
+            Some(async move {
+                (broker, describe_log_dirs(&endpoint, Some(&partitions), Instant::now() + LOG_DIRS_TIMEOUT).await)
+            })
+        });
+        let mut space = DiskSpace::default();
+        for (broker, result) in run_concurrently(MAX_CONNECTIONS, queries).await {
+            match result {
+                Ok(log_dirs) => space.add(broker, log_dirs),
+                Err(error) if broker == self.context.channels.node_id => return Err(error),
+                Err(error) => space.failure = Some(error_chain(&error)),
+            }
+        }
+        Ok(space)
+    }
+}
+
+pub async fn connect(broker: &Endpoint) -> Result<KafkaConnection, ConnectionError> {
+    KafkaConnection::open(broker, Instant::now() + CONNECTION_TIMEOUT).await
+}
+
+/// The size of all replicas of a broker; `None` if it does not respond, or has too many for one response.
+pub async fn replica_bytes(broker: &Endpoint) -> Option<u64> {
+    Some(describe_log_dirs(broker, None, Instant::now() + LOG_DIRS_TIMEOUT).await.ok()?.replica_bytes)
+}
