@@ -6,6 +6,7 @@
 pub mod kubectl_process;
 pub mod proxy;
 pub mod session;
+pub mod progress;
 pub mod all_clusters;
 pub mod page;
 pub mod doctor;

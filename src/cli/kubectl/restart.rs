@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
+use crate::cli::kubectl::progress::{CommandProgress, StepError};
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
-use crate::cli::orders::{parse_timeout, print_line, progress_bar};
+use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
 use crate::doctor::checks::finding::NextCommand;
 use crate::doctor::output::pluralize;
@@ -60,31 +60,6 @@ pub struct KubectlRestartArgs {
     dry_run: bool,
 }
 
-/// Why a check of the restart did not succeed.
-enum RestartCheckError {
-    /// What the restart waits for. The check is repeated.
-    NotYet(String),
-    /// The check is repeated if the error is transient.
-    Api(ApiError),
-    /// The restart ends.
-    Failed(CommandError),
-}
-
-impl From<String> for RestartCheckError {
-    fn from(cause: String) -> Self {
-        Self::NotYet(cause)
-    }
-}
-
-impl From<ApiError> for RestartCheckError {
-    fn from(error: ApiError) -> Self {
-        Self::Api(error)
-    }
-}
-
-/// Short enough for a person who watches, and little load for the API server.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
 /// After a pod becomes ready, the controller of PodDisruptionBudgets needs a moment to update its counts.
 const EVICTION_RETRY_DELAY: Duration = Duration::from_secs(3);
 
@@ -92,10 +67,9 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlRestartArgs) -> Result<(), Comma
     // The command to print if an error or a signal interrupts the restart.
     let mut command = None;
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
-        let mut restart = RollingRestart { session, args, bar: progress_bar(0), resume_command: &mut command };
-        let result = restart.restart().await;
-        restart.bar.finish_and_clear();
-        result
+        let operation = format!("cannot restart the pods of {}", session.cluster);
+        let progress = CommandProgress::new(operation, args.timeout, Reason::RestartTimedOut);
+        RollingRestart { session, args, progress, resume_command: &mut command }.restart().await
     });
     result.map_err(|failure| match command {
         Some(command) => failure.with_advice(&format!("{command}  # continues this restart")),
@@ -107,7 +81,7 @@ struct RollingRestart<'a> {
     /// Has all pods when the restart began.
     session: ClusterSession,
     args: &'a KubectlRestartArgs,
-    bar: ProgressBar,
+    progress: CommandProgress,
     resume_command: &'a mut Option<String>,
 }
 
@@ -116,10 +90,10 @@ impl RollingRestart<'_> {
         self.wait_for_all_pods().await?;
         let (mut remaining, skipped) = self.remaining().await?;
         for line in skipped {
-            print_line(&self.bar, &line);
+            self.progress.print(&line);
         }
         if remaining.is_empty() {
-            print_line(&self.bar, "no pod needs a restart");
+            self.progress.print("no pod needs a restart");
             return Ok(());
         }
         if self.args.dry_run {
@@ -127,24 +101,24 @@ impl RollingRestart<'_> {
         }
         self.prepare_resume_command();
         let (begun, all) = (Instant::now(), remaining.len());
-        self.bar.set_length(all as u64);
+        self.progress.bar.set_length(all as u64);
         while let Some(ObservedPod { pod, .. }) = self.next_pod(&remaining).await? {
             self.evict(&pod).await?;
             let evicted = Instant::now();
-            print_line(&self.bar, &format!("{}: evicted", pod.name()));
+            self.progress.print(&format!("{}: evicted", pod.name()));
             self.wait_until_ready(&pod).await?;
-            print_line(&self.bar, &format!("{}: ready again after {}", pod.name(), span(evicted.elapsed())));
+            self.progress.print(&format!("{}: ready again after {}", pod.name(), span(evicted.elapsed())));
             remaining.remove(pod.name());
-            self.bar.inc(1);
+            self.progress.bar.inc(1);
         }
         let (pods, cluster, time) = (pluralize(all, "pod"), &self.session.cluster, span(begun.elapsed()));
-        print_line(&self.bar, &format!("{pods} of {cluster} restarted in {time}"));
+        self.progress.print(&format!("{pods} of {cluster} restarted in {time}"));
         Ok(())
     }
 
     /// Waits until all pods exist, because one may still be restarting after an interrupted restart.
     async fn wait_for_all_pods(&mut self) -> Result<(), CommandError> {
-        let pods = self.retry_until("some pods are missing", async || {
+        let pods = self.progress.retry_until("some pods are missing", async || {
             let pods = self.session.list_pods().await?;
             // The status of such a pod is outdated. Its replacement has to report.
             if let Some(pod) = pods.iter().find(|pod| pod.metadata.deletion_timestamp.is_some()) {
@@ -169,7 +143,7 @@ impl RollingRestart<'_> {
         }
         if self.args.only_pending {
             let check = async || Ok(restart_order::pending_restarts(&remaining, &self.observe_pods().await?)?);
-            let pending = self.retry_until("the pending restarts are not known", check).await?;
+            let pending = self.progress.retry_until("the pending restarts are not known", check).await?;
             skipped.extend(remaining.difference(&pending).map(|name| format!("{name}: needs no restart")));
             remaining = pending;
         }
@@ -177,7 +151,7 @@ impl RollingRestart<'_> {
     }
 
     async fn print_order(&self, mut remaining: BTreeSet<String>) -> Result<(), CommandError> {
-        let found = self.observe_pods().await.map_err(|error| self.api_failure(&error))?;
+        let found = self.observe_pods().await.map_err(|error| self.progress.api_failure(&error))?;
         loop {
             let next = restart_order::next_pod(&remaining, &found)
                 .map_err(|message| CommandError::new(Exit::Retryable, Reason::RestartBlocked, message))?;
@@ -189,7 +163,7 @@ impl RollingRestart<'_> {
                 (None, Ok(())) => "can stop now".to_owned(),
                 (None, Err(message)) => format!("cannot stop now: {message}"),
             };
-            print_line(&self.bar, &format!("{name}: {result}"));
+            self.progress.print(&format!("{name}: {result}"));
             remaining.remove(name);
         }
     }
@@ -210,7 +184,7 @@ impl RollingRestart<'_> {
 
     async fn next_pod(&self, remaining: &BTreeSet<String>) -> Result<Option<ObservedPod>, CommandError> {
         let check = async || Ok(restart_order::next_pod(remaining, &self.observe_pods().await?)?.cloned());
-        self.retry_until("the next pod is not known", check).await
+        self.progress.retry_until("the next pod is not known", check).await
     }
 
     /// Evicts the pod as soon as it can stop. If it is deleted for another reason, that counts as its restart.
@@ -223,78 +197,47 @@ impl RollingRestart<'_> {
             "metadata": {"name": name, "namespace": pod.metadata.namespace},
             "deleteOptions": {"preconditions": {"uid": pod.metadata.uid}},
         });
-        self.retry_until(&format!("{name} cannot stop yet"), async || {
-            let path = ApiResource::PODS.named(self.session.api.namespace(), name)?.subresource("eviction");
-            let pods = self.session.list_pods().await?;
-            let same = pods.iter().find(|one| one.metadata.uid == pod.metadata.uid);
-            if same.is_none_or(|one| one.metadata.deletion_timestamp.is_some()) {
-                return Ok(());
-            }
-            restart_order::check_other_pods(name, &self.session.pods, &pods)?;
-            self.check_settings(pod).await?;
-            self.check_may_stop(pod).await?;
-            if let Err(error) = self.session.api.create::<Json>(&path, &eviction).await {
-                sleep(EVICTION_RETRY_DELAY).await;
-                return Err(error.into());
-            }
-            Ok(())
-        })
-        .await
+        self.progress
+            .retry_until(&format!("{name} cannot stop yet"), async || {
+                let path = ApiResource::PODS.named(self.session.api.namespace(), name)?.subresource("eviction");
+                let pods = self.session.list_pods().await?;
+                let same = pods.iter().find(|one| one.metadata.uid == pod.metadata.uid);
+                if same.is_none_or(|one| one.metadata.deletion_timestamp.is_some()) {
+                    return Ok(());
+                }
+                restart_order::check_other_pods(name, &self.session.pods, &pods)?;
+                self.check_settings(pod).await?;
+                self.check_may_stop(pod).await?;
+                if let Err(error) = self.session.api.create::<Json>(&path, &eviction).await {
+                    sleep(EVICTION_RETRY_DELAY).await;
+                    return Err(error.into());
+                }
+                Ok(())
+            })
+            .await
     }
 
     async fn wait_until_ready(&self, pod: &ClusterPod) -> Result<(), CommandError> {
         let name = pod.name();
-        self.retry_until(&format!("{name} is not ready again"), async || {
-            let pods = self.session.list_pods().await?;
-            let Some(current) = pods.into_iter().find(|one| one.name() == name) else {
-                let events = self.session.location().command(NextCommand::Events, name);
-                return Err(format!("no new pod was created yet; `{events}` may show why").into());
-            };
-            let status = self.session.fetch_status(&current).await;
-            Ok(restart_order::check_restarted(&ObservedPod { pod: current, status }, &pod.metadata.uid)?)
-        })
-        .await
-    }
-
-    /// Repeats `check` until it succeeds. `state` and the error describe what the restart waits for. They are
-    /// shown on the bar and after a timeout. Without a terminal, a line is printed whenever they change.
-    async fn retry_until<T>(
-        &self,
-        state: &str,
-        check: impl AsyncFn() -> Result<T, RestartCheckError>,
-    ) -> Result<T, CommandError> {
-        let deadline = Instant::now() + self.args.timeout;
-        let mut printed = String::new();
-        loop {
-            let cause = match check().await {
-                Ok(done) => return Ok(done),
-                Err(RestartCheckError::Failed(failure)) => return Err(failure),
-                Err(RestartCheckError::NotYet(cause)) => cause,
-                Err(RestartCheckError::Api(error)) => match self.api_failure(&error) {
-                    failure if failure.exit() == Exit::Retryable => error_chain(&error),
-                    failure => return Err(failure),
-                },
-            };
-            self.bar.set_message(format!("{state}: {cause}"));
-            self.bar.tick();
-            if self.bar.is_hidden() && printed != cause {
-                print_line(&self.bar, &format!("{state}: {cause}"));
-                printed.clone_from(&cause);
-            }
-            if Instant::now() >= deadline {
-                let message = format!("timeout after {}: {state}: {cause}", span(self.args.timeout));
-                return Err(CommandError::new(Exit::Retryable, Reason::RestartTimedOut, message));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        self.progress
+            .retry_until(&format!("{name} is not ready again"), async || {
+                let pods = self.session.list_pods().await?;
+                let Some(current) = pods.into_iter().find(|one| one.name() == name) else {
+                    let events = self.session.location().command(NextCommand::Events, name);
+                    return Err(format!("no new pod was created yet; `{events}` may show why").into());
+                };
+                let status = self.session.fetch_status(&current).await;
+                Ok(restart_order::check_restarted(&ObservedPod { pod: current, status }, &pod.metadata.uid)?)
+            })
+            .await
     }
 
     /// The settings may have changed during the wait. If the agent refuses them, the new pod would not start.
-    async fn check_settings(&self, pod: &ClusterPod) -> Result<(), RestartCheckError> {
+    async fn check_settings(&self, pod: &ClusterPod) -> Result<(), StepError> {
         let snapshot = self.session.fetch_status(pod).await?;
         let Some(refusal) = restart_order::settings_refusal(&snapshot) else { return Ok(()) };
         let message = format!("{} is not restarted: {refusal}", pod.name());
-        Err(RestartCheckError::Failed(CommandError::new(Exit::ActionRequired, Reason::SettingsRefused, message)))
+        Err(StepError::Failed(CommandError::new(Exit::ActionRequired, Reason::SettingsRefused, message)))
     }
 
     /// Queries the pod's agent, which observes the quorum, the partitions and the other agents.
@@ -309,9 +252,5 @@ impl RollingRestart<'_> {
         let responses = self.session.fetch_statuses(&pods).await.into_iter();
         let statuses = responses.map(|(_, status)| status.map_err(|error| error_chain(&error)));
         Ok(pods.into_iter().zip(statuses).map(|(pod, status)| ObservedPod { pod, status }).collect())
-    }
-
-    fn api_failure(&self, error: &ApiError) -> CommandError {
-        CommandAccess::Change.api_failure(&format!("cannot restart the pods of {}", self.session.cluster), error)
     }
 }

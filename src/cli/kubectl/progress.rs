@@ -1,0 +1,100 @@
+//! Waits for the steps of a long command, and shows what each one waits for.
+
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use tokio::time::{Instant, sleep};
+
+use crate::cli::kubectl::session::CommandAccess;
+use crate::cli::orders::{print_line, progress_bar};
+use crate::cli::table::span;
+use crate::kubernetes::error::ApiError;
+use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::reason::Reason;
+
+pub struct CommandProgress {
+    pub bar: ProgressBar,
+    /// The beginning of a message about an error of the API server, such as `cannot restart the pods of events`.
+    operation: String,
+    /// For each step, with the reason of the error after it.
+    timeout: (Duration, Reason),
+}
+
+/// Why the check of a step did not succeed.
+pub enum StepError {
+    /// What the step waits for. The check is repeated.
+    NotYet(String),
+    /// The check is repeated if the error is transient.
+    Api(ApiError),
+    /// The command ends.
+    Failed(CommandError),
+}
+
+impl From<String> for StepError {
+    fn from(cause: String) -> Self {
+        Self::NotYet(cause)
+    }
+}
+
+impl From<ApiError> for StepError {
+    fn from(error: ApiError) -> Self {
+        Self::Api(error)
+    }
+}
+
+/// Short enough for a person who watches, and little load for the API server.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+impl CommandProgress {
+    pub fn new(operation: String, timeout: Duration, timeout_reason: Reason) -> Self {
+        Self { bar: progress_bar(0), operation, timeout: (timeout, timeout_reason) }
+    }
+
+    pub fn print(&self, line: &str) {
+        print_line(&self.bar, line);
+    }
+
+    /// Repeats `check` until it succeeds. `state` and the error describe what the step waits for. They are shown on
+    /// the bar and after a timeout. Without a terminal, a line is printed whenever they change.
+    pub async fn retry_until<T>(
+        &self,
+        state: &str,
+        check: impl AsyncFn() -> Result<T, StepError>,
+    ) -> Result<T, CommandError> {
+        let (timeout, reason) = self.timeout;
+        let deadline = Instant::now() + timeout;
+        let mut printed = String::new();
+        loop {
+            let cause = match check().await {
+                Ok(done) => return Ok(done),
+                Err(StepError::Failed(failure)) => return Err(failure),
+                Err(StepError::NotYet(cause)) => cause,
+                Err(StepError::Api(error)) => match self.api_failure(&error) {
+                    failure if failure.exit() == Exit::Retryable => error_chain(&error),
+                    failure => return Err(failure),
+                },
+            };
+            self.bar.set_message(format!("{state}: {cause}"));
+            self.bar.tick();
+            if self.bar.is_hidden() && printed != cause {
+                self.print(&format!("{state}: {cause}"));
+                printed.clone_from(&cause);
+            }
+            if Instant::now() >= deadline {
+                let message = format!("timeout after {}: {state}: {cause}", span(timeout));
+                return Err(CommandError::new(Exit::Retryable, reason, message));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    pub fn api_failure(&self, error: &ApiError) -> CommandError {
+        CommandAccess::Change.api_failure(&self.operation, error)
+    }
+}
+
+impl Drop for CommandProgress {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}
