@@ -52,7 +52,7 @@
 //! | [`membership`] | the changes that make voters and brokers match the settings |
 //! | [`health`] | the snapshot of a node, and its probes, metrics, status and orders |
 //! | [`inject`] | the changes to pods and manifests |
-//! | [`operations`] | the health of a whole cluster, the order of a rolling restart, and the access of clients |
+//! | [`operations`] | the health of a whole cluster, the steps of a restart and of scaling, and the access of clients |
 //! | [`events`] | Kubernetes Events |
 //! | [`program`] | exit codes, inputs and log, which all programs share |
 //! | [`init`] | `kraftlet init` and `kraftlet explain` |

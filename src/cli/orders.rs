@@ -120,29 +120,44 @@ async fn send_to_one(
     timeout: Option<Duration>,
     bar: &ProgressBar,
 ) -> Result<(), CommandError> {
-    let SelectedAgent { name, address } = agent;
+    let name = &agent.name;
     bar.set_message(name.clone());
-    let accepted = client::send_order(address, order, Instant::now() + RESPONSE_TIMEOUT).await;
-    let number = accepted.map_err(|error| agent_failure(name, &error))?;
+    let number = send(agent, order).await?;
     let Some(timeout) = timeout else {
         print_line(bar, &format!("{name}: accepted as order {number}"));
         return Ok(());
     };
     print_line(bar, &format!("{name}: order {number} ..."));
+    let OrderStatus { reason, message, .. } = wait_until_done(agent, number, timeout, bar).await?;
+    print_line(bar, &format!("{name}: {reason}: {message}"));
+    Ok(())
+}
+
+/// Returns the number of the order.
+pub async fn send(agent: &SelectedAgent, order: &OrderKind) -> Result<u64, CommandError> {
+    let accepted = client::send_order(&agent.address, order, Instant::now() + RESPONSE_TIMEOUT).await;
+    accepted.map_err(|error| agent_failure(&agent.name, &error))
+}
+
+/// An order that has failed or was refused is an error.
+pub async fn wait_until_done(
+    SelectedAgent { name, address }: &SelectedAgent,
+    number: u64,
+    timeout: Duration,
+    bar: &ProgressBar,
+) -> Result<OrderStatus, CommandError> {
     let deadline = Instant::now() + timeout;
     loop {
         // The last request gets its full time too, because the state of the order explains a timeout.
         let status = client::fetch_order_status(address, number, Instant::now() + RESPONSE_TIMEOUT).await;
         let is_last = Instant::now() + POLL_INTERVAL >= deadline;
         match status {
-            Ok(OrderStatus { state, reason, message, .. }) => {
+            Ok(status) => {
+                let OrderStatus { state, reason, message, .. } = &status;
                 let failure =
                     |exit| CommandError::new(exit, Reason::OrderFailed, format!("{name}: {message} ({reason})"));
                 match state {
-                    OrderState::Done => {
-                        print_line(bar, &format!("{name}: {reason}: {message}"));
-                        return Ok(());
-                    }
+                    OrderState::Done => return Ok(status),
                     OrderState::Failed => return Err(failure(Exit::Retryable)),
                     OrderState::Refused => return Err(failure(Exit::ActionRequired)),
                     OrderState::Running if is_last => {

@@ -1,7 +1,8 @@
 //! Decisions about a whole running cluster, from its pods and the status of their agents: its health, the order of a
-//! rolling restart, and what a client needs. The command line observes and acts.
+//! rolling restart, the steps to scale it, and what a client needs. The command line observes and acts.
 
 pub mod pods;
 pub mod cluster_health;
 pub mod restart_order;
+pub mod scaling;
 pub mod client_access;

@@ -21,7 +21,7 @@ use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::private_key::PrivateKey;
 use kraftlet::pki::sign::CertificateAuthority;
 use kraftlet::pki::stores::certificate_pem;
-use kraftlet::quorum::status::{ControllerStatus, QuorumState};
+use kraftlet::quorum::status::{ControllerStatus, QuorumState, StopFinding};
 use kraftlet::reason::Reason;
 use kraftlet::reporting::condition::HealthCondition;
 use kraftlet::reporting::text::BoundedText;
@@ -319,6 +319,58 @@ fn restart_evicts_one_pod_after_the_other() {
     );
     let evicted = proxied.objects.get(&format!("{PODS}/events-1/eviction/events-1")).unwrap();
     assert_eq!(evicted["deleteOptions"]["preconditions"]["uid"], "uid-1");
+}
+
+/// The cluster with brokers only, and with a fake subresource `scale`.
+fn cluster_to_scale(is_drained: bool) -> (FakeCluster, String) {
+    let proxied = cluster();
+    let controllers = "\n- {statefulSet: controller, roles: [controller], replicas: 1, nodeIds: {first: 1000}}\ncert";
+    let settings = SETTINGS.replace("broker, controller", "broker").replace("\ncert", controllers);
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": settings}}));
+    proxied.objects.put(&format!("{STATEFUL_SET}/scale"), json!({"spec": {"replicas": 2}}));
+    let mut staying = snapshot_of(&proxied, "events-0");
+    staying.stop.as_mut().unwrap().removal_blockers = vec![StopFinding::new(Reason::NodeInSettings, "")];
+    set_agent_status(&proxied, &staying);
+    let response = (if is_drained { 200 } else { 503 }, json!({"safe": is_drained, "message": "7 replicas"}));
+    proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/safe-to-remove", response);
+    (proxied, settings)
+}
+
+#[test]
+fn scale_removes_only_drained_pods() {
+    for (is_drained, flag, in_settings, in_set, want) in [
+        (true, "--dry-run", 2, 2, "StatefulSet events: scaled from 2 to 1 replicas (dry run)\n"),
+        (false, "--timeout=1s", 1, 2, "events cannot be scaled yet: events-1: 7 replicas\n"),
+        (true, "--timeout=1s", 1, 1, "events is not ready: events-1 still exists\n"),
+    ] {
+        let (proxied, settings) = cluster_to_scale(is_drained);
+        let (code, printed, failed) =
+            run_plugin(&proxied, PROXY_SCRIPT, &format!("scale sts/events --replicas 1 {flag}"));
+        assert!(printed.ends_with(want) && code == i32::from(in_settings == 1), "{code} {printed}{failed}");
+        let changed = settings.replace("replicas: 2", &format!("replicas: {in_settings}"));
+        assert_eq!(proxied.objects.get(CONFIG_MAP).unwrap()["data"]["cluster.yaml"], changed);
+        assert_eq!(proxied.objects.get(&format!("{STATEFUL_SET}/scale")).unwrap()["spec"]["replicas"], in_set);
+    }
+}
+
+#[test]
+fn rebalance_repeats_its_order_until_the_end() {
+    for (flag, state, reason, code, want) in [
+        ("--dry-run", "Done", "BrokerRebalancing", 0, "events-0: text\nevents-1: text\n"),
+        ("--pod=events-1", "Done", "BrokerRebalanced", 0, "events-1: text\n"),
+        ("--timeout=1s", "Done", "BrokerRebalancing", 1, "rebalancing events-0: text\n"),
+        ("--timeout=1s", "Refused", "RebalanceBlocked", 2, ""),
+    ] {
+        let proxied = cluster();
+        let path = if flag == "--dry-run" { "/v1/check-rebalance" } else { "/v1/rebalance" };
+        let at = "2026-11-23T18:08:54Z";
+        let order = json!({"number": 1, "acceptedAt": at, "state": state, "reason": reason, "message": "text"});
+        for agent in proxied.agents.lock().unwrap().values_mut() {
+            agent.extend([(path, (202, json!({"order": 1}))), ("/v1/orders/1", (200, order.clone()))]);
+        }
+        let (found, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, &format!("rebalance {flag}"));
+        assert_eq!((found, printed.as_str()), (code, want), "{failed}");
+    }
 }
 
 #[test]

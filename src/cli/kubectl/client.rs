@@ -10,7 +10,8 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
-use crate::cli::kubectl::{explain, kubectl_arguments, signer};
+use crate::cli::kubectl::settings::SettingsConfigMap;
+use crate::cli::kubectl::{kubectl_arguments, signer};
 use crate::cli::table::date;
 use crate::cluster::certificate::parse_lifetime;
 use crate::doctor::checks::next_command::ShellQuoted;
@@ -106,7 +107,7 @@ async fn issue(
         let message = format!("cluster {cluster} has no pod of a broker; want one to connect to");
         CommandError::new(Exit::Retryable, Reason::PodsMissing, message)
     };
-    let settings = explain::settings(session, session.pods.first().ok_or_else(no_broker)?).await?;
+    let settings = SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_broker)?).await?.cluster;
     let listener = certificate_listener(&settings).map_err(|error| CommandError::from_reported(&error))?;
     let servers = bootstrap_servers(&session.pods, namespace, &settings, listener)?;
     let server = servers.first().ok_or_else(no_broker)?;

@@ -9,14 +9,14 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
+use crate::cli::kubectl::settings::SettingsConfigMap;
+use crate::cluster::kafka_rules;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::settings::StoreType;
-use crate::cluster::{kafka_rules, parse};
 use crate::init::explain;
 use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
-use crate::operations::pods::ClusterPod;
 use crate::pod::metadata;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
@@ -58,28 +58,9 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlExplainArgs) -> Result<String, C
     Ok(args.output.render(|| view.table(), || view.json()))
 }
 
-/// Reads the settings from the ConfigMap that the pod names.
-pub async fn settings(session: &ClusterSession, pod: &ClusterPod) -> Result<Cluster, CommandError> {
-    let annotation = annotations::CLUSTER;
-    let name = pod.metadata.annotations.get(annotation).ok_or_else(|| {
-        let message = format!("{} has no annotation {annotation}; want the name of its ConfigMap", pod.name());
-        CommandError::new(Exit::ActionRequired, Reason::SettingsAnnotationMissing, message)
-    })?;
-    let object = format!("ConfigMap {name}");
-    let read = session.config_map(name).await;
-    let mut data = read.map_err(|error| CommandAccess::Change.api_failure(&format!("cannot read {object}"), &error))?;
-    let key = annotations::SETTINGS_KEY;
-    let text = data.remove(key).ok_or_else(|| {
-        let keys = Vec::from_iter(data.into_keys()).join(", ");
-        CommandError::new(Exit::Usage, Reason::SettingsMissing, format!("{object} has the keys {keys:?}; want {key}"))
-    })?;
-    parse::parse(&format!("{object} key {key}"), text.as_bytes())
-        .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))
-}
-
 async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesView, CommandError> {
     let pod = session.pod_named(pod)?;
-    let cluster = settings(session, pod).await?;
+    let cluster = SettingsConfigMap::read(session, pod).await?.cluster;
     let (environment, mut unknown) = pod.environment(session.api.namespace());
     let facts = metadata::parse(&environment, "", &BTreeMap::new()).map_err(CommandError::invalid_input)?;
     let node = cluster.node(&facts).map_err(CommandError::invalid_input)?;

@@ -1,11 +1,12 @@
 //! `kubectl kraftlet`: commands for all pods of a cluster, from outside the cluster.
 //!
 //! They use the person's own permissions and need no others: to list pods and forward their ports for status and
-//! orders, and to evict pods for restarts.
+//! orders, to evict pods for restarts, and to change settings and StatefulSets for scaling.
 
 pub mod kubectl_process;
 pub mod proxy;
 pub mod session;
+pub mod settings;
 pub mod progress;
 pub mod all_clusters;
 pub mod page;
@@ -18,6 +19,8 @@ pub mod renew;
 pub mod log_level;
 pub mod upgrade;
 pub mod restart;
+pub mod rebalance;
+pub mod scale;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -28,8 +31,10 @@ use crate::cli::kubectl::check::KubectlCheckArgs;
 use crate::cli::kubectl::client::KubectlClientArgs;
 use crate::cli::kubectl::explain::KubectlExplainArgs;
 use crate::cli::kubectl::log_level::KubectlLogLevelArgs;
+use crate::cli::kubectl::rebalance::KubectlRebalanceArgs;
 use crate::cli::kubectl::renew::KubectlRenewArgs;
 use crate::cli::kubectl::restart::KubectlRestartArgs;
+use crate::cli::kubectl::scale::KubectlScaleArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::cli::kubectl::signer::KubectlSignerCommand;
 use crate::cli::kubectl::upgrade::KubectlUpgradeArgs;
@@ -37,7 +42,7 @@ use crate::cli::status;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
 
-/// Inspect, renew and restart the pods of a Kafka cluster that run kraftlet
+/// Inspect, renew, restart and scale the pods of a Kafka cluster that run kraftlet
 #[derive(Debug, Parser)]
 #[command(
     name = "kubectl-kraftlet",
@@ -109,6 +114,10 @@ Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
     Renew(KubectlRenewArgs),
     /// Restart the pods one at a time, each when its node can stop safely
     Restart(KubectlRestartArgs),
+    /// Add or remove nodes, in the settings and in their StatefulSet
+    Scale(KubectlScaleArgs),
+    /// Move replicas to the brokers that have less than their share, such as new ones
+    Rebalance(KubectlRebalanceArgs),
     /// Check and finalize the features of a new Kafka release, or make the quorum dynamic
     Upgrade(KubectlUpgradeArgs),
     /// Print every line of a pod's server.properties with its origin
@@ -157,6 +166,8 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Explain(args) => explain::run(cluster, args).map(CommandOutput::from),
         KubectlCommand::Client(args) => client::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Signer(command) => signer::run(cluster, command).map(CommandOutput::from),
+        KubectlCommand::Rebalance(args) => rebalance::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::Scale(args) => scale::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Restart(args) => restart::run(cluster, args).map(|()| CommandOutput::default()),
     }
 }

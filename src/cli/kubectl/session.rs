@@ -21,6 +21,7 @@ use crate::health::snapshot::Snapshot;
 use crate::inject::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
+use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods;
 use crate::operations::pods::ClusterPod;
@@ -50,8 +51,9 @@ pub struct ClusterSession {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct ConfigMap {
-    data: BTreeMap<String, String>,
+pub struct ConfigMap {
+    pub metadata: ObjectMeta,
+    pub data: BTreeMap<String, String>,
 }
 
 /// Agents respond from memory. This time is for the API server and the kubelet in between, which may be far away.
@@ -152,9 +154,8 @@ impl ClusterSession {
         Ok(chosen.map(|(_, pods)| pods).unwrap_or_default())
     }
 
-    pub async fn config_map(&self, name: &str) -> Result<BTreeMap<String, String>, ApiError> {
-        let path = ApiResource::CONFIG_MAPS.named(self.api.namespace(), name)?;
-        self.api.get::<ConfigMap>(&path).await.map(|found| found.data)
+    pub async fn config_map(&self, name: &str) -> Result<ConfigMap, ApiError> {
+        self.api.get(&ApiResource::CONFIG_MAPS.named(self.api.namespace(), name)?).await
     }
 
     pub fn pod_named(&self, name: &str) -> Result<&ClusterPod, CommandError> {

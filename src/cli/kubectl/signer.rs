@@ -40,7 +40,7 @@ pub fn run(cluster: &ClusterArgs, command: &KubectlSignerCommand) -> Result<Stri
 /// The trust anchors and policies that the signer has published in the namespace; empty before its first certificate.
 pub async fn published_data(session: &ClusterSession) -> Result<BTreeMap<String, String>, CommandError> {
     let name = annotations::TRUST_CONFIG_MAP;
-    match session.config_map(name).await {
+    match session.config_map(name).await.map(|found| found.data) {
         Err(error) if error.is_not_found() => Ok(BTreeMap::new()),
         Err(error) => Err(CommandAccess::Change.api_failure(&format!("cannot read ConfigMap {name}"), &error)),
         Ok(data) => Ok(data),

@@ -10,6 +10,7 @@ mod getting_started;
 mod overload;
 mod pod_certificates;
 mod power_failure;
+mod scale;
 mod signer;
 
 use anyhow::Result;
@@ -31,6 +32,7 @@ pub fn cases() -> Vec<TestCase> {
         case("chart", &[], chart::run),
         case("getting-started", COMBINED_PODS, getting_started::run).only_in_all(),
         case("combined", COMBINED_PODS, combined::run).only_in_all(),
+        case("scale", COMBINED_PODS, scale::run).only_in_all(),
         case("power-failure", COMBINED_PODS, power_failure::run).only_in_all(),
         case("admission", COMBINED_PODS, admission::run).only_in_all(),
         case("adopt", COMBINED_PODS, adopt::run).only_in_all(),

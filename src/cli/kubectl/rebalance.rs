@@ -1,0 +1,98 @@
+//! `kubectl kraftlet rebalance`: gives brokers their share of the replicas, one after the other.
+//!
+//! The agent of a broker plans and starts a few moves for each order. So the command needs no state, and no new move
+//! starts after it has ended.
+
+use std::time::Duration;
+
+use clap::Args;
+use indicatif::ProgressBar;
+
+use crate::cli::agents::SelectedAgent;
+use crate::cli::kubectl::progress::{CommandProgress, StepError};
+use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
+use crate::cli::orders;
+use crate::health::order::{OrderKind, OrderStatus, RebalanceStep};
+use crate::operations::pods::ClusterPod;
+use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet rebalance --namespace prod --dry-run      # print what would be moved
+  kubectl kraftlet rebalance --namespace prod                # all brokers
+  kubectl kraftlet rebalance --namespace prod --pod events-3
+
+Each broker takes replicas from fuller ones until it has its share of every topic. A partition keeps its \
+number of replicas and of racks. membership.throttleBytesPerSecond in the settings limits the speed. \
+After Ctrl-C, only the moves in progress are completed. Run the command again to continue.
+
+Required permissions: list pods; get and create pods/portforward.
+Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub struct KubectlRebalanceArgs {
+    /// Move replicas only to this pod; can be repeated
+    #[arg(long = "pod", value_name = "POD")]
+    pods: Vec<String>,
+    /// Only print how many replicas each broker would get
+    #[arg(long)]
+    dry_run: bool,
+    /// How long to wait for each broker
+    #[arg(long, value_name = "TIME", default_value = "6h", value_parser = orders::parse_timeout)]
+    timeout: Duration,
+    /// The port on which the agents accept orders (agent.ordersPort in the settings)
+    #[arg(long, value_name = "PORT", default_value_t = 9641)]
+    orders_port: u16,
+}
+
+/// More than an agent needs for one order.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), CommandError> {
+    with_cluster(cluster, CommandAccess::Change, async |session| {
+        let operation = format!("cannot rebalance the brokers of {}", session.cluster);
+        let progress = CommandProgress::new(operation, args.timeout, Reason::RebalanceTimedOut);
+        let pods = session.pods_named(&args.pods)?;
+        progress.bar.set_length(pods.len() as u64);
+        for pod in pods {
+            // The agent of a named pod explains why it has no broker.
+            if !args.pods.is_empty() || is_broker(&session, pod).await? {
+                let agent = session.orders_port(pod, args.orders_port);
+                if args.dry_run {
+                    progress.print(&format!(
+                        "{}: {}",
+                        agent.name,
+                        execute(&agent, RebalanceStep::Check).await?.message
+                    ));
+                } else {
+                    rebalance(&agent, &progress).await?;
+                }
+            }
+            progress.bar.inc(1);
+        }
+        Ok(())
+    })
+}
+
+/// Repeats the order until the broker has its share. `agent` has the port for orders.
+pub async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress) -> Result<(), CommandError> {
+    let step = async || match execute(agent, RebalanceStep::Move).await {
+        Ok(order) if order.reason == Reason::BrokerRebalanced => Ok(order.message),
+        Ok(order) => Err(StepError::NotYet(order.message.to_string())),
+        Err(failure) if failure.exit() == Exit::Retryable => Err(StepError::NotYet(failure.message())),
+        Err(failure) => Err(StepError::Failed(failure)),
+    };
+    let message = progress.retry_until(&format!("rebalancing {}", agent.name), step).await?;
+    progress.print(&format!("{}: {message}", agent.name));
+    Ok(())
+}
+
+async fn execute(agent: &SelectedAgent, step: RebalanceStep) -> Result<OrderStatus, CommandError> {
+    let number = orders::send(agent, &OrderKind::Rebalance(step)).await?;
+    orders::wait_until_done(agent, number, ORDER_TIMEOUT, &ProgressBar::hidden()).await
+}
+
+async fn is_broker(session: &ClusterSession, pod: &ClusterPod) -> Result<bool, CommandError> {
+    let unknown =
+        |cause| CommandError::new(Exit::Retryable, Reason::RebalanceBlocked, format!("{}: {cause}", pod.name()));
+    Ok(session.fetch_status(pod).await.map_err(unknown)?.node.roles.is_broker())
+}

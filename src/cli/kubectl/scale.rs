@@ -1,0 +1,198 @@
+//! `kubectl kraftlet scale`: changes the number of nodes of a pool, first in the settings and then in its StatefulSet.
+//!
+//! The agents move the replicas and change the voters; this command waits for them. Each step is skipped if it is done,
+//! so the same command continues after an interruption.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::cli::kubectl::progress::{CommandProgress, StepError};
+use crate::cli::kubectl::rebalance::rebalance;
+use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
+use crate::cli::kubectl::settings::SettingsConfigMap;
+use crate::cli::orders::parse_timeout;
+use crate::cli::table::span;
+use crate::cluster::pool::Pool;
+use crate::health::client::io as client;
+use crate::kubernetes::error::ApiError;
+use crate::kubernetes::object_meta::ObjectMeta;
+use crate::kubernetes::resource::{ApiResource, ResourcePath};
+use crate::operations::pods::ClusterPod;
+use crate::operations::scaling;
+use crate::operations::scaling::{ScalePlan, ScaleRefusal};
+use crate::pod::name::PodName;
+use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::reason::Reason;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet scale --namespace prod --replicas 5 --rebalance
+  kubectl kraftlet scale --namespace prod events-broker --replicas 3 --dry-run
+
+The command changes replicas in the settings and in the StatefulSet. If you keep them in git, change them \
+there too. Pods are removed only when their nodes have no replicas and no votes left. Controllers need a \
+dynamic quorum. After Ctrl-C the agents continue; run the command again to finish. To keep nodes \
+that were to be removed, run it with the former number.
+
+Required permissions: list pods; get and create pods/portforward; get and patch configmaps and \
+statefulsets/scale.
+Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub struct KubectlScaleArgs {
+    /// The StatefulSet; needed if the cluster has several
+    #[arg(value_name = "STATEFULSET")]
+    stateful_set: Option<String>,
+    /// The new number of pods
+    #[arg(long, value_name = "COUNT")]
+    replicas: u32,
+    /// Afterwards, move replicas to the brokers of this StatefulSet until each has its share
+    #[arg(long)]
+    rebalance: bool,
+    /// Only print what would be changed
+    #[arg(long)]
+    dry_run: bool,
+    /// How long to wait for each step, such as the drain of all pods to remove
+    #[arg(long, value_name = "TIME", default_value = "6h", value_parser = parse_timeout)]
+    timeout: Duration,
+}
+
+/// The subresource `scale` of a StatefulSet.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StatefulSetScale {
+    metadata: ObjectMeta,
+    spec: StatefulSetScaleSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StatefulSetScaleSpec {
+    replicas: u32,
+}
+
+struct PoolScaling {
+    session: ClusterSession,
+    progress: CommandProgress,
+    /// With the new number of replicas.
+    pool: Pool,
+    replicas: u32,
+}
+
+const IF_NEVER_RUN: &str =
+    "if it has never run, annotate the StatefulSet with kraftlet.dev/accept=NodeNotDrained, and use kubectl scale";
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlScaleArgs) -> Result<(), CommandError> {
+    with_cluster(cluster, CommandAccess::Change, async |session| {
+        let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pod");
+        let settings = SettingsConfigMap::read(&session, session.pods.first().ok_or_else(no_pod)?).await?;
+        let name = args.stateful_set.as_deref().map(|name| name.rsplit_once('/').map_or(name, |(_kind, name)| name));
+        let ScalePlan { pool, settings: text } =
+            scaling::plan(&settings.cluster, &settings.text, name, args.replicas).map_err(refusal_error)?;
+        let operation = format!("cannot scale StatefulSet {}", pool.stateful_set);
+        let progress = CommandProgress::new(operation, args.timeout, Reason::ScaleTimedOut);
+        PoolScaling { session, progress, pool, replicas: args.replicas }.run(args, &settings, text.as_deref()).await
+    })
+}
+
+fn refusal_error(ScaleRefusal(reason, message): ScaleRefusal) -> CommandError {
+    let is_usage = matches!(reason, Reason::StatefulSetUnknown | Reason::SettingsInvalid);
+    CommandError::new(if is_usage { Exit::Usage } else { Exit::ActionRequired }, reason, message)
+}
+
+impl PoolScaling {
+    /// `text` has the new settings, if they change.
+    async fn run(
+        &self,
+        args: &KubectlScaleArgs,
+        settings: &SettingsConfigMap,
+        text: Option<&str>,
+    ) -> Result<(), CommandError> {
+        let (Self { session, progress, pool, replicas }, begun) = (self, Instant::now());
+        let (name, note) = (&pool.stateful_set, if args.dry_run { " (dry run)" } else { "" });
+        // Before any change, because the StatefulSet or the permission may be missing.
+        let before = self.read_scale().await.map_err(|error| progress.api_failure(&error))?.spec.replicas;
+        if let Some(text) = text {
+            if !args.dry_run {
+                settings.replace(session, text).await.map_err(|error| progress.api_failure(&error))?;
+            }
+            progress.print(&format!("ConfigMap {}: pool {name} has {replicas} replicas{note}", settings.name));
+        }
+        if before != *replicas {
+            if !args.dry_run {
+                progress.retry_until(&format!("{name} cannot be scaled yet"), async || self.scale().await).await?;
+            }
+            progress.print(&format!("StatefulSet {name}: scaled from {before} to {replicas} replicas{note}"));
+        }
+        if args.dry_run {
+            return Ok(());
+        }
+        let pods = progress.retry_until(&format!("{name} is not ready"), async || self.check_pods().await).await?;
+        for pod in pods.iter().filter(|_| args.rebalance && pool.roles.is_broker()) {
+            rebalance(&session.orders_port(pod, settings.cluster.agent.orders_port), progress).await?;
+        }
+        progress.print(&format!("{name} has {replicas} ready pods after {}", span(begun.elapsed())));
+        Ok(())
+    }
+
+    /// Scales the StatefulSet if every pod that it would lose is safe to remove.
+    async fn scale(&self) -> Result<(), StepError> {
+        let StatefulSetScale { metadata, spec } = self.read_scale().await?;
+        let (pods, kept) = (self.session.list_pods().await?, self.pool.ordinals());
+        for ordinal in kept.end..kept.start.saturating_add(spec.replicas) {
+            let name = PodName::new(&self.pool.stateful_set, ordinal).to_string();
+            let running = find_pod(&pods, &name).and_then(|pod| pod.read_port().map(|_| pod));
+            let pod = running.map_err(|cause| format!("{name}: {cause}; {IF_NEVER_RUN}"))?;
+            self.check_safe_to_remove(pod).await.map_err(|cause| format!("{name}: {cause}"))?;
+        }
+        // With the version, pods that were added meanwhile are not removed without a check.
+        let patch =
+            json!({"metadata": {"resourceVersion": metadata.resource_version}, "spec": {"replicas": self.replicas}});
+        match self.session.api.patch(&self.scale_path()?, &patch).await {
+            // The webhook queries the agents too, and may succeed later.
+            Err(ApiError::Rejected { code: 422, message }) => Err(message.into()),
+            result => Ok(result?),
+        }
+    }
+
+    async fn check_safe_to_remove(&self, pod: &ClusterPod) -> Result<(), String> {
+        let address = self.session.status_port(pod).address;
+        let answer = client::check_safe_to_remove(&address, Instant::now() + RESPONSE_TIMEOUT).await;
+        answer.map_err(|error| error_chain(&error))?.map_err(|cause| cause.to_string())
+    }
+
+    /// Returns the pods of the pool when they are ready and have their votes, and the removed ones are gone.
+    async fn check_pods(&self) -> Result<Vec<ClusterPod>, StepError> {
+        let mut pods = self.session.list_pods().await?;
+        pods.retain(|pod| {
+            pod.name().parse::<PodName>().is_ok_and(|name| name.stateful_set() == self.pool.stateful_set)
+        });
+        for name in self.pool.pods() {
+            let pod = find_pod(&pods, &name.to_string()).map_err(|cause| format!("{name}: {cause}"))?;
+            if let Some(cause) = pod.not_ready_reason() {
+                return Err(format!("{name}: {cause}").into());
+            }
+            let status = self.session.fetch_status(pod).await;
+            status.and_then(|status| scaling::check_member(&status)).map_err(|cause| format!("{name}: {cause}"))?;
+        }
+        match pods.get(self.replicas as usize) {
+            Some(removed) => Err(format!("{} still exists", removed.name()).into()),
+            None => Ok(pods),
+        }
+    }
+
+    async fn read_scale(&self) -> Result<StatefulSetScale, ApiError> {
+        self.session.api.get(&self.scale_path()?).await
+    }
+
+    fn scale_path(&self) -> Result<ResourcePath, ApiError> {
+        let set = ApiResource::STATEFUL_SETS.named(self.session.api.namespace(), &self.pool.stateful_set)?;
+        Ok(set.subresource("scale"))
+    }
+}
+
+fn find_pod<'a>(pods: &'a [ClusterPod], name: &str) -> Result<&'a ClusterPod, String> {
+    pods.iter().find(|pod| pod.name() == name).ok_or_else(|| "the pod does not exist".to_owned())
+}

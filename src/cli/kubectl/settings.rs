@@ -1,0 +1,48 @@
+//! Reads and changes the settings of a cluster in their ConfigMap.
+
+use serde_json::json;
+
+use crate::cli::kubectl::session::{ClusterSession, CommandAccess, ConfigMap};
+use crate::cluster::model::Cluster;
+use crate::cluster::parse;
+use crate::inject::annotations::{CLUSTER, SETTINGS_KEY};
+use crate::kubernetes::error::ApiError;
+use crate::kubernetes::resource::ApiResource;
+use crate::operations::pods::ClusterPod;
+use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
+
+pub struct SettingsConfigMap {
+    pub name: String,
+    resource_version: String,
+    pub text: String,
+    pub cluster: Cluster,
+}
+
+impl SettingsConfigMap {
+    /// From the ConfigMap that the pod names.
+    pub async fn read(session: &ClusterSession, pod: &ClusterPod) -> Result<Self, CommandError> {
+        let name = pod.metadata.annotations.get(CLUSTER).ok_or_else(|| {
+            let message = format!("{} has no annotation {CLUSTER}; want the name of its ConfigMap", pod.name());
+            CommandError::new(Exit::ActionRequired, Reason::SettingsAnnotationMissing, message)
+        })?;
+        let object = format!("ConfigMap {name}");
+        let unreadable = |error| CommandAccess::Change.api_failure(&format!("cannot read {object}"), &error);
+        let ConfigMap { metadata, mut data } = session.config_map(name).await.map_err(unreadable)?;
+        let text = data.remove(SETTINGS_KEY).ok_or_else(|| {
+            let keys = Vec::from_iter(data.into_keys()).join(", ");
+            let message = format!("{object} has the keys {keys:?}; want {SETTINGS_KEY}");
+            CommandError::new(Exit::Usage, Reason::SettingsMissing, message)
+        })?;
+        let cluster = parse::parse(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
+            .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
+        Ok(Self { name: name.clone(), resource_version: metadata.resource_version, text, cluster })
+    }
+
+    /// It is a conflict if the ConfigMap has changed since it was read.
+    pub async fn replace(&self, session: &ClusterSession, text: &str) -> Result<(), ApiError> {
+        let path = ApiResource::CONFIG_MAPS.named(session.api.namespace(), &self.name)?;
+        let patch = json!({"metadata": {"resourceVersion": self.resource_version}, "data": {SETTINGS_KEY: text}});
+        session.api.patch(&path, &patch).await
+    }
+}

@@ -1,0 +1,128 @@
+//! Plans another number of replicas for a pool: the new text of the settings, and when a node is complete.
+
+use crate::cluster::model::{Cluster, QuorumVoters};
+use crate::cluster::parse;
+use crate::cluster::pool::Pool;
+use crate::cluster::settings::MembershipMode;
+use crate::health::snapshot::Snapshot;
+use crate::inject::admission::check_voters;
+use crate::quorum::status::ControllerStatus;
+use crate::reason::Reason;
+use crate::yaml_tree;
+
+#[derive(Debug)]
+pub struct ScalePlan {
+    /// With the new number of replicas.
+    pub pool: Pool,
+    /// The text with only this number changed; `None` if it has the number already.
+    pub settings: Option<String>,
+}
+
+/// Why the settings are not changed.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ScaleRefusal(pub Reason, pub String);
+
+/// `cluster` was parsed from `text`. `stateful_set` is needed if it has several pools.
+pub fn plan(
+    cluster: &Cluster,
+    text: &str,
+    stateful_set: Option<&str>,
+    replicas: u32,
+) -> Result<ScalePlan, ScaleRefusal> {
+    let is_selected = |pool: &Pool| stateful_set.map_or(cluster.pools.len() == 1, |name| pool.stateful_set == name);
+    let Some((index, pool)) = cluster.pools.iter().enumerate().find(|(_, pool)| is_selected(pool)) else {
+        let message = format!("the settings have pools for {}; want one of these StatefulSets", cluster.pool_names());
+        return Err(ScaleRefusal(Reason::StatefulSetUnknown, message));
+    };
+    if pool.ordinals().len() == replicas as usize {
+        return Ok(ScalePlan { pool: pool.clone(), settings: None });
+    }
+    check_agents_can_follow(cluster, pool, replicas)?;
+    let invalid = |message: String| ScaleRefusal(Reason::SettingsInvalid, message);
+    let not_found = || invalid(format!("the settings have no replicas for pool {}", pool.stateful_set));
+    let settings = with_replicas(text, index, replicas).ok_or_else(not_found)?;
+    let changed =
+        parse::parse("the new settings", settings.as_bytes()).map_err(|error| invalid(error.without_snippets()))?;
+    check_voters(&changed, cluster).map_err(|refusal| ScaleRefusal(refusal.reason(), refusal.to_string()))?;
+    Ok(ScalePlan { pool: changed.pools.get(index).ok_or_else(not_found)?.clone(), settings: Some(settings) })
+}
+
+fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Result<(), ScaleRefusal> {
+    let has_voters = pool.roles.is_controller();
+    let is_smaller = (replicas as usize) < pool.ordinals().len();
+    let message = if has_voters && cluster.quorum == QuorumVoters::Static {
+        "the quorum is static, so its voters change only when all controllers restart. First make it dynamic with \
+         kubectl kraftlet upgrade --dynamic-quorum (docs/scaling.md)"
+    } else if has_voters && !cluster.formed {
+        "the settings have formed: false, so new controllers could form a second quorum; want formed: true"
+    } else if has_voters && cluster.membership.controllers == MembershipMode::Manual {
+        "the settings have membership.controllers: manual, so no agent would change the voters; want auto"
+    } else if is_smaller && pool.roles.is_broker() && cluster.membership.brokers == MembershipMode::Manual {
+        "the settings have membership.brokers: manual, so no agent would move the replicas; want auto"
+    } else {
+        return Ok(());
+    };
+    Err(ScaleRefusal(Reason::PoolNotScalable, message.to_owned()))
+}
+
+/// Keeps comments and format, because the settings are probably in git too.
+fn with_replicas(text: &str, pool: usize, replicas: u32) -> Option<String> {
+    let tree = yaml_tree::parse(text).ok()??;
+    let bytes = &tree.child("pools")?.child(&pool.to_string())?.child("replicas")?.bytes;
+    Some(format!("{}{replicas}{}", text.get(..bytes.start)?, text.get(bytes.end..)?))
+}
+
+/// Checks that a broker is not drained any more, and that a controller has its vote. Its pod may be ready before.
+pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
+    let mut blockers = snapshot.stop.iter().flat_map(|stop| &stop.removal_blockers);
+    if snapshot.node.roles.is_broker() && !blockers.any(|one| one.reason == Reason::NodeInSettings) {
+        return Err("the new settings have not arrived in the pod yet".to_owned());
+    }
+    match &snapshot.controller {
+        _ if !snapshot.node.roles.is_controller() => Ok(()),
+        Some(one) if matches!(one.status, ControllerStatus::Leader | ControllerStatus::CaughtUp) => Ok(()),
+        Some(one) => Err(one.message.clone()),
+        None => Err("its controller has not been observed yet".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DYNAMIC: &str = "quorum: {type: dynamic}\nformed: true";
+
+    fn settings(controllers: u32, brokers: u32, more: &str) -> String {
+        format!(
+            "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events # ü\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
+             kafkaVersion: 4.4.0\npools:\n\
+             - {{statefulSet: controller, roles: [controller], replicas: {controllers}, nodeIds: {{first: 1000}}}}\n\
+             - statefulSet: broker\n  roles: [broker]\n  replicas: {brokers} # for Monday\n{more}\n"
+        )
+    }
+
+    #[test]
+    fn only_the_number_changes() {
+        for (more, name, replicas, want) in [
+            ("", Some("broker"), 12, Ok(Some((3, 12)))),
+            ("", Some("broker"), 3, Ok(None)),
+            (DYNAMIC, Some("controller"), 5, Ok(Some((5, 3)))),
+            ("", Some("controller"), 3, Ok(None)),
+            ("", Some("controller"), 4, Err(Reason::PoolNotScalable)),
+            ("membership: {brokers: manual}", Some("broker"), 2, Err(Reason::PoolNotScalable)),
+            (DYNAMIC, Some("controller"), 1, Err(Reason::VotersChanged)),
+            ("", Some("broker"), 0, Err(Reason::SettingsInvalid)),
+            ("", Some("broker"), 1001, Err(Reason::SettingsInvalid)),
+            ("", Some("other"), 5, Err(Reason::StatefulSetUnknown)),
+            ("", None, 5, Err(Reason::StatefulSetUnknown)),
+        ] {
+            for line_end in ["\n", "\r\n"] {
+                let settings = |(controllers, brokers)| settings(controllers, brokers, more).replace('\n', line_end);
+                let text = settings((3, 3));
+                let found = plan(&parse::parse("cluster.yaml", text.as_bytes()).unwrap(), &text, name, replicas);
+                let found = found.map(|plan| plan.settings).map_err(|refusal| refusal.0);
+                assert_eq!(found, want.map(|counts| counts.map(settings)), "{name:?} {replicas}");
+            }
+        }
+    }
+}
