@@ -28,12 +28,18 @@ pub fn cases() -> Vec<TestCase> {
         let name = format!("kafka/upgrade/removed-controller/{from}-{to}");
         TestCase::standalone(CaseTag::Kafka, name, 3, move |context| removed_controller(context, from, to))
     };
-    vec![case.only_in_all(), blocked("4.3.1", "4.4.0").only_in_all(), blocked("3.9.2", "4.4.0")]
+    vec![
+        case.only_in_all(),
+        blocked("4.3.1", "4.4.0").only_in_all(),
+        blocked("3.7.2", "3.9.2").only_in_all(),
+        blocked("3.9.2", "4.4.0"),
+    ]
 }
 
 /// A second controller registers with the old release and is removed. Kafka must reject the upgrade until `--unblock`.
 fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result<()> {
-    let quorum = dynamic_quorum_settings(context, 0..1)?;
+    // Kafka 3.7 has only a static quorum, which shrinks when its controllers restart.
+    let quorum = if from == "3.7.2" { String::new() } else { dynamic_quorum_settings(context, 0..1)? };
     let settings = format!(
         "{quorum}membership: {{controllers: manual}}
 {LOCAL_CA}"
@@ -42,21 +48,25 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     cluster.bring_up()?;
     cluster.set_formed()?;
     expect_registered(context, cluster, &[0, 1])?;
-    cluster.node_mut("demo-1")?.kafka.stop()?;
+    // In the order of their names, so the broker is first. It cannot stop without a quorum.
+    for pod in cluster.pods() {
+        cluster.node_mut(&pod)?.kafka.stop()?;
+    }
     cluster.nodes.remove("demo-1");
     cluster.release = context.testbed.release(to)?;
     cluster.edit_settings(|text| {
         text.replace("replicas: 2", "replicas: 1")
             .replace(&format!("kafkaVersion: {from}"), &format!("kafkaVersion: {to}"))
     })?;
-    for pod in cluster.pods() {
-        cluster.node_mut(&pod)?.kafka.stop()?;
-    }
     cluster.bring_up()?;
     cluster.start_sidecars()?;
     // Kafka's own message. Its end depends on the feature.
     expect_report(context, cluster, "/v1/finalize-features", ". Controller 1 ")?;
     expect_report(context, cluster, "/v1/unblock-features", "removed controller 1 does not block an upgrade any more")?;
+    if to == "3.9.2" {
+        // This release cannot remove the registration.
+        return expect_report(context, cluster, "/v1/finalize-features", "metadata.version is 3.9-IV0");
+    }
     expect_report(context, cluster, "/v1/finalize-features", "removed controller 1 is not registered any more")?;
     expect_registered(context, cluster, &[0])
 }
