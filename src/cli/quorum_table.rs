@@ -5,7 +5,6 @@ use std::time::SystemTime;
 
 use crate::cli::table;
 use crate::cli::table::{Cell, NONE, date, span, style_of};
-use crate::doctor::output::pluralize;
 use crate::health::page::node_status::{broker_label, controller_label};
 use crate::health::page::quorum::{state_label, voter_label};
 use crate::health::probe;
@@ -13,6 +12,7 @@ use crate::health::snapshot::Snapshot;
 use crate::operations::cluster_health::{disagreements, reports};
 use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
 use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
+use crate::reporting::text::pluralize;
 
 pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
     let mut text = String::new();

@@ -13,7 +13,7 @@ use crate::doctor::checks::report::DoctorReport;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
 use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
+use crate::reporting::text::{BoundedText, pluralize};
 
 pub struct DoctorView<'a> {
     pub report: &'a DoctorReport,
@@ -101,10 +101,6 @@ impl DoctorView<'_> {
         let pod = finding.pod().unwrap_or_default();
         finding.next.map(|next| BoundedText::new(self.location.command(next, pod)))
     }
-}
-
-pub fn pluralize(count: usize, what: &str) -> String {
-    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
 #[cfg(test)]

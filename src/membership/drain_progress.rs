@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::reporting::text::pluralize;
+
 #[derive(Debug, Default)]
 pub struct DrainProgress {
     /// When the drain began, and the most bytes that were left since.
@@ -9,11 +11,12 @@ pub struct DrainProgress {
 }
 
 impl DrainProgress {
-    /// Describes what is left now: `7 replicas with 120 MiB are left to move, for about 3 min`.
+    /// Describes what is left now: `7 replicas with 120 MiB left to move, for about 3 min`.
     pub fn describe(&mut self, replicas: u64, bytes: Option<u64>, now: Instant) -> String {
-        let Some(bytes) = bytes else { return format!("{replicas} replicas are left to move") };
+        let replicas = pluralize(replicas as usize, "replica");
+        let Some(bytes) = bytes else { return format!("{replicas} left to move") };
         let time = self.time_left(bytes, now).map(|time| format!(", for about {} min", time.as_secs() / 60 + 1));
-        format!("{replicas} replicas with {} MiB are left to move{}", bytes.div_ceil(1 << 20), time.unwrap_or_default())
+        format!("{replicas} with {} MiB left to move{}", bytes.div_ceil(1 << 20), time.unwrap_or_default())
     }
 
     /// `None` until the first move has ended: a replica counts with all its bytes until then.
@@ -33,11 +36,11 @@ mod tests {
     fn time_left_follows_from_the_rate() {
         let (mut progress, start) = (DrainProgress::default(), Instant::now());
         for (minute, mib, want) in [
-            (0, None, "7 replicas are left to move"),
-            (0, Some(900), "7 replicas with 900 MiB are left to move"),
-            (1, Some(1000), "7 replicas with 1000 MiB are left to move"),
-            (2, Some(800), "7 replicas with 800 MiB are left to move, for about 9 min"),
-            (9, Some(1), "7 replicas with 1 MiB are left to move, for about 1 min"),
+            (0, None, "7 replicas left to move"),
+            (0, Some(900), "7 replicas with 900 MiB left to move"),
+            (1, Some(1000), "7 replicas with 1000 MiB left to move"),
+            (2, Some(800), "7 replicas with 800 MiB left to move, for about 9 min"),
+            (9, Some(1), "7 replicas with 1 MiB left to move, for about 1 min"),
         ] {
             let now = start + Duration::from_secs(60 * minute);
             assert_eq!(progress.describe(7, mib.map(|mib: u64| mib << 20), now), want);

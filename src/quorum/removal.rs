@@ -9,6 +9,7 @@ use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::status::StopFinding;
 use crate::reason::Reason;
+use crate::reporting::text::pluralize;
 
 /// Why the node must not be removed. `is_fresh` accepts the time of an observation that is recent enough.
 pub fn blockers(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Vec<StopFinding> {
@@ -35,8 +36,8 @@ fn replicas(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) 
         return Some(StopFinding::new(Reason::IsrNotObserved, message));
     };
     let count = partitions.count;
-    let noun = if count == 1 { "replica" } else { "replicas" };
-    (count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, format!("broker {id} has {count} {noun}")))
+    let message = || format!("broker {id} has {}", pluralize(count as usize, "replica"));
+    (count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message()))
 }
 
 fn vote(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Option<StopFinding> {

@@ -43,6 +43,11 @@ impl BoundedText {
     }
 }
 
+/// `1 pod`, `3 pods`.
+pub fn pluralize(count: usize, what: &str) -> String {
+    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
+}
+
 /// Formats as RFC 3339, in UTC.
 pub fn rfc3339(at: SystemTime) -> Timestamp {
     // A certificate without an expiry date ends with the year 9999 (RFC 5280, 4.1.2.5), after jiff's maximum.

@@ -218,7 +218,7 @@ mod tests {
             let found = found.as_ref().map(|one| (one.reason.as_str(), one.message.as_str()));
             assert_eq!(found, want, "{remaining}");
         };
-        let left = "broker 4 is not in the settings; 7 replicas are left to move";
+        let left = "broker 4 is not in the settings; 7 replicas left to move";
         for _ in 1..MAX_FAILURES {
             check(7, Some("too many"), Some(("BrokerDraining", left)));
         }

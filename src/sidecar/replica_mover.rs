@@ -21,6 +21,7 @@ use crate::membership::disk_space::DiskSpace;
 use crate::membership::rebalance::RebalancePlanner;
 use crate::program::run_concurrently;
 use crate::reason::Reason;
+use crate::reporting::text::pluralize;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::cordon::BrokerCordon;
@@ -91,7 +92,11 @@ impl ReplicaMover {
         let ongoing = connection.reassignments_of(broker).await?.len();
         if ongoing > 0 {
             connection.close().await;
-            return Ok((OrderState::Done, Reason::BrokerRebalancing, format!("{ongoing} partitions are being moved")));
+            return Ok((
+                OrderState::Done,
+                Reason::BrokerRebalancing,
+                format!("{} being moved", pluralize(ongoing, "partition")),
+            ));
         }
         sleep(METADATA_DELAY).await;
         let mut planner = match RebalancePlanner::new(broker, &listed, &controllers.node_config.brokers) {
@@ -118,8 +123,11 @@ impl ReplicaMover {
         }
         connection.close().await;
         if remaining > 0 {
-            let message =
-                format!("{remaining} replicas are left to move to broker {broker}, first {}", names.join(", "));
+            let message = format!(
+                "{} left to move to broker {broker}, first {}",
+                pluralize(remaining as usize, "replica"),
+                names.join(", ")
+            );
             return Ok((OrderState::Done, Reason::BrokerRebalancing, message));
         }
         let note = skipped.map(|name| format!(", without partitions that are drained or not in sync, such as {name}"));

@@ -341,7 +341,7 @@ fn scale_removes_only_drained_pods() {
     for (is_drained, flag, in_settings, in_set, want) in [
         (true, "--dry-run", 2, 2, "StatefulSet events: scaled from 2 to 1 replicas (dry run)\n"),
         (false, "--timeout=1s", 1, 2, "events cannot be scaled yet: events-1: 7 replicas\n"),
-        (true, "--timeout=1s", 1, 1, "events is not ready: events-1 still exists\n"),
+        (true, "--timeout=1s", 1, 1, "waiting for the pods of events: events-1 still exists\n"),
     ] {
         let (proxied, settings) = cluster_to_scale(is_drained);
         let (code, printed, failed) =

@@ -87,7 +87,7 @@ fn drain(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     })?;
     let agent = cluster.node(POD)?.agent()?;
     context.eventually("the broker is not safe to remove, and the bytes to move are reported", || {
-        agent.check_response_contains(SAFE_TO_REMOVE, " MiB are left to move")
+        agent.check_response_contains(SAFE_TO_REMOVE, " MiB left to move")
     })?;
     // The agent of the broker that stays must not take the throttle for its own.
     for pod in cluster.brokers()? {
@@ -144,9 +144,9 @@ fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     let count = || -> Result<usize> {
         Ok(cluster.client()?.call(&["in-sync", TOPIC, "1", "60"])?.concat().iter().filter(|one| **one == id).count())
     };
-    expect("/v1/check-rebalance", "15 replicas are left to move")?;
+    expect("/v1/check-rebalance", "15 replicas left to move")?;
     context.verify("a check moves nothing", count()? == 0)?;
-    expect("/v1/rebalance", "partitions are being moved")?;
+    expect("/v1/rebalance", "partitions being moved")?;
     let keys = cluster.client()?.call(&["dynamic", &id])?.concat();
     context.verify_observed(
         "the moves are throttled",

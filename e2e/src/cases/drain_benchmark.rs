@@ -110,7 +110,7 @@ fn move_at_once(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<f64>
 
 /// Waits until the agent reports at most so many replicas. Returns them, their MiB, and the minutes if it has them.
 fn wait_for_progress(context: &CaseContext<'_>, cluster: &TestCluster, most: i32) -> Result<(i32, u32, String)> {
-    let pattern = Regex::new(r"(\d+) replicas with (\d+) MiB are left to move(?:, for about (\d+) min)?")?;
+    let pattern = Regex::new(r"(\d+) replicas with (\d+) MiB left to move(?:, for about (\d+) min)?")?;
     context.eventually(&format!("at most {most} replicas are left"), || {
         let conditions = cluster.node(POD)?.agent()?.status()?["conditions"].to_string();
         let found = pattern.captures(&conditions).with_context(|| conditions.clone())?;

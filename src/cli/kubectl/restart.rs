@@ -18,7 +18,6 @@ use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, R
 use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
 use crate::doctor::checks::finding::NextCommand;
-use crate::doctor::output::pluralize;
 use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
@@ -27,6 +26,7 @@ use crate::operations::restart_order;
 use crate::operations::restart_order::ObservedPod;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::reason::Reason;
+use crate::reporting::text::pluralize;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -129,7 +129,8 @@ impl PoolScaling {
         if args.dry_run {
             return Ok(());
         }
-        let pods = progress.retry_until(&format!("{name} is not ready"), async || self.check_pods().await).await?;
+        let pods =
+            progress.retry_until(&format!("waiting for the pods of {name}"), async || self.check_pods().await).await?;
         for pod in pods.iter().filter(|_| args.rebalance && pool.roles.is_broker()) {
             rebalance(&session.orders_port(pod, settings.cluster.agent.orders_port), progress).await?;
         }
