@@ -1,7 +1,6 @@
 //! Signer and webhook must respond to valid requests while other clients keep connections open with incomplete
 //! handshakes or requests.
 
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -15,20 +14,13 @@ use crate::process::output_of;
 const MAX_MEMORY_KB: f64 = 48.0 * 1024.0;
 
 pub fn cases() -> Vec<TestCase> {
-    let debug = TestCase::standalone(CaseTag::Source, "attacks/connections", 6, |context| {
-        connections(context, &bench::build_program(context, "fleet")?)
-    });
-    // The response times of the release, on an idle machine.
-    let release = TestCase::standalone(CaseTag::Bench, "bench/attacks", WHOLE_MACHINE, |context| {
-        connections(context, &bench::build_release_binary(&["fleet"])?)
-    });
-    vec![debug, release.only_in_all()]
+    vec![TestCase::standalone(CaseTag::Bench, "bench/attacks", WHOLE_MACHINE, connections).only_in_all()]
 }
 
 /// During each attack, 99 of 100 valid requests must get a response. The response time depends on the machine and is
 /// only printed.
-fn connections(context: &CaseContext<'_>, fleet: &Path) -> Result<()> {
-    let output = output_of(Command::new(fleet).arg("attack"))?;
+fn connections(context: &CaseContext<'_>) -> Result<()> {
+    let output = output_of(Command::new(bench::build_release_binary(&["fleet"])?).arg("attack"))?;
     let mut figures = Vec::new();
     for line in output.lines() {
         let fields: Vec<&str> = line.split('\t').collect();

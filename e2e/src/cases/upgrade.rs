@@ -28,12 +28,9 @@ pub fn cases() -> Vec<TestCase> {
         let name = format!("kafka/upgrade/removed-controller/{from}-{to}");
         TestCase::standalone(CaseTag::Kafka, name, 3, move |context| removed_controller(context, from, to))
     };
-    vec![
-        case.only_in_all(),
-        blocked("4.3.1", "4.4.0").only_in_all(),
-        blocked("3.7.2", "3.9.2").only_in_all(),
-        blocked("3.9.2", "4.4.0"),
-    ]
+    [case, blocked("4.3.1", "4.4.0"), blocked("3.7.2", "3.9.2"), blocked("3.9.2", "4.4.0")]
+        .map(TestCase::only_in_all)
+        .into()
 }
 
 /// A second controller registers with the old release and is removed. Kafka must reject the upgrade until `--unblock`.

@@ -25,11 +25,11 @@ const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
-/// The cases of the default run cover injection, signer, renewal, a restart, and the Helm chart.
+/// The case of the default run covers injection, signer, renewal and a restart.
 pub fn cases() -> Vec<TestCase> {
     vec![
         case("signer", signer::PODS, signer::run),
-        case("chart", &[], chart::run),
+        case("chart", &[], chart::run).only_in_all(),
         case("getting-started", COMBINED_PODS, getting_started::run).only_in_all(),
         case("combined", COMBINED_PODS, combined::run).only_in_all(),
         case("scale", COMBINED_PODS, scale::run).only_in_all(),
