@@ -5,6 +5,10 @@ use crate::cluster::pool::{Pool, ProcessRoles};
 use crate::inject::annotations::SETTINGS_KEY;
 use crate::inject::yaml::write;
 
+const ON_DELETE: &str = "
+  # Changes are applied by `kubectl kraftlet restart --only-pending`. A rolling update may stop two controllers at once.
+  updateStrategy: {type: OnDelete}";
+
 /// The ConfigMap with `settings`, the text that `cluster` was parsed from.
 pub fn config_map(cluster: &Cluster, settings: &str) -> String {
     let indented: String = settings.lines().map(|line| format!("    {line}\n")).collect();
@@ -41,6 +45,7 @@ fn pool_workloads(cluster: &Cluster, pool: &Pool, storage: &str) -> String {
         ProcessRoles::Controller => format!("{{app: {name}, role: controller}}"),
         ProcessRoles::Combined => format!("{{app: {name}}}"),
     };
+    let update_strategy = if pool.roles.is_controller() { ON_DELETE } else { "" };
     format!(
         r#"---
 apiVersion: apps/v1
@@ -50,7 +55,7 @@ metadata:
 spec:
   serviceName: {name}
   replicas: {replicas}
-  podManagementPolicy: Parallel
+  podManagementPolicy: Parallel{update_strategy}
   selector:
     matchLabels: {labels}
   template:

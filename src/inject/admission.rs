@@ -200,12 +200,7 @@ pub fn plan_template(set: &Value, namespace: Option<&str>, cluster: &Cluster, co
         }
         plan.warnings.push(differs);
     }
-    if pool.roles.is_controller() && text(spec, "podManagementPolicy") != Some("Parallel") {
-        plan.warnings.push(format!(
-            "StatefulSet {name} starts its pods one after the other; with podManagementPolicy: Parallel a \
-             stopped quorum recovers sooner, and also after the loss of a disk"
-        ));
-    }
+    plan.warnings.extend(controller_warning(name, spec).filter(|_| pool.roles.is_controller()));
     if spec.pointer("/persistentVolumeClaimRetentionPolicy/whenScaled").is_some_and(|policy| policy == "Delete") {
         plan.warnings.push(format!(
             "StatefulSet {name} deletes the disks of its pods when it is scaled down (whenScaled: Delete), also if \
@@ -213,6 +208,23 @@ pub fn plan_template(set: &Value, namespace: Option<&str>, cluster: &Cluster, co
         ));
     }
     Ok(plan)
+}
+
+/// A warning about the way in which the `spec` of a StatefulSet starts and restarts controllers.
+fn controller_warning(name: &str, spec: &Value) -> Option<String> {
+    if text(spec, "podManagementPolicy") != Some("Parallel") {
+        return Some(format!(
+            "StatefulSet {name} starts its pods one after the other; with podManagementPolicy: Parallel a \
+             stopped quorum recovers sooner, and also after the loss of a disk"
+        ));
+    }
+    // Its rolling update does not wait for other pods that are down (kubernetes/kubernetes#96218).
+    spec.pointer("/updateStrategy/type").is_none_or(|strategy| strategy != "OnDelete").then(|| {
+        format!(
+            "a rolling update of StatefulSet {name} may stop a controller while another one is down; with \
+             updateStrategy OnDelete, kubectl kraftlet restart --only-pending applies changes safely"
+        )
+    })
 }
 
 /// A warning if Kafka's container is only recognised because webhooks have not added another one yet.

@@ -2,6 +2,7 @@
 //! rolling restart, the steps to scale it, and what a client needs. The command line observes and acts.
 
 pub mod pods;
+pub mod pod_owner;
 pub mod cluster_health;
 pub mod restart_order;
 pub mod scaling;

@@ -636,9 +636,9 @@ fn containers_added_by_other_webhooks_are_ignored() {
     }
     let set = |pod: &Value| {
         let template = json!({"metadata": pod["metadata"], "spec": pod["spec"]});
-        let spec =
-            json!({"replicas": 3, "serviceName": "events", "podManagementPolicy": "Parallel", "template": template});
-        json!({"metadata": {"name": "events"}, "spec": spec})
+        let mut set = stateful_set(3);
+        set["spec"]["template"] = template;
+        set
     };
     let doubt = "container broker is assumed to be Kafka's because it is the only one; if webhooks add containers to the pods, name it with the annotation kraftlet.dev/container";
     for mut pod in [managed, attached] {
@@ -752,6 +752,7 @@ fn stateful_set(replicas: u32) -> Value {
         "metadata": {"name": "events"},
         "spec": {
             "replicas": replicas, "serviceName": "events", "podManagementPolicy": "Parallel",
+            "updateStrategy": {"type": "OnDelete"},
             "template": {"metadata": pod()["metadata"], "spec": pod()["spec"]}
         }
     })
@@ -785,6 +786,9 @@ fn stateful_set_is_validated_at_admission() {
     let mut deleting = set(3);
     deleting["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     assert_eq!(evaluate(&deleting).unwrap().warnings.len(), 1);
+    let mut rolling = set(3);
+    rolling["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"});
+    assert!(evaluate(&rolling).unwrap().warnings[0].starts_with("a rolling update of StatefulSet events may stop"));
     let mut ordered = set(3);
     ordered["spec"]["podManagementPolicy"] = json!("OrderedReady");
     assert_eq!(evaluate(&ordered).unwrap().warnings.len(), 1);

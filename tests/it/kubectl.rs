@@ -321,6 +321,32 @@ fn restart_evicts_one_pod_after_the_other() {
     assert_eq!(evicted["deleteOptions"]["preconditions"]["uid"], "uid-1");
 }
 
+#[test]
+fn outdated_template_is_pending_only_with_on_delete() {
+    let not_processed = "Kubernetes has not processed the last change of StatefulSet events yet\n";
+    for (strategy, observed_generation, want) in [
+        ("OnDelete", 2, "events-0: needs no restart\nevents-1: can stop now\n"),
+        ("OnDelete", 1, not_processed),
+        ("RollingUpdate", 2, "no pod needs a restart\n"),
+    ] {
+        let proxied = cluster();
+        let set = json!({
+            "metadata": {"generation": 2},
+            "spec": {"replicas": 2, "updateStrategy": {"type": strategy}},
+            "status": {"observedGeneration": observed_generation, "updateRevision": "new"},
+        });
+        proxied.objects.put(STATEFUL_SET, set);
+        for (pod, revision) in [("events-0", "new"), ("events-1", "old")] {
+            let label = |pod: &mut Json| pod["metadata"]["labels"]["controller-revision-hash"] = revision.into();
+            proxied.objects.edit(&format!("{PODS}/{pod}"), label);
+        }
+        let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --only-pending --dry-run --timeout 1s");
+        assert!(printed.ends_with(want), "{printed}{failed}");
+        let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+        assert_eq!(printed.contains("PodTemplateOutdated"), want.contains("can stop"), "{printed}");
+    }
+}
+
 /// The cluster with brokers only, and with a fake subresource `scale`.
 fn cluster_to_scale(is_drained: bool) -> (FakeCluster, String) {
     let proxied = cluster();

@@ -18,6 +18,8 @@ spec:
   serviceName: events
   replicas: 3
   podManagementPolicy: Parallel
+  # Changes are applied by `kubectl kraftlet restart --only-pending`. A rolling update may stop two controllers at once.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app: events, role: controller}
   template:

@@ -28,7 +28,10 @@ pub fn run(cluster: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput,
 }
 
 async fn check_cluster(session: &ClusterSession) -> DoctorReport {
-    let missing = session.missing_pods(&session.pods).await;
+    let owners = session.owners().await;
+    let outdated = owners.iter().flatten().flat_map(|owner| owner.outdated_pods(&session.pods).unwrap_or_default());
+    let outdated: Vec<&str> = outdated.collect();
+    let missing = owners.map(|owners| owners.iter().filter_map(|owner| owner.missing_pods(&session.pods)).collect());
     // The expected node ids are in the settings, which are not read here.
     let agents = session.pods.iter().map(|pod| session.status_port(pod));
     let queries = agents.map(|agent| query_agent(agent.name, None, agent.address, RESPONSE_TIMEOUT));
@@ -42,6 +45,7 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
     if missing.is_err_and(|error| error.is_forbidden()) {
         report.add_unchecked("whether pods are missing: no permission to get StatefulSets");
     }
+    report.add_check(pods::outdated_template(&outdated));
     report.add_check(pods::different_reports(&snapshots));
     report.add_checks(2 * responses.len(), agents::evaluate(&responses, &report.all, now));
     report

@@ -31,7 +31,7 @@ use crate::reporting::text::pluralize;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   kubectl kraftlet restart --namespace prod                  # all pods
-  kubectl kraftlet restart --namespace prod --only-pending   # pods with changed settings
+  kubectl kraftlet restart --namespace prod --only-pending   # pods with changed settings or a new image
   kubectl kraftlet restart --namespace prod --pod events-1
   kubectl kraftlet restart --namespace prod --dry-run        # print the order of the pods
 
@@ -40,13 +40,14 @@ other pods are ready and its agent reports that the node can stop safely. The ne
 new one is ready and reports a healthy quorum. After Ctrl-C, the command prints how to continue. \
 A changed ConfigMap reaches the pods within about two minutes. Before that, --only-pending finds nothing.
 
-Required permissions: list pods; get and create pods/portforward; create pods/eviction.
+Required permissions: list pods; get and create pods/portforward; create pods/eviction; for --only-pending also get \
+statefulsets.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlRestartArgs {
     /// Restart only this pod; can be repeated
     #[arg(long = "pod", value_name = "POD")]
     pods: Vec<String>,
-    /// Restart only pods with a pending restart, which is needed to apply new settings or a new certificate
+    /// Restart only pods that need it for new settings, a new certificate, or a changed StatefulSet with OnDelete
     #[arg(long)]
     only_pending: bool,
     /// Restart only pods created until this time, to continue an interrupted restart
@@ -142,12 +143,21 @@ impl RollingRestart<'_> {
             }
         }
         if self.args.only_pending {
-            let check = async || Ok(restart_order::pending_restarts(&remaining, &self.observe_pods().await?)?);
+            let check = async || self.pending_restarts(&remaining).await;
             let pending = self.progress.retry_until("the pending restarts are not known", check).await?;
             skipped.extend(remaining.difference(&pending).map(|name| format!("{name}: needs no restart")));
             remaining = pending;
         }
         Ok((remaining, skipped))
+    }
+
+    async fn pending_restarts(&self, names: &BTreeSet<String>) -> Result<BTreeSet<String>, StepError> {
+        let mut pending = restart_order::pending_restarts(names, &self.observe_pods().await?)?;
+        for owner in self.session.owners().await? {
+            let outdated = owner.outdated_pods(&self.session.pods)?;
+            pending.extend(outdated.into_iter().map(str::to_owned).filter(|name| names.contains(name)));
+        }
+        Ok(pending)
     }
 
     async fn print_order(&self, mut remaining: BTreeSet<String>) -> Result<(), CommandError> {

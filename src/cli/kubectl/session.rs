@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Deserialize;
-use serde_json::Value as Json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -23,6 +22,7 @@ use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::ApiResource;
+use crate::operations::pod_owner::PodOwner;
 use crate::operations::pods;
 use crate::operations::pods::ClusterPod;
 use crate::program;
@@ -175,24 +175,21 @@ impl ClusterSession {
         Ok(self.pods.iter().filter(is_named).collect())
     }
 
-    /// A message for each owner (a StatefulSet) with fewer pods than replicas, also if they were missing before.
-    pub async fn missing_pods(&self, pods: &[ClusterPod]) -> Result<Vec<String>, ApiError> {
-        let owners = self.pods.iter().filter_map(|pod| pod.metadata.controlling_owner());
-        let owners: BTreeMap<_, _> = owners.map(|owner| (owner.uid.as_str(), owner)).collect();
-        let mut missing = Vec::new();
-        for (uid, owner) in owners {
-            let path = ApiResource::owner_path(self.api.namespace(), owner)?;
-            // If the owner was deleted, no pods are expected.
-            let Some(found) = self.api.find::<Json>(&path).await? else { continue };
-            let is_of = |pod: &&ClusterPod| pod.metadata.controlling_owner().is_some_and(|owner| owner.uid == uid);
-            let count = pods.iter().filter(is_of).count();
-            let replicas = found.pointer("/spec/replicas").map_or(Ok(0), usize::deserialize);
-            let replicas = replicas.map_err(ApiError::InvalidJson)?;
-            if count < replicas {
-                missing.push(format!("{} {} has {count} pods; want {replicas}", owner.kind, owner.name));
-            }
+    /// The owners (StatefulSets) of the pods that the cluster had when the command started. Deleted ones are omitted.
+    pub async fn owners(&self) -> Result<Vec<PodOwner>, ApiError> {
+        let references = self.pods.iter().filter_map(|pod| pod.metadata.controlling_owner());
+        let references: BTreeMap<_, _> = references.map(|owner| (owner.uid.as_str(), owner)).collect();
+        let mut owners = Vec::new();
+        for reference in references.into_values() {
+            let found = self.api.find(&ApiResource::owner_path(self.api.namespace(), reference)?).await?;
+            owners.extend(found.map(|owner| PodOwner { reference: reference.clone(), ..owner }));
         }
-        Ok(missing)
+        Ok(owners)
+    }
+
+    /// A message for each owner with fewer pods than replicas, also if they were missing before.
+    pub async fn missing_pods(&self, pods: &[ClusterPod]) -> Result<Vec<String>, ApiError> {
+        Ok(self.owners().await?.iter().filter_map(|owner| owner.missing_pods(pods)).collect())
     }
 
     /// For the commands that messages suggest.

@@ -54,6 +54,13 @@ pub fn evaluate(
     findings
 }
 
+/// The finding about `pods` that were created before the last change of their StatefulSet.
+pub fn outdated_template(pods: &[&str]) -> Option<DoctorFinding> {
+    let cause = "its template has changed; with updateStrategy OnDelete, only a restart applies that to these pods";
+    let found = CheckedObject::new(DoctorArea::Files, "StatefulSet").warning(Reason::PodTemplateOutdated, cause);
+    (!pods.is_empty()).then(|| found.with_evidence(pods.join(", ")).with_next(NextCommand::Restart))
+}
+
 /// A finding for each difference between the quorums that the agents report.
 pub fn different_reports(snapshots: &[&Snapshot]) -> impl Iterator<Item = DoctorFinding> {
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");

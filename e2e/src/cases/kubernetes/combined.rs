@@ -136,6 +136,8 @@ fn restarts(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.expect_replaced("events-0", &before)?;
 
     let before = kafka.pods.iter().map(|pod| kafka.uid(pod)).collect::<Result<Vec<_>>>()?;
+    let rolling = r#"-p={"spec": {"updateStrategy": {"type": "RollingUpdate"}}}"#;
+    kafka.kubectl(&["patch", "statefulset", "events", rolling])?;
     kafka.kubectl(&["rollout", "restart", "statefulset/events"])?;
     kafka.kubectl(&["rollout", "status", "statefulset/events", "--timeout=900s"])?;
     kafka.pods.iter().zip(&before).try_for_each(|(pod, old)| kafka.expect_replaced(pod, old))

@@ -1,0 +1,76 @@
+//! The StatefulSet of some pods, or a similar owner: whether pods are missing, and which have an outdated template.
+
+use serde::Deserialize;
+
+use crate::kubernetes::object_meta::OwnerReference;
+use crate::operations::pods::ClusterPod;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct PodOwner {
+    /// As in its pods.
+    #[serde(skip)]
+    pub reference: OwnerReference,
+    pub metadata: PodOwnerMetadata,
+    pub spec: PodOwnerSpec,
+    pub status: PodOwnerStatus,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct PodOwnerMetadata {
+    generation: u64,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodOwnerSpec {
+    replicas: usize,
+    update_strategy: UpdateStrategy,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct UpdateStrategy {
+    r#type: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodOwnerStatus {
+    observed_generation: u64,
+    update_revision: String,
+}
+
+/// The revision of the template that a pod was created from (`StatefulSetRevisionLabel`).
+const REVISION_LABEL: &str = "controller-revision-hash";
+
+impl PodOwner {
+    /// A message if it has fewer of these pods than replicas.
+    pub fn missing_pods(&self, pods: &[ClusterPod]) -> Option<String> {
+        let OwnerReference { kind, name, .. } = &self.reference;
+        let (count, replicas) = (pods.iter().filter(|pod| self.owns(pod)).count(), self.spec.replicas);
+        (count < replicas).then(|| format!("{kind} {name} has {count} pods; want {replicas}"))
+    }
+
+    /// The names of the pods that get a changed template, such as a new image, only when a person restarts them. The
+    /// error is what to wait for.
+    pub fn outdated_pods<'a>(&self, pods: &'a [ClusterPod]) -> Result<Vec<&'a str>, String> {
+        let OwnerReference { kind, name, .. } = &self.reference;
+        if self.spec.update_strategy.r#type != "OnDelete" {
+            return Ok(Vec::new());
+        }
+        if self.status.observed_generation < self.metadata.generation {
+            return Err(format!("Kubernetes has not processed the last change of {kind} {name} yet"));
+        }
+        let is_outdated = |pod: &&ClusterPod| {
+            let revision = pod.metadata.labels.get(REVISION_LABEL);
+            self.owns(pod) && revision.is_some_and(|revision| *revision != self.status.update_revision)
+        };
+        Ok(pods.iter().filter(is_outdated).map(ClusterPod::name).collect())
+    }
+
+    fn owns(&self, pod: &ClusterPod) -> bool {
+        pod.metadata.controlling_owner().is_some_and(|owner| owner.uid == self.reference.uid)
+    }
+}
