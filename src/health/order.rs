@@ -26,7 +26,7 @@ pub enum OrderKind {
     ForgetOldTrust { certificate: BoundedText },
     /// Raises the levels of Kafka's features.
     UpgradeFeatures(FeatureUpgrade),
-    /// One step towards this broker's share of the replicas.
+    /// One step towards this broker's share of the replicas and leaders.
     Rebalance(RebalanceStep),
     /// Applies until the agent restarts.
     SetLogLevel(LogLevel),
@@ -51,6 +51,8 @@ pub enum RebalanceStep {
     Check,
     /// Also starts the next moves.
     Move,
+    /// Moves nothing, and makes the broker the leader of the next partitions whose first replica it has.
+    ElectLeaders,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,6 +131,7 @@ impl OrderKind {
             Self::UpgradeFeatures(FeatureUpgrade::DynamicQuorum) => DYNAMIC_QUORUM_PATH,
             Self::Rebalance(RebalanceStep::Check) => CHECK_REBALANCE_PATH,
             Self::Rebalance(RebalanceStep::Move) => REBALANCE_PATH,
+            Self::Rebalance(RebalanceStep::ElectLeaders) => ELECT_LEADERS_PATH,
             Self::SetLogLevel(_) => LOG_LEVEL_PATH,
         }
     }
@@ -149,6 +152,7 @@ pub const UNBLOCK_FEATURES_PATH: &str = "/v1/unblock-features";
 pub const DYNAMIC_QUORUM_PATH: &str = "/v1/dynamic-quorum";
 pub const CHECK_REBALANCE_PATH: &str = "/v1/check-rebalance";
 pub const REBALANCE_PATH: &str = "/v1/rebalance";
+pub const ELECT_LEADERS_PATH: &str = "/v1/elect-leaders";
 pub const LOG_LEVEL_PATH: &str = "/v1/log-level";
 
 fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {

@@ -16,8 +16,9 @@ use std::net::IpAddr;
 use hyper::{HeaderMap, Method, StatusCode, header};
 
 use crate::health::order::{
-    CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, FINALIZE_FEATURES_PATH, FORGET_OLD_TRUST_PATH,
-    FeatureUpgrade, LOG_LEVEL_PATH, REBALANCE_PATH, RENEW_PATH, RebalanceStep, UNBLOCK_FEATURES_PATH,
+    CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH, FINALIZE_FEATURES_PATH,
+    FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, REBALANCE_PATH, RENEW_PATH, RebalanceStep,
+    UNBLOCK_FEATURES_PATH,
 };
 use crate::health::probe::Probe;
 use crate::reason::Reason;
@@ -62,7 +63,7 @@ pub struct HostNames {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RouteRefusal {
     #[error(
-        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/check-rebalance, /v1/rebalance, /v1/log-level and /v1/orders/<number>"
+        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/check-rebalance, /v1/rebalance, /v1/elect-leaders, /v1/log-level and /v1/orders/<number>"
     )]
     NotFound,
     #[error("the method is not allowed for this path; want {0}")]
@@ -142,6 +143,7 @@ pub fn route(
         (AgentPort::Orders, FINALIZE_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Finalize)),
         (AgentPort::Orders, UNBLOCK_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Unblock)),
         (AgentPort::Orders, DYNAMIC_QUORUM_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::DynamicQuorum)),
+        (AgentPort::Orders, ELECT_LEADERS_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::ElectLeaders)),
         (AgentPort::Orders, CHECK_REBALANCE_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::Check)),
         (AgentPort::Orders, REBALANCE_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::Move)),
         (AgentPort::Orders, _) => ("GET", HttpRoute::OrderStatus(order_number(path).ok_or(RouteRefusal::NotFound)?)),

@@ -19,6 +19,7 @@ use crate::kafka::describe_log_dirs::{
     BrokerLogDirs, PartitionSet, decode_describe_log_dirs, encode_describe_log_dirs,
 };
 use crate::kafka::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
+use crate::kafka::elect_leaders::{decode_elect_leaders, encode_elect_leaders};
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
@@ -193,6 +194,11 @@ impl KafkaConnection {
         let api = self.require_common_version(KafkaApi::LIST_REASSIGNMENTS).await?;
         let decode = |reader: WireReader<'_>| reassignments::decode_list_reassignments(reader, is_kept);
         self.send_request(api, reassignments::encode_list_reassignments(), decode).await
+    }
+
+    pub async fn elect_preferred_leaders(&mut self, partitions: &PartitionSet) -> Result<(), ConnectionError> {
+        let api = self.require_common_version(KafkaApi::ELECT_LEADERS).await?;
+        self.send_request(api, encode_elect_leaders(partitions), decode_elect_leaders).await
     }
 
     /// The broker must have stopped: Kafka does not check this.

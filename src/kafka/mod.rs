@@ -23,6 +23,7 @@ pub mod configs;
 pub mod topics;
 pub mod reassignments;
 pub mod describe_log_dirs;
+pub mod elect_leaders;
 pub mod registrations;
 pub mod sasl;
 pub mod endpoint;

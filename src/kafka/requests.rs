@@ -87,6 +87,8 @@ impl ErrorCode {
     pub const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
     pub const NOT_CONTROLLER: Self = Self(41);
     pub const SASL_AUTHENTICATION_FAILED: Self = Self(58);
+    pub const PREFERRED_LEADER_NOT_AVAILABLE: Self = Self(80);
+    pub const ELECTION_NOT_NEEDED: Self = Self(84);
     pub const INVALID_UPDATE_VERSION: Self = Self(95);
     pub const BROKER_ID_NOT_REGISTERED: Self = Self(102);
     pub const CONTROLLER_ID_NOT_REGISTERED: Self = Self(136);
@@ -135,6 +137,7 @@ impl KafkaApi {
     pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12 };
     pub const DESCRIBE_CONFIGS: Self = Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4 };
     pub const DESCRIBE_LOG_DIRS: Self = Self { name: "DescribeLogDirs", key: 35, oldest: 4, version: 5 };
+    pub const ELECT_LEADERS: Self = Self { name: "ElectLeaders", key: 43, oldest: 2, version: 2 };
     pub const ALTER_CONFIGS: Self = Self { name: "IncrementalAlterConfigs", key: 44, oldest: 1, version: 1 };
     pub const ALTER_REASSIGNMENTS: Self = Self { name: "AlterPartitionReassignments", key: 45, oldest: 0, version: 1 };
     pub const LIST_REASSIGNMENTS: Self = Self { name: "ListPartitionReassignments", key: 46, oldest: 0, version: 0 };

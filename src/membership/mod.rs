@@ -8,4 +8,5 @@ pub mod portion;
 pub mod broker_removal;
 pub mod drain_progress;
 pub mod rebalance;
+pub mod preferred_leaders;
 pub mod throttled_replicas;

@@ -110,11 +110,10 @@ async fn rebalance(
     own: Option<&Endpoint>,
     RebalanceOrder { step, progress }: RebalanceOrder,
 ) {
-    let result = match own {
-        Some(own) => mover.rebalance(own, step).await.map_err(|error| error_chain(&error)),
-        None => Err("the agent has no certificate for its broker yet".to_owned()),
+    let (state, reason, message) = match own {
+        Some(own) => mover.rebalance(own, step).await,
+        None => (OrderState::Failed, Reason::RebalanceBlocked, "the agent has no certificate yet".to_owned()),
     };
-    let (state, reason, message) = result.unwrap_or_else(|cause| (OrderState::Failed, Reason::RebalanceBlocked, cause));
     progress.report(state, reason, &message);
 }
 

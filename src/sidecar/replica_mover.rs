@@ -18,6 +18,7 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::reassignments::ReplicaAssignment;
 use crate::membership::broker_removal::{DrainPlan, DrainPlanner};
 use crate::membership::disk_space::DiskSpace;
+use crate::membership::preferred_leaders::PreferredElections;
 use crate::membership::rebalance::RebalancePlanner;
 use crate::program::run_concurrently;
 use crate::reason::Reason;
@@ -79,9 +80,17 @@ impl ReplicaMover {
         Ok(plan)
     }
 
+    /// One step towards the share of this node's broker. `own` is its endpoint.
+    pub async fn rebalance(&mut self, own: &Endpoint, step: RebalanceStep) -> OrderResult {
+        let result = match step {
+            RebalanceStep::Check | RebalanceStep::Move => self.take_replicas(own, step).await,
+            RebalanceStep::ElectLeaders => elect_leaders(own, self.context.channels.node_id).await,
+        };
+        result.unwrap_or_else(|error| (OrderState::Failed, Reason::RebalanceBlocked, error_chain(&error)))
+    }
+
     /// Starts the next moves of replicas to this node's broker when the last ones have ended, or only describes them.
-    /// Returns the result of the order.
-    pub async fn rebalance(&mut self, own: &Endpoint, step: RebalanceStep) -> Result<OrderResult, ConnectionError> {
+    async fn take_replicas(&mut self, own: &Endpoint, step: RebalanceStep) -> Result<OrderResult, ConnectionError> {
         let (broker, controllers) = (self.context.channels.node_id, self.context.controllers());
         let blocked = |state, message| Ok((state, Reason::RebalanceBlocked, message));
         if !controllers.node_config.brokers.contains(&broker) {
@@ -211,6 +220,27 @@ impl ReplicaMover {
         }
         Ok(space)
     }
+}
+
+/// Makes `broker` the leader of the next partitions whose preferred leader it is. The next call shows the result.
+async fn elect_leaders(own: &Endpoint, broker: NodeId) -> Result<OrderResult, ConnectionError> {
+    let (mut connection, mut elections) = (connect(own).await?, PreferredElections::default());
+    read_topics(&mut connection, async |_, page| {
+        elections.add_page(broker, page);
+        Ok(())
+    })
+    .await?;
+    if !elections.next.is_empty() {
+        connection.elect_preferred_leaders(&elections.next).await?;
+    }
+    connection.close().await;
+    let (reason, message) = match elections.remaining {
+        0 => (Reason::LeadersElected, format!("broker {broker} leads all partitions whose preferred leader it is")),
+        count => {
+            (Reason::LeadersPending, format!("{} left for broker {broker} to lead", pluralize(count, "partition")))
+        }
+    };
+    Ok((OrderState::Done, reason, message))
 }
 
 pub async fn connect(broker: &Endpoint) -> Result<KafkaConnection, ConnectionError> {

@@ -146,8 +146,14 @@ fn set_agent_status(proxied: &FakeCluster, snapshot: &Snapshot) {
         ("/v1/status", (200, json!(snapshot))),
         ("/v1/safe-to-stop", (200, json!({"apiVersion": "kraftlet.dev/v1", "safe": true, "message": ""}))),
         ("/livez", (200, json!("ok"))),
+        ("/v1/elect-leaders", (202, json!({"order": 9}))),
+        ("/v1/orders/9", (200, order("Done", "LeadersElected", "elected"))),
     ]);
     proxied.agents.lock().unwrap().insert(snapshot.node.pod.to_string(), agent);
+}
+
+fn order(state: &str, reason: &str, message: &str) -> Json {
+    json!({"number": 1, "acceptedAt": "2026-11-23T18:08:54Z", "state": state, "reason": reason, "message": message})
 }
 
 fn snapshot_of(proxied: &FakeCluster, pod: &str) -> Snapshot {
@@ -311,6 +317,8 @@ fn restart_evicts_one_pod_after_the_other() {
         "events-1: ready again after ",
         "events-0: evicted",
         "events-0: ready again after ",
+        "events-0: elected",
+        "events-1: elected",
         "2 pods of events restarted in ",
     ];
     assert!(
@@ -383,16 +391,14 @@ fn scale_removes_only_drained_pods() {
 fn rebalance_repeats_its_order_until_the_end() {
     for (flag, state, reason, code, want) in [
         ("--dry-run", "Done", "BrokerRebalancing", 0, "events-0: text\nevents-1: text\n"),
-        ("--pod=events-1", "Done", "BrokerRebalanced", 0, "events-1: text\n"),
+        ("--pod=events-1", "Done", "BrokerRebalanced", 0, "events-1: text\nevents-1: elected\n"),
         ("--timeout=1s", "Done", "BrokerRebalancing", 1, "rebalancing events-0: text\n"),
         ("--timeout=1s", "Refused", "RebalanceBlocked", 2, ""),
     ] {
         let proxied = cluster();
         let path = if flag == "--dry-run" { "/v1/check-rebalance" } else { "/v1/rebalance" };
-        let at = "2026-11-23T18:08:54Z";
-        let order = json!({"number": 1, "acceptedAt": at, "state": state, "reason": reason, "message": "text"});
         for agent in proxied.agents.lock().unwrap().values_mut() {
-            agent.extend([(path, (202, json!({"order": 1}))), ("/v1/orders/1", (200, order.clone()))]);
+            agent.extend([(path, (202, json!({"order": 1}))), ("/v1/orders/1", (200, order(state, reason, "text")))]);
         }
         let (found, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, &format!("rebalance {flag}"));
         assert_eq!((found, printed.as_str()), (code, want), "{failed}");
@@ -564,16 +570,12 @@ fn client_key_is_not_printed_on_a_terminal() {
 fn features_are_finalized_only_after_a_confirmation() {
     let proxied = cluster();
     let message = "metadata.version is 4.4-IV2, the newest that all nodes support";
-    let order = json!({
-        "number": 7, "acceptedAt": "2026-11-23T18:08:54Z", "state": "Done", "reason": "FeaturesFinalized",
-        "message": message,
-    });
     let answers = [
         ("/v1/check-features", (202, json!({"order": 7}))),
         ("/v1/finalize-features", (202, json!({"order": 7}))),
         ("/v1/unblock-features", (202, json!({"order": 7}))),
         ("/v1/dynamic-quorum", (202, json!({"order": 7}))),
-        ("/v1/orders/7", (200, order)),
+        ("/v1/orders/7", (200, order("Done", "FeaturesFinalized", message))),
     ];
     proxied.agents.lock().unwrap().get_mut("events-0").unwrap().extend(answers);
     for line in ["upgrade", "upgrade --unblock", "upgrade --finalize --yes", "upgrade --dynamic-quorum --yes"] {

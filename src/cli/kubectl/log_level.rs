@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
+use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster};
 use crate::cli::orders;
 use crate::health::log_level::LogLevel;
 use crate::health::order::OrderKind;
@@ -23,15 +23,14 @@ pub struct KubectlLogLevelArgs {
     /// The pod; can be repeated; default: all pods of the cluster
     #[arg(long = "pod", value_name = "POD")]
     pods: Vec<String>,
-    /// The port on which the agents accept orders (agent.ordersPort in the settings)
-    #[arg(long, value_name = "PORT", default_value_t = 9641)]
-    orders_port: u16,
+    #[command(flatten)]
+    orders: OrdersPortArgs,
 }
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlLogLevelArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let pods = session.pods_named(&args.pods)?;
-        let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders_port)).collect();
+        let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders.port)).collect();
         orders::send_to_each(&agents, &OrderKind::SetLogLevel(args.level), Some(RESPONSE_TIMEOUT), true).await
     })
 }

@@ -18,8 +18,8 @@ pub mod client;
 pub mod renew;
 pub mod log_level;
 pub mod upgrade;
-pub mod restart;
 pub mod rebalance;
+pub mod restart;
 pub mod scale;
 
 use std::ffi::OsString;

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
+use tokio::time::Instant;
 
 use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
+use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
 use crate::health::order::{OrderKind, OrderStatus, RebalanceStep};
 use crate::operations::pods::ClusterPod;
@@ -23,7 +24,8 @@ use crate::reason::Reason;
   kubectl kraftlet rebalance --namespace prod                # all brokers
   kubectl kraftlet rebalance --namespace prod --pod events-3
 
-Each broker takes replicas from fuller ones until it has its share of every topic. A partition keeps its \
+Each broker takes replicas from fuller ones until it has its share of every topic, and then becomes the \
+leader of those that it should lead. A partition keeps its \
 number of replicas and of racks. membership.throttleBytesPerSecond in the settings limits the speed. \
 After Ctrl-C, only the moves in progress are completed. Run the command again to continue.
 
@@ -39,13 +41,15 @@ pub struct KubectlRebalanceArgs {
     /// How long to wait for each broker
     #[arg(long, value_name = "TIME", default_value = "6h", value_parser = orders::parse_timeout)]
     timeout: Duration,
-    /// The port on which the agents accept orders (agent.ordersPort in the settings)
-    #[arg(long, value_name = "PORT", default_value_t = 9641)]
-    orders_port: u16,
+    #[command(flatten)]
+    orders: OrdersPortArgs,
 }
 
 /// More than an agent needs for one order.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long an election waits for replicas that are not in sync.
+const ELECTION_TIME: Duration = Duration::from_secs(60);
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
@@ -56,7 +60,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), Com
         for pod in pods {
             // The agent of a named pod explains why it has no broker.
             if !args.pods.is_empty() || is_broker(&session, pod).await? {
-                let agent = session.orders_port(pod, args.orders_port);
+                let agent = session.orders_port(pod, args.orders.port);
                 if args.dry_run {
                     progress.print(&format!(
                         "{}: {}",
@@ -73,7 +77,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), Com
     })
 }
 
-/// Repeats the order until the broker has its share. `agent` has the port for orders.
+/// Gives the broker its share of the replicas, and then of the leaders. `agent` has the port for orders.
 pub async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress) -> Result<(), CommandError> {
     let step = async || match execute(agent, RebalanceStep::Move).await {
         Ok(order) if order.reason == Reason::BrokerRebalanced => Ok(order.message),
@@ -83,7 +87,25 @@ pub async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress) -> Res
     };
     let message = progress.retry_until(&format!("rebalancing {}", agent.name), step).await?;
     progress.print(&format!("{}: {message}", agent.name));
+    elect_leaders(agent, progress).await;
     Ok(())
+}
+
+/// Makes the broker the leader of the partitions whose preferred leader it is. A failure is only printed, because
+/// by default Kafka does the same within five minutes.
+pub async fn elect_leaders(agent: &SelectedAgent, progress: &CommandProgress) {
+    let deadline = Instant::now() + ELECTION_TIME;
+    let check = async || match execute(agent, RebalanceStep::ElectLeaders).await {
+        Ok(order) if order.reason == Reason::LeadersPending && Instant::now() < deadline => {
+            Err(StepError::NotYet(order.message.to_string()))
+        }
+        Ok(order) => Ok(order.message),
+        Err(failure) => Err(StepError::Failed(failure)),
+    };
+    match progress.retry_until(&format!("electing leaders on {}", agent.name), check).await {
+        Ok(message) => progress.print(&format!("{}: {message}", agent.name)),
+        Err(failure) => progress.print(&format!("preferred leaders were not elected: {}", failure.message())),
+    }
 }
 
 async fn execute(agent: &SelectedAgent, step: RebalanceStep) -> Result<OrderStatus, CommandError> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
+use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
 use crate::cli::orders::parse_timeout;
 use crate::health::order::OrderKind;
@@ -39,9 +39,8 @@ pub struct KubectlRenewArgs {
     /// Continue with the next pod after a failure
     #[arg(long)]
     keep_going: bool,
-    /// The port on which the agents accept orders (agent.ordersPort in the settings)
-    #[arg(long, value_name = "PORT", default_value_t = 9641)]
-    orders_port: u16,
+    #[command(flatten)]
+    orders: OrdersPortArgs,
 }
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
@@ -49,7 +48,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), Command
     let waits = args.wait || args.all || args.pods.len() > 1;
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let pods = session.pods_named(&args.pods)?;
-        let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders_port)).collect();
+        let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders.port)).collect();
         orders::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
     })
 }

@@ -14,11 +14,15 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
+use crate::cli::kubectl::rebalance::elect_leaders;
+use crate::cli::kubectl::session::{
+    ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
+};
 use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
 use crate::doctor::checks::finding::NextCommand;
 use crate::health::client::io as client;
+use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods::ClusterPod;
@@ -56,9 +60,14 @@ pub struct KubectlRestartArgs {
     /// How long to wait until a pod can stop, and then until the new pod is ready
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse_timeout)]
     timeout: Duration,
+    /// At the end, do not make the brokers the leaders of the partitions whose preferred leaders they are
+    #[arg(long)]
+    no_elections: bool,
     /// Only print the order of the pods, and whether each can stop now
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    orders: OrdersPortArgs,
 }
 
 /// After a pod becomes ready, the controller of PodDisruptionBudgets needs a moment to update its counts.
@@ -112,9 +121,22 @@ impl RollingRestart<'_> {
             remaining.remove(pod.name());
             self.progress.bar.inc(1);
         }
+        if !self.args.no_elections {
+            self.elect_leaders().await;
+        }
         let (pods, cluster, time) = (pluralize(all, "pod"), &self.session.cluster, span(begun.elapsed()));
         self.progress.print(&format!("{pods} of {cluster} restarted in {time}"));
         Ok(())
+    }
+
+    /// A restarted broker leads no partition. Brokers of an interrupted restart are included.
+    async fn elect_leaders(&self) {
+        let is_managed_broker = |one: &Snapshot| one.node.roles.is_broker() && one.agent.mode == AgentMode::Managed;
+        for ObservedPod { pod, status } in self.observe_pods().await.unwrap_or_default() {
+            if status.as_ref().is_ok_and(is_managed_broker) {
+                elect_leaders(&self.session.orders_port(&pod, self.args.orders.port), &self.progress).await;
+            }
+        }
     }
 
     /// Waits until all pods exist, because one may still be restarting after an interrupted restart.
@@ -185,6 +207,9 @@ impl RollingRestart<'_> {
         command.extend(self.args.pods.iter().map(|pod| format!(" --pod {pod}")));
         if self.args.only_pending {
             command.push_str(" --only-pending");
+        }
+        if self.args.no_elections {
+            command.push_str(" --no-elections");
         }
         let youngest = || self.session.pods.iter().filter_map(ClusterPod::created_at).max();
         let began = self.args.created_until.or_else(youngest);

@@ -39,6 +39,13 @@ pub struct ClusterArgs {
     pub cluster: Option<String>,
 }
 
+#[derive(Debug, Clone, Args)]
+pub struct OrdersPortArgs {
+    /// The port on which the agents accept orders (agent.ordersPort in the settings)
+    #[arg(long = "orders-port", id = "orders_port", value_name = "PORT", default_value_t = 9641)]
+    pub port: u16,
+}
+
 #[derive(Debug, Clone)]
 pub struct ClusterSession {
     pub api: ApiClient,

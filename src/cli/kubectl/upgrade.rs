@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::task::spawn_blocking;
 
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
+use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
 use crate::health::order::{FeatureUpgrade, OrderKind};
 use crate::program::command_error::{CommandError, Exit};
@@ -36,9 +36,8 @@ pub struct KubectlUpgradeArgs {
     /// Do not ask for a confirmation
     #[arg(long, requires = "change")]
     yes: bool,
-    /// The port on which the agents accept orders (agent.ordersPort in the settings)
-    #[arg(long, value_name = "PORT", default_value_t = 9641)]
-    orders_port: u16,
+    #[command(flatten)]
+    orders: OrdersPortArgs,
 }
 
 /// More than an agent needs.
@@ -63,7 +62,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), Comma
             }
         }
         // Every agent can execute the order.
-        let agent = session.pods.first().map(|pod| session.orders_port(pod, args.orders_port));
+        let agent = session.pods.first().map(|pod| session.orders_port(pod, args.orders.port));
         let order = OrderKind::UpgradeFeatures(upgrade);
         orders::send_to_each(agent.as_slice(), &order, Some(TIMEOUT), false).await
     })
