@@ -260,28 +260,14 @@ impl StoppedBrokers {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
     use crate::kafka::topics::TopicDescription;
     use crate::membership::disk_space::tests::space;
-    use crate::quorum::testing::{node, partition};
+    use crate::quorum::testing::{listed, node, partition};
 
     fn nodes(ids: &[i32]) -> Vec<NodeId> {
         ids.iter().copied().map(node).collect()
-    }
-
-    /// Brokers such as `1a 2b 3x`: the letter is the rack, and `x` is fenced.
-    pub(crate) fn listed(text: &str) -> Vec<ListedBroker> {
-        let broker = |word: &str| {
-            let (id, rack) = word.split_at(word.find(char::is_alphabetic).unwrap_or(word.len()));
-            ListedBroker {
-                node_id: node(id.parse().unwrap()),
-                is_fenced: rack == "x",
-                address: format!("kafka-{id}:9091"),
-                rack: Some(rack.to_owned()).filter(|rack| !rack.is_empty()),
-            }
-        };
-        text.split(' ').map(broker).collect()
     }
 
     /// The plan for broker 4. `wanted` are the brokers in the settings, and each partition has these replicas.

@@ -183,9 +183,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::membership::broker_removal::tests::listed;
     use crate::membership::disk_space::tests::space;
-    use crate::quorum::testing::{node, partition};
+    use crate::quorum::testing::{listed, node, partition};
 
     /// Topics with so many partitions and replicas, in turn on brokers 0, 1 and 2.
     fn topics(sizes: &[(i32, i32)]) -> TopicPage {

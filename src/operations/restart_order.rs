@@ -22,10 +22,22 @@ pub struct ObservedPod {
     pub status: Result<Snapshot, String>,
 }
 
-/// The next pod of `remaining`; `None` if none is left. The error is what the restart has to wait for.
-pub fn next_pod<'a>(remaining: &BTreeSet<String>, found: &'a [ObservedPod]) -> Result<Option<&'a ObservedPod>, String> {
-    let reported = reported_snapshots(remaining, found)?;
-    Ok(reported.into_iter().min_by_key(|(_, snapshot)| restart_position(snapshot)).map(|(one, _)| one))
+/// The next pods of `remaining`: one, or with `is_parallel` all brokers of a rack that may stop together. Empty if none
+/// is left. The error is what the restart has to wait for.
+pub fn next_pods(
+    remaining: &BTreeSet<String>,
+    found: &[ObservedPod],
+    is_parallel: bool,
+) -> Result<Vec<ClusterPod>, String> {
+    let mut reported = reported_snapshots(remaining, found)?;
+    reported.sort_by_key(|(_, snapshot)| restart_position(snapshot));
+    let mut next: Vec<(&ObservedPod, &Snapshot)> = Vec::new();
+    for (pod, one) in reported {
+        if next.iter().all(|(_, other)| is_parallel && may_stop_with(one, other) && may_stop_with(other, one)) {
+            next.push((pod, one));
+        }
+    }
+    Ok(next.into_iter().map(|(one, _)| one.pod.clone()).collect())
 }
 
 /// The pods of `names` with a pending restart. The error names an agent that does not report that yet.
@@ -43,9 +55,9 @@ pub fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) -> Resu
     Ok(pending)
 }
 
-/// Checks that all pods except `name` exist and are ready. `before` are the pods when the restart began.
-pub fn check_other_pods(name: &str, before: &[ClusterPod], pods: &[ClusterPod]) -> Result<(), String> {
-    for other in before.iter().map(ClusterPod::name).filter(|other| *other != name) {
+/// Checks that all pods except those `stopping` exist and are ready. `before` are the pods when the restart began.
+pub fn check_other_pods(stopping: &[ClusterPod], before: &[ClusterPod], pods: &[ClusterPod]) -> Result<(), String> {
+    for other in before.iter().map(ClusterPod::name).filter(|other| stopping.iter().all(|one| one.name() != *other)) {
         let pod = pods.iter().find(|pod| pod.name() == other).ok_or_else(|| not_replaced(other))?;
         if let Some(message) = pod.not_ready_reason() {
             return Err(format!("pod {other} is not ready: {message}"));
@@ -116,6 +128,10 @@ fn is_restart_pending(snapshot: &Snapshot) -> bool {
         || snapshot.channels.iter().any(|channel| channel.restart_needed_by.is_some())
 }
 
+fn may_stop_with(one: &Snapshot, other: &Snapshot) -> bool {
+    !one.node.roles.is_controller() && one.stop.iter().any(|stop| stop.may_stop_with.contains(&other.node.node_id))
+}
+
 fn restart_position(snapshot: &Snapshot) -> (bool, bool, i32) {
     let is_leader = snapshot.controller.as_ref().is_some_and(|member| member.status == ControllerStatus::Leader);
     (snapshot.node.roles.is_controller(), is_leader, snapshot.node.node_id.get())
@@ -129,6 +145,7 @@ mod tests {
     use crate::cluster::pool::ProcessRoles;
     use crate::health::testing::full_snapshot;
     use crate::operations::pods::tests::{pod, ready};
+    use crate::quorum::testing::node;
     use crate::reporting::condition::HealthCondition;
     use crate::reporting::text::ReasonText;
 
@@ -146,6 +163,29 @@ mod tests {
         names.iter().map(|&name| name.to_owned()).collect()
     }
 
+    fn next(remaining: &BTreeSet<String>, found: &[ObservedPod], is_parallel: bool) -> Result<String, String> {
+        Ok(Vec::from_iter(next_pods(remaining, found, is_parallel)?.iter().map(ClusterPod::name)).join(" "))
+    }
+
+    #[test]
+    fn brokers_restart_together_if_all_agents_allow_it() {
+        use ProcessRoles::{Broker, Combined};
+        for (roles, is_parallel, lists, want) in [
+            (Broker, true, [&[1, 2][..], &[0, 2], &[0, 1]], "0 1 2"),
+            (Broker, true, [&[1, 2], &[0], &[0]], "0 1"),
+            (Broker, true, [&[1, 2], &[], &[0]], "0 2"),
+            (Broker, false, [&[1, 2], &[0, 2], &[0, 1]], "0"),
+            (Combined, true, [&[1, 2], &[0, 2], &[0, 1]], "0"),
+        ] {
+            let mut all = [0, 1, 2].map(|id| found(&id.to_string(), id, roles, false));
+            for (one, list) in all.iter_mut().zip(lists) {
+                let stop = one.status.as_mut().unwrap().stop.as_mut().unwrap();
+                stop.may_stop_with = list.iter().copied().map(node).collect();
+            }
+            assert_eq!(next(&names(&["0", "1", "2"]), &all, is_parallel).unwrap(), want, "{roles} {lists:?}");
+        }
+    }
+
     #[test]
     fn brokers_restart_first_and_the_leader_last() {
         use ProcessRoles::{Broker, Controller};
@@ -157,11 +197,10 @@ mod tests {
         ];
         let mut remaining = names(&["broker-0", "broker-1", "controller-0", "controller-1"]);
         for want in ["broker-0", "broker-1", "controller-1", "controller-0"] {
-            let got = next_pod(&remaining, &all).unwrap().unwrap().pod.name().to_owned();
-            assert_eq!(got, want);
+            assert_eq!(next(&remaining, &all, false).unwrap(), want);
             remaining.remove(want);
         }
-        assert!(next_pod(&remaining, &all).unwrap().is_none());
+        assert_eq!(next(&remaining, &all, false).unwrap(), "");
     }
 
     #[test]
@@ -169,11 +208,11 @@ mod tests {
         let mut silent = found("events-1", 1, ProcessRoles::Combined, false);
         silent.status = Err("timeout".to_owned());
         let all = [found("events-0", 0, ProcessRoles::Combined, true), silent];
-        let got = next_pod(&names(&["events-0", "events-1"]), &all).unwrap_err();
+        let got = next(&names(&["events-0", "events-1"]), &all, false).unwrap_err();
         assert_eq!(got, "the agent of events-1 does not report a status: timeout");
-        let got = next_pod(&names(&["events-0", "events-2"]), &all).unwrap_err();
+        let got = next(&names(&["events-0", "events-2"]), &all, false).unwrap_err();
         assert_eq!(got, "pod events-2 does not exist; its replacement was not created yet");
-        assert_eq!(next_pod(&names(&["events-0"]), &all).unwrap().unwrap().pod.name(), "events-0");
+        assert_eq!(next(&names(&["events-0"]), &all, false).unwrap(), "events-0");
     }
 
     #[test]
@@ -240,15 +279,15 @@ mod tests {
     fn no_pod_stops_while_another_is_missing() {
         let all = ["events-0", "events-1", "events-2"].map(|name| pod(name, ready()));
         let mut pods = all.to_vec();
-        assert_eq!(check_other_pods("events-0", &all, &pods), Ok(()));
+        assert_eq!(check_other_pods(&all[..1], &all, &pods), Ok(()));
         pods[1].metadata.deletion_timestamp = Some("2026-11-23T18:08:54Z".to_owned());
         let want = "pod events-1 is not ready: it is being deleted";
-        assert_eq!(check_other_pods("events-0", &all, &pods), Err(want.to_owned()));
-        // The state of the pod itself does not count.
-        assert_eq!(check_other_pods("events-1", &all, &pods), Ok(()));
+        assert_eq!(check_other_pods(&all[..1], &all, &pods), Err(want.to_owned()));
+        // The state of the stopping pods does not count.
+        assert_eq!(check_other_pods(&all[1..], &all, &pods), Ok(()));
         pods.remove(1);
         let want = "pod events-1 does not exist; its replacement was not created yet";
-        assert_eq!(check_other_pods("events-0", &all, &pods), Err(want.to_owned()));
+        assert_eq!(check_other_pods(&all[..1], &all, &pods), Err(want.to_owned()));
     }
 
     #[test]

@@ -5,10 +5,11 @@
 //! has no more replicas than `min.insync.replicas` (most often a single replica) is affected by every stop, now or
 //! later, so waiting for it would never end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::SystemTime;
 
+use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::topics::{TopicDescription, TopicPage, TopicPartitionInfo};
 use crate::quorum::status::StopFinding;
@@ -25,6 +26,8 @@ pub struct BrokerPartitions {
     pub under_min_isr: PartitionSample,
     /// Partitions of which only the replica on this broker is in sync, although they have others.
     pub sole_in_sync: PartitionSample,
+    /// The other brokers in its rack that have no replica of its partitions. They may stop at the same time.
+    pub may_stop_with: BTreeSet<NodeId>,
     recoverable_under_min_isr: PartitionSample,
     would_fall_under_min_isr: PartitionSample,
     out_of_sync: PartitionSample,
@@ -41,6 +44,9 @@ pub struct PartitionSample {
 
 const MAX_NAMES: usize = 3;
 
+/// The list is in the status. In a larger rack, the other brokers stop afterwards.
+const MAX_RACK_SIZE: usize = 100;
+
 /// Kafka's longest topic name (`Topic.MAX_NAME_LENGTH`).
 const MAX_TOPIC_BYTES: usize = 249;
 
@@ -53,12 +59,20 @@ impl BrokerPartitions {
             count: 0,
             under_min_isr: empty(),
             sole_in_sync: empty(),
+            may_stop_with: BTreeSet::new(),
             recoverable_under_min_isr: empty(),
             would_fall_under_min_isr: empty(),
             out_of_sync: empty(),
             single_replica: empty(),
             no_spare_replica: empty(),
         }
+    }
+
+    /// Takes the racks from the `listed` brokers, before the first page.
+    pub fn add_racks(&mut self, listed: &[ListedBroker]) {
+        let rack = listed.iter().find(|one| one.node_id == self.broker).and_then(|one| one.rack.as_ref());
+        let in_rack = listed.iter().filter(|one| rack.is_some() && one.rack.as_ref() == rack).map(|one| one.node_id);
+        self.may_stop_with = in_rack.filter(|id| *id != self.broker).take(MAX_RACK_SIZE).collect();
     }
 
     /// The topics of a page with a replica on the broker: their `min.insync.replicas` is needed.
@@ -83,6 +97,9 @@ impl BrokerPartitions {
             return;
         }
         self.count = self.count.saturating_add(1);
+        for replica in &partition.replicas {
+            self.may_stop_with.remove(replica);
+        }
         let (replicas, isr) = (partition.replicas.len(), partition.isr.len());
         let min_insync = usize::try_from(min_insync).unwrap_or(usize::MAX);
         if isr < min_insync {
@@ -162,7 +179,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::quorum::testing::{at, node, partition};
+    use crate::quorum::testing::{at, listed, node, partition};
 
     /// The reasons against a stop of broker 1, and those of the notes. The last number is `min.insync.replicas`.
     fn reasons(partitions: &[(&[i32], &[i32], u32)]) -> (Vec<String>, Vec<String>) {
@@ -218,6 +235,17 @@ mod tests {
             "5 partitions (orders-0, orders-1, orders-2, …): without broker 1 fewer replicas in sync than min.insync.replicas"
         );
         assert_eq!((isr.count, isr.under_min_isr.count, isr.sole_in_sync.count), (5, 0, 0));
+    }
+
+    #[test]
+    fn brokers_of_a_rack_stop_together_without_common_partitions() {
+        for (brokers, want) in [("1a 2a 3a 4b", vec![node(3)]), ("1a 2b 3b", vec![]), ("1 2 3", vec![])] {
+            let mut isr = BrokerPartitions::new(node(1), at(0));
+            isr.add_racks(&listed(brokers));
+            isr.add("orders", &partition(0, &[1, 2], &[1]), 1);
+            isr.add("orders", &partition(1, &[2, 3], &[2, 3]), 1);
+            assert_eq!(Vec::from_iter(isr.may_stop_with), want, "{brokers}");
+        }
     }
 
     #[test]

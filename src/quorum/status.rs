@@ -192,6 +192,9 @@ pub struct StopDecision {
     /// Why this node must not be removed permanently, such as its replicas or its vote.
     #[serde(default)]
     pub removal_blockers: Vec<StopFinding>,
+    /// The brokers that may stop at the same time: those in the same rack that have no replica of its partitions.
+    #[serde(default)]
+    pub may_stop_with: Vec<NodeId>,
     /// Time of the oldest observation that this is based on; `None`: there is none yet, so no conclusion.
     #[serde(default, with = "json_format")]
     pub observed_at: Option<SystemTime>,

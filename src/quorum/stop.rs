@@ -15,6 +15,7 @@
 //!   goes before all others. The other node waits until that one is back, which the quorum and the in-sync replicas
 //!   show. After its own announcement a node queries its peers once more, later than an announcement takes to arrive.
 //!   So if two nodes announce at the same time, at least one of them notices.
+//! * Brokers in the same rack do not wait for each other, unless they have a partition in common.
 //!
 //! The caller limits the wait, because a pod can always be deleted.
 
@@ -76,6 +77,7 @@ impl StopInputs<'_> {
             blockers: blockers.collect(),
             notes: self.quorum_note().into_iter().chain(partitions.iter().flat_map(|isr| isr.notes())).collect(),
             removal_blockers,
+            may_stop_with: partitions.iter().flat_map(|isr| &isr.may_stop_with).copied().collect(),
             observed_at: observed_at.map(|at| partitions.map_or(at, |isr| at.min(isr.observed_at))),
             announced_at: self.announced_at,
             released_at: None,
@@ -211,11 +213,13 @@ impl StopInputs<'_> {
         Some(StopFinding::new(Reason::PeerNotQueried, message))
     }
 
-    /// Whether the peer's report is recent, and both nodes have a role in common.
+    /// Whether the peer's report is recent, and one of the two nodes may need the other.
     fn is_relevant(&self, peer: &PeerShutdown) -> bool {
         let (own, other) = (self.evaluator.config.roles, peer.roles);
-        let shares_role = own.is_controller() && other.is_controller() || own.is_broker() && other.is_broker();
-        peer.node_id != self.evaluator.config.node_id && shares_role && self.is_fresh(peer.queried_at)
+        let is_independent = self.evaluator.partitions.iter().any(|isr| isr.may_stop_with.contains(&peer.node_id));
+        let are_brokers = own.is_broker() && other.is_broker();
+        let is_related = (own.is_controller() && other.is_controller()) || (are_brokers && !is_independent);
+        peer.node_id != self.evaluator.config.node_id && is_related && self.is_fresh(peer.queried_at)
     }
 
     /// An effect of the stop of a voter that waiting does not avoid.
@@ -464,6 +468,22 @@ mod tests {
             (2, Some(10), &[(2, true, true, 1)], None),
         ] {
             assert_eq!(peer_refusal(id, announced_ago, peers).as_deref(), want, "{id} {announced_ago:?} {peers:?}");
+        }
+    }
+
+    #[test]
+    fn independent_brokers_stop_together_unless_they_vote() {
+        for (roles, may_stop_with, want) in [
+            (ProcessRoles::Broker, 104, vec![]),
+            (ProcessRoles::Broker, 105, vec!["PeerStopping"]),
+            (ProcessRoles::Combined, 104, vec!["PeerStopping"]),
+        ] {
+            let (announced_at, released_at) = (Some(at(NOW)), Some(at(NOW)));
+            let peers = [PeerShutdown { node_id: node(104), roles, announced_at, released_at, queried_at: at(NOW) }];
+            let config = NodeConfig { roles, ..node_config(101) };
+            let mut evaluator = observed(config, &quorum(QuorumState::Healthy, 99, "lcc"));
+            evaluator.partitions.insert(in_sync(&[101, 102, 103])).may_stop_with = [node(may_stop_with)].into();
+            assert_eq!(reasons(&StopInputs { peers: &peers, ..stop_inputs(&evaluator) }).0, want, "{roles}");
         }
     }
 

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::settings::QuorumKind;
+use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::topics::{TopicDescription, TopicPage, TopicPartitionInfo};
@@ -87,6 +88,20 @@ pub(crate) fn observed_controllers(letters: &str) -> Vec<QueriedController> {
         response: answer(letter),
     };
     (1..).zip(letters.chars()).map(one).collect()
+}
+
+/// Brokers such as `1a 2b 3x`: the letter is the rack, and `x` is fenced.
+pub(crate) fn listed(text: &str) -> Vec<ListedBroker> {
+    let broker = |word: &str| {
+        let (id, rack) = word.split_at(word.find(char::is_alphabetic).unwrap_or(word.len()));
+        ListedBroker {
+            node_id: node(id.parse().unwrap()),
+            is_fenced: rack == "x",
+            address: format!("kafka-{id}:9091"),
+            rack: Some(rack.to_owned()).filter(|rack| !rack.is_empty()),
+        }
+    };
+    text.split(' ').map(broker).collect()
 }
 
 pub(crate) fn partition(index: i32, replicas: &[i32], isr: &[i32]) -> TopicPartitionInfo {

@@ -151,6 +151,7 @@ async fn read_isr_from(broker: NodeId, endpoint: &Endpoint, deadline: Instant) -
     let next = || deadline.min(Instant::now() + PAGE_TIMEOUT);
     let mut isr = BrokerPartitions::new(broker, SystemTime::now());
     let mut connection = KafkaConnection::open(endpoint, next()).await.ok()?;
+    isr.add_racks(&connection.describe_cluster().await.ok()?);
     let mut cursor = None;
     for _page in 0..MAX_PAGES {
         connection.deadline = next();

@@ -109,6 +109,7 @@ fn healthy_snapshot() -> Snapshot {
     snapshot.startup = Some(StartupProgress { formatted: true, metadata_applied: true, recovery: None });
     snapshot.stop = Some(StopDecision {
         removal_blockers: Vec::new(),
+        may_stop_with: Vec::new(),
         blockers: Vec::new(),
         notes: Vec::new(),
         observed_at: Some(at(-1)),

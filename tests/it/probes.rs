@@ -53,6 +53,7 @@ fn stoppable_snapshot() -> Snapshot {
     let now = SystemTime::now();
     snapshot.stop = Some(StopDecision {
         removal_blockers: Vec::new(),
+        may_stop_with: Vec::new(),
         blockers: Vec::new(),
         notes: Vec::new(),
         observed_at: Some(now),

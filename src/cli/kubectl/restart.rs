@@ -60,6 +60,9 @@ pub struct KubectlRestartArgs {
     /// How long to wait until a pod can stop, and then until the new pod is ready
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse_timeout)]
     timeout: Duration,
+    /// Restart the brokers of a rack together, if they have no partition in common and their PodDisruptionBudget allows it
+    #[arg(long)]
+    parallel_racks: bool,
     /// At the end, do not make the brokers the leaders of the partitions whose preferred leaders they are
     #[arg(long)]
     no_elections: bool,
@@ -112,14 +115,19 @@ impl RollingRestart<'_> {
         self.prepare_resume_command();
         let (begun, all) = (Instant::now(), remaining.len());
         self.progress.bar.set_length(all as u64);
-        while let Some(ObservedPod { pod, .. }) = self.next_pod(&remaining).await? {
-            self.evict(&pod).await?;
-            let evicted = Instant::now();
-            self.progress.print(&format!("{}: evicted", pod.name()));
-            self.wait_until_ready(&pod).await?;
-            self.progress.print(&format!("{}: ready again after {}", pod.name(), span(evicted.elapsed())));
-            remaining.remove(pod.name());
-            self.progress.bar.inc(1);
+        while !remaining.is_empty() {
+            let (next, mut evicted_at) = (self.next_pods(&remaining).await?, Vec::new());
+            for pod in &next {
+                self.evict(pod, &next).await?;
+                evicted_at.push(Instant::now());
+                self.progress.print(&format!("{}: evicted", pod.name()));
+            }
+            for (pod, evicted_at) in next.iter().zip(evicted_at) {
+                self.wait_until_ready(pod).await?;
+                self.progress.print(&format!("{}: ready again after {}", pod.name(), span(evicted_at.elapsed())));
+                remaining.remove(pod.name());
+                self.progress.bar.inc(1);
+            }
         }
         if !self.args.no_elections {
             self.elect_leaders().await;
@@ -184,20 +192,24 @@ impl RollingRestart<'_> {
 
     async fn print_order(&self, mut remaining: BTreeSet<String>) -> Result<(), CommandError> {
         let found = self.observe_pods().await.map_err(|error| self.progress.api_failure(&error))?;
-        loop {
-            let next = restart_order::next_pod(&remaining, &found)
+        while !remaining.is_empty() {
+            let next = restart_order::next_pods(&remaining, &found, self.args.parallel_racks)
                 .map_err(|message| CommandError::new(Exit::Retryable, Reason::RestartBlocked, message))?;
-            let Some(next) = next else { return Ok(()) };
-            let name = next.pod.name();
-            let refused = next.status.as_ref().ok().and_then(restart_order::settings_refusal);
-            let result = match (refused, self.check_may_stop(&next.pod).await) {
-                (Some(message), _) => format!("must not stop: {message}"),
-                (None, Ok(())) => "can stop now".to_owned(),
-                (None, Err(message)) => format!("cannot stop now: {message}"),
-            };
-            self.progress.print(&format!("{name}: {result}"));
-            remaining.remove(name);
+            for pod in &next {
+                let status = self.session.fetch_status(pod).await.ok();
+                let refused = status.as_ref().and_then(restart_order::settings_refusal);
+                let result = match (refused, self.check_may_stop(pod).await) {
+                    (Some(message), _) => format!("must not stop: {message}"),
+                    (None, Ok(())) => "can stop now".to_owned(),
+                    (None, Err(message)) => format!("cannot stop now: {message}"),
+                };
+                let first = next.first().map(ClusterPod::name).filter(|first| *first != pod.name());
+                let together = first.map(|first| format!(" (together with {first})")).unwrap_or_default();
+                self.progress.print(&format!("{}{together}: {result}", pod.name()));
+                remaining.remove(pod.name());
+            }
         }
+        Ok(())
     }
 
     /// Prepares the command to continue after an interruption. The API server sets creation times, so the restart
@@ -205,25 +217,28 @@ impl RollingRestart<'_> {
     fn prepare_resume_command(&mut self) {
         let mut command = format!("kubectl kraftlet restart{} --cluster {}", self.session.flags, self.session.cluster);
         command.extend(self.args.pods.iter().map(|pod| format!(" --pod {pod}")));
-        if self.args.only_pending {
-            command.push_str(" --only-pending");
-        }
-        if self.args.no_elections {
-            command.push_str(" --no-elections");
-        }
+        let KubectlRestartArgs { only_pending, parallel_racks, no_elections, .. } = *self.args;
+        let flags = [
+            (only_pending, " --only-pending"),
+            (parallel_racks, " --parallel-racks"),
+            (no_elections, " --no-elections"),
+        ];
+        command.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
         let youngest = || self.session.pods.iter().filter_map(ClusterPod::created_at).max();
         let began = self.args.created_until.or_else(youngest);
         command.extend(began.map(|began| format!(" --created-until {began}")));
         *self.resume_command = Some(command);
     }
 
-    async fn next_pod(&self, remaining: &BTreeSet<String>) -> Result<Option<ObservedPod>, CommandError> {
-        let check = async || Ok(restart_order::next_pod(remaining, &self.observe_pods().await?)?.cloned());
+    async fn next_pods(&self, remaining: &BTreeSet<String>) -> Result<Vec<ClusterPod>, CommandError> {
+        let is_parallel = self.args.parallel_racks;
+        let check = async || Ok(restart_order::next_pods(remaining, &self.observe_pods().await?, is_parallel)?);
         self.progress.retry_until("the next pod is not known", check).await
     }
 
     /// Evicts the pod as soon as it can stop. If it is deleted for another reason, that counts as its restart.
-    async fn evict(&self, pod: &ClusterPod) -> Result<(), CommandError> {
+    /// `together` are the pods that restart at the same time, with this one.
+    async fn evict(&self, pod: &ClusterPod, together: &[ClusterPod]) -> Result<(), CommandError> {
         let name = pod.name();
         // The uid protects a new pod of the same name.
         let eviction = json!({
@@ -240,7 +255,7 @@ impl RollingRestart<'_> {
                 if same.is_none_or(|one| one.metadata.deletion_timestamp.is_some()) {
                     return Ok(());
                 }
-                restart_order::check_other_pods(name, &self.session.pods, &pods)?;
+                restart_order::check_other_pods(together, &self.session.pods, &pods)?;
                 self.check_settings(pod).await?;
                 self.check_may_stop(pod).await?;
                 if let Err(error) = self.session.api.create::<Json>(&path, &eviction).await {
