@@ -176,7 +176,7 @@ pub struct TrustSnapshot {
     /// Those that every channel of this certificate has loaded, as the SSL engine reports or handshakes show.
     pub loaded_anchors: Vec<Fingerprint>,
     /// Trust anchors that are still needed: by a leaf in use on a channel, or by one that a rollback could restore.
-    /// `None` if the leaf of some channel is unknown, and during a renewal.
+    /// `None` if the leaf of some channel is unknown, and during a renewal with another CA.
     pub needed_anchors: Option<Vec<Fingerprint>>,
     pub stage: ReasonText,
     /// Names of the pods that this stage waits for.
@@ -326,16 +326,11 @@ impl CertificateSnapshot {
         }
     }
 
-    pub fn set_phase(&mut self, phase: RenewalPhase) {
-        self.phase = phase;
-        let needed = self.trust.needed_anchors.take();
-        self.set_needed_anchors(needed);
-    }
-
-    /// They are unknown during a renewal: peers must remove neither the CA of the next leaf, nor that of the former
-    /// one, which a rollback may restore.
+    /// Ignored during a renewal: the leaf that a rollback may restore is on no channel then.
     pub fn set_needed_anchors(&mut self, needed: Option<Vec<Fingerprint>>) {
-        self.trust.needed_anchors = needed.filter(|_| self.phase == RenewalPhase::Serving);
+        if self.phase == RenewalPhase::Serving {
+            self.trust.needed_anchors = needed;
+        }
     }
 
     pub fn record_renewal(&mut self, outcome: RenewalOutcome) {

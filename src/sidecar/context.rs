@@ -86,6 +86,11 @@ impl NodeState {
         }
     }
 
+    /// Wakes the channel loop. Its last observation may be from before the engines had loaded a new leaf.
+    pub fn request_channel_observation(&self) {
+        self.verifications.send_modify(|_| {});
+    }
+
     pub fn record_verification(&self, certificate: &str, bundle: &CertificateBundle, handshakes: &[ListenerReport]) {
         self.verifications.send_modify(|all| {
             let number = all.values().map(|one| one.number).max().unwrap_or_default() + 1;

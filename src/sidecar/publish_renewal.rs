@@ -1,5 +1,6 @@
 //! Publishes the state of a renewal in the snapshot and in the log.
 
+use std::iter::once;
 use std::time::SystemTime;
 
 use crate::certificates::bundle::CertificateBundle;
@@ -43,11 +44,18 @@ pub fn publish(
     let installed = executor.installed().ok();
     let installed = installed.as_ref();
     let outcome = outcome.map(|outcome| report_outcome(executor, installed, outcome, failures));
+    let phase = renewal_phase(state);
     publisher.update_certificate(name, |status| {
         status.installed = installed.map(|bundle| InstalledLeaf::new(bundle.leaf(), issuing_anchor(bundle)));
         let anchors = installed.iter().flat_map(|bundle| bundle.anchors());
         status.trust.anchors = anchors.map(AnchorSnapshot::new).collect();
-        status.set_phase(renewal_phase(state));
+        if phase != RenewalPhase::Serving {
+            // In a large cluster, some node may always be renewing. If each renewal hid them, no CA would be removed.
+            status.trust.needed_anchors.take_if(|needed| !has_only_issuers(executor, installed, needed));
+        } else if status.phase != phase {
+            executor.context.state.request_channel_observation();
+        }
+        status.phase = phase;
         status.next_renewal_at = state.next_at(policy);
         if let Some(outcome) = outcome {
             status.record_renewal(outcome);
@@ -64,6 +72,19 @@ pub fn issuing_anchor(bundle: &CertificateBundle) -> Option<Fingerprint> {
     // before the leaf was issued.
     let at = bundle.chain().map(Certificate::not_before).fold(SystemTime::UNIX_EPOCH, SystemTime::max);
     ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at).first().copied()
+}
+
+/// Whether these trust anchors, and no others, verify the `installed` leaf and a fetched one.
+fn has_only_issuers(
+    executor: &RenewalExecutor,
+    installed: Option<&CertificateBundle>,
+    issuers: &[Fingerprint],
+) -> bool {
+    let Some(installed) = installed else { return false };
+    once(installed).chain(&*executor.fetched.borrow()).all(|one| {
+        let at = one.valid_time(SystemTime::now());
+        ca_rotation::verifying_anchors(one.leaf(), one.intermediates(), installed.anchors(), at).iter().eq(issuers)
+    })
 }
 
 fn renewal_phase(state: &RenewalState) -> RenewalPhase {

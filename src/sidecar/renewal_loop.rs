@@ -158,7 +158,7 @@ mod tests {
     use crate::health::snapshot::RenewalPhase::Verifying;
     use crate::health::snapshot::Snapshot;
     use crate::health::testing::full_snapshot;
-    use crate::pki::testing::now;
+    use crate::pki::testing::{TestCertificate, leaf_params, now, root};
     use crate::reason::Reason;
     use crate::reporting::text::{BoundedText, ReasonText};
     use crate::sidecar::orders::OrderProgress;
@@ -205,6 +205,7 @@ mod tests {
         publisher: SnapshotPublisher,
         snapshots: watch::Receiver<Arc<Snapshot>>,
         orders: mpsc::Sender<CertificateOrder>,
+        context: Rc<SidecarContext>,
         task: JoinHandle<()>,
     }
 
@@ -214,15 +215,15 @@ mod tests {
             certificate.trust.needed_anchors = Some(Vec::new());
             let (publisher, shown) =
                 SnapshotPublisher::new(Snapshot { certificates: vec![certificate], ..full_snapshot() });
-            let context = testing::context(publisher.clone(), stores);
+            let context = Rc::new(testing::context(publisher.clone(), stores));
             let (orders, receiver) = mpsc::channel(4);
             let world = FakeEnvironment {
                 started_at: Instant::now(),
                 verifications: shows.into_iter().collect::<VecDeque<_>>().into(),
             };
             let certificate_stores = Rc::clone(stores) as Rc<dyn CertificateStores>;
-            let task = spawn_local(run(world, Rc::new(context), certificate_stores, receiver));
-            Self { stores: Rc::clone(stores), publisher, snapshots: shown, orders, task }
+            let task = spawn_local(run(world, Rc::clone(&context), certificate_stores, receiver));
+            Self { stores: Rc::clone(stores), publisher, snapshots: shown, orders, context, task }
         }
 
         /// Waits until `count` renewals have ended with `reason`.
@@ -328,6 +329,30 @@ mod tests {
             bench.wait_for_outcome("NewLeafHandshakeFailed", 1).await;
             assert_eq!(stores.operation_names(), ["install"]);
         });
+    }
+
+    #[test]
+    fn needed_anchors_remain_known_unless_the_ca_changes() {
+        let (old, new) = (root("old"), root("new"));
+        let issue = |ca: &TestCertificate| {
+            let leaf = ca.sign(leaf_params("kafka-0", &["kafka-0.kafka"]));
+            let anchors = [old.certificate.clone(), new.certificate.clone()];
+            CertificateBundle::new(leaf.private_key(), leaf.certificate, Vec::new(), anchors)
+        };
+        let needed = Some(vec![old.certificate.fingerprint()]);
+        for (next, want) in [(issue(&old), needed.clone()), (issue(&new), None)] {
+            run_with_paused_clock(async {
+                let stores = memory_stores([FakeFetch::Succeeds(next)]);
+                stores.installed.replace(issue(&old));
+                let mut bench = TestLoop::start(&stores, []);
+                bench.wait_for_outcome("LeafVerified", 1).await;
+                bench.publisher.update_certificate("node", |one| one.set_needed_anchors(needed.clone()));
+                let channel_loop = bench.context.state.verifications.subscribe();
+                assert_eq!(bench.order(1).await.reason, Reason::LeafRenewed);
+                assert_eq!(bench.snapshots.borrow().certificates[0].trust.needed_anchors, want);
+                assert!(channel_loop.has_changed().unwrap(), "the end of a renewal wakes the channel loop");
+            });
+        }
     }
 
     #[test]
