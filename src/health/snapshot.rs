@@ -48,6 +48,9 @@ pub struct Snapshot {
     /// Those that the agent sees. An older agent reports none.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
+    /// Controllers that were removed, and whose registrations may block an upgrade. Only the leader's agent has them.
+    #[serde(default)]
+    pub removed_controllers: Vec<NodeId>,
     pub conditions: Vec<HealthCondition>,
     pub events: RecentItems<AgentEvent>,
     pub orders: RecentItems<OrderStatus>,
@@ -280,6 +283,7 @@ impl Snapshot {
             restart_pending: None,
             changed_keys: None,
             log_dirs: Vec::new(),
+            removed_controllers: Vec::new(),
             conditions: Vec::new(),
             events: RecentItems::default(),
             orders: RecentItems::default(),

@@ -11,15 +11,27 @@ use crate::kafka::node_id::NodeId;
 /// Five times `controller.quorum.fetch.timeout.ms`. The leader lists an observer for five minutes after its last fetch.
 const SILENT_MS: i64 = 10_000;
 
+/// The host in a registration that was replaced by one without limits. Kafka does not report the limits, so this shows
+/// that it blocks no upgrade. The domain never resolves (RFC 2606).
+pub const RELEASED_HOST: &str = "removed.invalid";
+
 /// The `registered` controllers that are not `wanted` by the settings, have no vote, and have not fetched lately.
 pub fn find(mut registered: Vec<ListedBroker>, quorum: &QuorumInfo, wanted: &BTreeSet<NodeId>) -> Vec<ListedBroker> {
-    let now = quorum.voters.iter().filter_map(|voter| voter.last_fetch_timestamp_ms).max();
-    let is_silent =
-        |last_fetch: Option<i64>| now.zip(last_fetch).is_some_and(|(now, at)| now.saturating_sub(at) >= SILENT_MS);
-    let fetching = quorum.observers.iter().filter(|observer| !is_silent(observer.last_fetch_timestamp_ms));
-    let members: BTreeSet<NodeId> = quorum.voters.iter().chain(fetching).map(|one| one.replica_id).collect();
+    let members: BTreeSet<NodeId> = quorum.voters.iter().map(|one| one.replica_id).chain(fetching(quorum)).collect();
     registered.retain(|one| !wanted.contains(&one.node_id) && !members.contains(&one.node_id));
     registered
+}
+
+/// The observers that have fetched lately: running brokers, and running controllers without a vote.
+pub fn fetching(quorum: &QuorumInfo) -> impl Iterator<Item = NodeId> {
+    let now = quorum.voters.iter().filter_map(|voter| voter.last_fetch_timestamp_ms).max();
+    let is_silent =
+        move |last_fetch: Option<i64>| now.zip(last_fetch).is_some_and(|(now, at)| now.saturating_sub(at) >= SILENT_MS);
+    quorum.observers.iter().filter(move |one| !is_silent(one.last_fetch_timestamp_ms)).map(|one| one.replica_id)
+}
+
+pub fn is_released(controller: &ListedBroker) -> bool {
+    controller.address.rsplit_once(':').is_some_and(|(host, _)| host == RELEASED_HOST)
 }
 
 #[cfg(test)]

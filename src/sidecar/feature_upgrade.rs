@@ -109,7 +109,8 @@ async fn unblock(context: &SidecarContext, leader: &Endpoint) -> Result<OrderRes
     Ok(if !are_stopped {
         blocked(message)
     } else if message.is_empty() {
-        let message = "every registered controller is in the settings, has a vote, or has run in the last ten seconds";
+        let message =
+            "no removed controller is left to release; one that has run in the last ten seconds does not count";
         (OrderState::Done, Reason::RegistrationsUnchanged, message.to_owned())
     } else {
         (OrderState::Done, Reason::RegistrationsReleased, message)

@@ -32,6 +32,7 @@ use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, query_peer_agents, read_isr};
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::controllers::QuorumClientConfig;
+use crate::sidecar::registration_check::RegistrationCheck;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::sidecar::voter_changes::VoterChanges;
 use crate::storage::io as storage_io;
@@ -72,6 +73,7 @@ struct QuorumLoop {
     peer_agents_task: BackgroundTask<Vec<(PeerShutdown, Option<QuorumEvaluation>)>>,
     peer_stops: BTreeMap<NodeId, PeerShutdown>,
     voter_changes: VoterChanges,
+    registrations: RegistrationCheck,
     shutdown: ShutdownPhase,
     kafka: ListenerState,
     round: usize,
@@ -110,6 +112,7 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
         peer_agents_task: BackgroundTask::default(),
         peer_stops: BTreeMap::new(),
         voter_changes: VoterChanges::default(),
+        registrations: RegistrationCheck::default(),
         shutdown: ShutdownPhase::default(),
         kafka: ListenerState::Unknown,
         round: 0,
@@ -167,7 +170,7 @@ impl QuorumLoop {
         }
     }
 
-    async fn observe(&mut self, context: &SidecarContext) {
+    async fn observe(&mut self, context: &Rc<SidecarContext>) {
         let (node_id, roles) = (self.evaluator.config.node_id, self.evaluator.config.roles);
         let is_own = |one: &ControllerEndpoint| roles.is_controller() && one.node_id == Some(node_id);
         let own_index = self.endpoints.controllers.iter().position(is_own);
@@ -191,6 +194,7 @@ impl QuorumLoop {
             is_own.then_some((info, &self.endpoints.controllers.get(index)?.endpoint))
         });
         self.voter_changes.advance(context, leader).await;
+        self.registrations.advance(context, leader).await;
         let is_unfenced = self.evaluator.broker.as_ref().is_some_and(|one| one.status == BrokerStatus::Unfenced);
         if roles.is_broker() && (!is_unfenced || self.round.is_multiple_of(BROKER_ROUNDS)) {
             let peer_brokers = self.endpoints.peer_brokers(self.round / BROKER_ROUNDS);
@@ -278,6 +282,7 @@ impl QuorumLoop {
             snapshot.broker = evaluator.broker.clone();
             snapshot.controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
             snapshot.stop = Some(stop);
+            snapshot.removed_controllers.clone_from(&self.registrations.removed_controllers);
             snapshot.observed_at = Some(SystemTime::now());
         });
         if let Some(quorum) = &evaluator.quorum {

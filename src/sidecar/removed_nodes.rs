@@ -10,13 +10,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::describe_cluster::EndpointType;
+use crate::kafka::describe_cluster::{EndpointType, ListedBroker};
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::features::default_levels;
 use crate::kafka::io::KafkaConnection;
+use crate::kafka::node_id::NodeId;
 use crate::kafka::registrations::UnlimitedRegistration;
 use crate::kafka::version::MetadataVersion;
 use crate::membership::removed_controllers;
+use crate::membership::removed_controllers::{RELEASED_HOST, is_released};
 use crate::network::io::{connect_tcp, host_and_port};
 use crate::sidecar::context::SidecarContext;
 
@@ -33,6 +35,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// For all requests, and the connections to a few removed controllers.
 const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// They are in the status, and a compromised controller could list thousands.
+const MAX_REPORTED: usize = 16;
 
 /// 4.4-IV2 (`MetadataVersion.isControllerUnregistrationSupported`).
 const UNREGISTRATION_SINCE: i16 = 33;
@@ -52,23 +57,38 @@ pub async fn release_controllers(
     features.extend(levels.supported.keys().map(String::as_str));
     let features = &Vec::from_iter(features);
     let listener_name = controllers.listener().map_or("", |name| name.as_str());
-    let registered = connection.registered_nodes(EndpointType::Controllers).await?;
-    let quorum = connection.describe_quorum().await?;
-    for one in removed_controllers::find(registered, &quorum, &controllers.node_config.controllers) {
-        let (node_id, (host, port)) = (one.node_id, host_and_port(&one.address)?);
-        if Instant::now() >= connection.deadline || !has_stopped(context, &one.address).await {
+    for one in find_removed(context, &mut connection).await?.iter().filter(|one| can_unregister || !is_released(one)) {
+        let (node_id, (_, port)) = (one.node_id, host_and_port(&one.address)?);
+        if Instant::now() >= connection.deadline || !(is_released(one) || has_stopped(context, &one.address).await) {
             found.not_stopped.push(format!("removed controller {node_id} may still run: stop its pod"));
         } else if can_unregister {
             connection.unregister_controller(node_id).await?;
             found.released.push(format!("removed controller {node_id} is not registered any more"));
         } else {
-            let registration = UnlimitedRegistration { node_id, listener_name, host, port, features };
+            let registration = UnlimitedRegistration { node_id, listener_name, host: RELEASED_HOST, port, features };
             connection.register_controller(&registration).await?;
             found.released.push(format!("removed controller {node_id} does not block an upgrade any more"));
         }
     }
     connection.close().await;
     Ok(found)
+}
+
+/// The removed controllers whose registrations may block an upgrade.
+pub async fn blocking_controllers(context: &SidecarContext, leader: &Endpoint) -> Result<Vec<NodeId>, ConnectionError> {
+    let mut connection = KafkaConnection::open(leader, Instant::now() + TIMEOUT).await?;
+    let removed = find_removed(context, &mut connection).await?;
+    connection.close().await;
+    Ok(removed.iter().filter(|one| !is_released(one)).map(|one| one.node_id).take(MAX_REPORTED).collect())
+}
+
+async fn find_removed(
+    context: &SidecarContext,
+    leader: &mut KafkaConnection,
+) -> Result<Vec<ListedBroker>, ConnectionError> {
+    let registered = leader.registered_nodes(EndpointType::Controllers).await?;
+    let quorum = leader.describe_quorum().await?;
+    Ok(removed_controllers::find(registered, &quorum, &context.controllers().node_config.controllers))
 }
 
 /// Whether nothing listens at the address of a node, nor at the port of its agent.

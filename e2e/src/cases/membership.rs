@@ -106,16 +106,21 @@ fn remove_nodes(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
 }
 
 /// The agents remove the registration of a broker two minutes after its stop. Kafka before 4.0 does not list stopped
-/// brokers, so there the registrations remain.
+/// brokers, so there the registrations remain, and those of the controllers are only replaced.
 fn expect_unregistered(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     if cluster.release.version == "3.9.2" {
-        return Ok(());
+        let leader = cluster.node(&cluster.pod_of(cluster.client()?.leader()?)?)?;
+        return context.eventually("the stopped controllers are released", || {
+            leader.sidecar.check_logged(0, &["removed controller 4 does not block an upgrade any more"])
+        });
     }
     let node = cluster.first_broker()?;
-    let (client, address) = (KraftletClient::read(&node.store_folder())?, node.listener_at(9091)?);
-    context.eventually("the stopped brokers are not registered any more", || {
-        let brokers = client.registered(&address, EndpointType::Brokers)?;
-        wait::holds(brokers == BTreeSet::from([0, 1, 2]), || format!("{brokers:?}"))
+    let client = KraftletClient::read(&node.store_folder())?;
+    [(9091, EndpointType::Brokers), (9093, EndpointType::Controllers)].into_iter().try_for_each(|(port, nodes)| {
+        context.eventually(&format!("the stopped nodes are not among the registered {nodes:?} any more"), || {
+            let found = client.registered(&node.listener_at(port)?, nodes)?;
+            wait::holds(found == BTreeSet::from([0, 1, 2]), || format!("{found:?}"))
+        })
     })
 }
 

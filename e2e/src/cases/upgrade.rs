@@ -3,6 +3,7 @@
 
 use anyhow::Result;
 use kraftlet::kafka::describe_cluster::EndpointType;
+use serde_json::json;
 
 use crate::cases::membership::replace_disk;
 use crate::cluster::TestCluster;
@@ -57,15 +58,24 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     })?;
     cluster.bring_up()?;
     cluster.start_sidecars()?;
+    expect_reported_as_removed(context, cluster, &[1])?;
     // Kafka's own message. Its end depends on the feature.
     expect_report(context, cluster, "/v1/finalize-features", ". Controller 1 ")?;
     expect_report(context, cluster, "/v1/unblock-features", "removed controller 1 does not block an upgrade any more")?;
+    expect_reported_as_removed(context, cluster, &[])?;
     if to == "3.9.2" {
         // This release cannot remove the registration.
         return expect_report(context, cluster, "/v1/finalize-features", "metadata.version is 3.9-IV0");
     }
     expect_report(context, cluster, "/v1/finalize-features", "removed controller 1 is not registered any more")?;
     expect_registered(context, cluster, &[0])
+}
+
+fn expect_reported_as_removed(context: &CaseContext<'_>, cluster: &TestCluster, want: &[i32]) -> Result<()> {
+    context.eventually(&format!("the leader's agent reports the removed controllers {want:?}"), || {
+        let found = &cluster.node("demo-0")?.agent()?.status()?["removedControllers"];
+        wait::holds(*found == json!(want), || found.to_string())
+    })
 }
 
 fn expect_registered(context: &CaseContext<'_>, cluster: &TestCluster, want: &[i32]) -> Result<()> {

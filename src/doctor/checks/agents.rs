@@ -12,6 +12,7 @@ use crate::health::client::io::AgentError;
 use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumState;
+use crate::quorum::voters::join_ids;
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
 use crate::reporting::text::{BoundedText, rfc3339};
@@ -66,6 +67,12 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         let cause = "one of the agent's loops is stuck; the kubelet will restart its container";
         let found = agent.critical(Reason::LoopStuck, cause).with_evidence(error_chain(error));
         findings.push(found.with_next(NextCommand::Describe));
+    }
+    if !snapshot.removed_controllers.is_empty() {
+        let cause = "removed controllers are still registered; they may block the next upgrade of Kafka";
+        let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
+        let found = quorum.warning(Reason::RemovedControllerRegistered, cause).with_next(NextCommand::Unblock);
+        findings.push(found.with_evidence(format_args!("node ids: {}", join_ids(&snapshot.removed_controllers))));
     }
     let expired = snapshot.channels.iter().filter_map(|channel| {
         let not_after = channel.leaf?.not_after.filter(|not_after| *not_after <= now)?;
@@ -202,6 +209,8 @@ mod tests {
         let liveness = Err(AgentError::TimedOut { address: address() });
         let stuck = AgentReport { liveness, ..agent_report("demo-0", |_| ()) };
         check(&[stuck], &[], &[agent(DoctorSeverity::Critical, "LoopStuck")]);
+        let leader = agent_report("demo-0", |one| one.removed_controllers.push(NodeId::try_from(4).unwrap()));
+        check(&[leader], &[], &[(DoctorSeverity::Warning, "RemovedControllerRegistered", "controller quorum")]);
         let mut late = agent_report("demo-0", |_| ());
         if let Ok(snapshot) = &mut late.status {
             snapshot

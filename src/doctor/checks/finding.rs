@@ -69,6 +69,8 @@ pub enum NextCommand {
     Explain,
     /// Renews the node's certificates.
     Renew,
+    /// Releases the registrations of removed controllers that have stopped.
+    Unblock,
     /// Shows this machine's time.
     Date,
 }
