@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::cluster::derived_properties::host_port;
-use crate::cluster::model::{Cluster, ClusterNode};
+use crate::cluster::model::{Cluster, ClusterNode, QuorumVoters};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::settings::{MembershipMode, MembershipSettings, QuorumKind, SecurityProtocol};
 use crate::cluster::template::TemplateError;
@@ -60,6 +60,7 @@ impl QuorumClientConfig {
     ) -> Result<Self, CommandError> {
         let mut controllers = Self::from_properties(properties, channels, inputs.login.clone());
         controllers.nodes = vec![inputs.node.clone()];
+        controllers.node_config.controllers.clear();
         controllers.node_config.formed = inputs.cluster.formed;
         Ok(controllers.with_nodes(inputs, &inputs.cluster, &[])?)
     }
@@ -72,44 +73,47 @@ impl QuorumClientConfig {
         present: &Cluster,
         voters: &[NodeId],
     ) -> Result<Self, TemplateError> {
-        let cluster = &started_with.cluster;
         let mut nodes = present.nodes(started_with.facts.namespace.as_deref());
-        let mut updated = self.with_brokers(started_with, present);
-        updated.node_config.controllers = with_role(&nodes, ProcessRoles::is_controller);
+        let mut updated = self.clone();
+        updated.membership = present.membership;
+        updated.node_config.brokers = with_role(&nodes, ProcessRoles::is_broker);
+        if present.quorum == QuorumVoters::Static && !self.node_config.controllers.is_empty() {
+            // Its nodes keep the voters that Kafka was started with.
+            nodes.retain(|node| !node.pool.roles.is_controller());
+        } else {
+            updated.node_config.controllers = with_role(&nodes, ProcessRoles::is_controller);
+        }
         let own_id = self.node_config.node_id;
-        for node in self.nodes.iter().filter(|node| node.node_id == own_id || voters.contains(&node.node_id)) {
+        let is_kept = |id| id == own_id || voters.contains(&id) || updated.node_config.controllers.contains(&id);
+        for node in self.nodes.iter().filter(|node| is_kept(node.node_id)) {
             match nodes.iter_mut().find(|one| one.node_id == node.node_id) {
                 None => nodes.push(node.clone()),
                 // It has its former roles until it restarts, and may be the leader.
-                Some(one) if !one.pool.roles.is_controller() => one.clone_from(node),
+                Some(one) if !one.pool.roles.is_controller() && node.pool.roles.is_controller() => one.clone_from(node),
                 Some(_) => {}
             }
         }
+        nodes.sort_by_key(|node| node.node_id);
+        updated.nodes = nodes;
+        updated.with_addresses(&started_with.cluster)
+    }
+
+    fn with_addresses(mut self, cluster: &Cluster) -> Result<Self, TemplateError> {
         let address = |node: &ClusterNode, listener| {
             let (host, port) = cluster.address(node, listener)?;
             Ok::<_, TemplateError>(NodeAddress { node_id: Some(node.node_id), host, port })
         };
-        (updated.addresses, updated.other_brokers) = (Vec::new(), Vec::new());
-        for node in &nodes {
+        (self.addresses, self.other_brokers) = (Vec::new(), Vec::new());
+        for node in &self.nodes {
             let for_brokers = cluster.listeners_of(node).find(|one| one.is_for_brokers());
-            if let Some(listener) = for_brokers.filter(|_| node.node_id != own_id) {
-                updated.other_brokers.push(address(node, listener)?);
+            if let Some(listener) = for_brokers.filter(|_| node.node_id != self.node_config.node_id) {
+                self.other_brokers.push(address(node, listener)?);
             }
             if let Some(listener) = cluster.controller_listener().filter(|_| node.pool.roles.is_controller()) {
-                updated.addresses.push(address(node, listener)?);
+                self.addresses.push(address(node, listener)?);
             }
         }
-        updated.nodes = nodes;
-        Ok(updated)
-    }
-
-    /// The same with the brokers of the `present` settings.
-    pub fn with_brokers(&self, started_with: &NodeInputs, present: &Cluster) -> Self {
-        let mut updated = self.clone();
-        updated.membership = present.membership;
-        let nodes = present.nodes(started_with.facts.namespace.as_deref());
-        updated.node_config.brokers = with_role(&nodes, ProcessRoles::is_broker);
-        updated
+        Ok(self)
     }
 
     /// The same while the settings are refused: the last valid ones may be outdated, so no member is changed.
@@ -272,6 +276,23 @@ mod tests {
             let found = (known_controllers(&controllers), controllers.wanted_voters().len());
             assert_eq!(found, (want_known, want_voters), "{replicas} {voters:?}");
             assert_eq!(controllers.other_brokers.len() + 1, controllers.nodes.len());
+        }
+    }
+
+    #[test]
+    fn static_quorum_keeps_its_voters_and_follows_the_brokers() {
+        let inputs = |controllers, brokers| {
+            let pools = format!(
+                "{{statefulSet: kafka, roles: [controller], replicas: {controllers}, nodeIds: {{last: 9}}}}, \
+                 {{statefulSet: broker, roles: [broker], replicas: {brokers}, nodeIds: {{first: 10}}}}"
+            );
+            node_inputs("kafka-0", &pools, "")
+        };
+        let started_with = inputs(3, 2);
+        for (present, want) in [(inputs(4, 3), vec![0, 1, 2, 10, 11, 12]), (inputs(2, 1), vec![0, 1, 2, 10])] {
+            let updated = controllers(&started_with).with_nodes(&started_with, &present.cluster, &[]).unwrap();
+            assert_eq!(Vec::from_iter(updated.nodes.iter().map(|node| node.node_id.get())), want);
+            assert_eq!((known_controllers(&updated), updated.other_brokers.len()), (vec![0, 1, 2], want.len() - 3));
         }
     }
 

@@ -4,7 +4,7 @@
 //! started with. A pending restart is shown in the status and is no condition. Settings that `init` would refuse
 //! are a condition at once: the pod runs, but cannot start again.
 //!
-//! In a dynamic quorum, the agent uses changed nodes without a restart: a new controller may become the leader.
+//! The agent uses changed brokers without a restart, and in a dynamic quorum also changed controllers.
 
 use std::future::pending;
 use std::path::Path;
@@ -86,8 +86,6 @@ fn update_nodes(
     let known = context.controllers();
     let updated = match &present {
         Err(_) => known.without_settings(),
-        // The nodes of a static quorum keep the voters that Kafka was started with.
-        Ok(cluster) if cluster.quorum == QuorumVoters::Static => known.with_brokers(started_with, cluster),
         Ok(cluster) => {
             let voters: Vec<NodeId> = voters.iter().map(|voter| voter.node_id).collect();
             known.with_nodes(started_with, cluster, &voters).map_err(|error| error.to_string())?
