@@ -33,8 +33,6 @@ pub struct DrainPlanner {
     broker: NodeId,
     /// All that Kafka lists or the settings have.
     brokers: BTreeMap<NodeId, BrokerLoad>,
-    /// How many of them the settings have.
-    wanted: usize,
     reassignments: OngoingReassignments,
     /// The first partitions to move, with their present replicas.
     movable: Vec<ReplicaAssignment>,
@@ -83,7 +81,6 @@ impl DrainPlanner {
         Self {
             broker,
             brokers,
-            wanted: wanted.len(),
             reassignments,
             movable: Vec::new(),
             remaining: 0,
@@ -112,9 +109,9 @@ impl DrainPlanner {
             return;
         };
         let (index, count) = (partition.index, replicas.len());
-        if count > self.wanted {
-            let message =
-                || format!("{topic}-{index} has {count} replicas, and the settings have {} brokers", self.wanted);
+        let wanted = self.brokers.values().filter(|load| load.is_wanted).count();
+        if count > wanted {
+            let message = || format!("{topic}-{index} has {count} replicas, and only {wanted} brokers would remain");
             self.blocked.get_or_insert_with(message);
             self.is_broker_needed = true;
         } else if self.is_moved_by_another_agent(&replicas) || self.movable.len() == MAX_MOVES {
@@ -351,7 +348,7 @@ mod tests {
 
     #[test]
     fn partition_with_too_many_replicas_blocks_only_at_the_end() {
-        let message = "orders-0 has 3 replicas, and the settings have 2 brokers";
+        let message = "orders-0 has 3 replicas, and only 2 brokers would remain";
         let both = plan("1 2 4", &[1, 2], &[&[1, 2, 4], &[4]], None);
         assert!(both.is_broker_needed);
         assert_eq!((moved(&both), both.blocked, both.remaining), (vec![vec![2]], None, 2));

@@ -79,7 +79,8 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
         match wanted.zip(endpoint) {
             Some((wanted, endpoint)) if !wanted.contains(&own_id) => {
                 let result = mover.drain(endpoint, wanted).await;
-                let bytes = replica_bytes(endpoint).await;
+                let is_empty = result.as_ref().is_ok_and(|plan| plan.remaining == 0);
+                let bytes = if is_empty { None } else { replica_bytes(endpoint).await };
                 conditions.extend(drain.record(&context.publisher, own_id, result, bytes));
                 // Kafka logs each request that it rejects.
                 if drain.remaining != Some(0) && drain.failures == 0 {

@@ -5,6 +5,7 @@ use std::{fmt, io};
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode, header};
+use serde_json::Value as Json;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
@@ -50,6 +51,14 @@ pub enum AgentError {
     Unreadable { address: String, source: DocumentError },
 }
 
+struct AgentRequest<'a> {
+    method: Method,
+    path: &'a str,
+    body: String,
+    /// Of the response.
+    max_bytes: usize,
+}
+
 /// The response has one [`BoundedText`]. The webhook reads it from the pods of all tenants, and has little memory.
 const MAX_REMOVAL_BYTES: usize = 4096;
 
@@ -84,6 +93,16 @@ impl AgentError {
     }
 }
 
+impl<'a> AgentRequest<'a> {
+    fn get(path: &'a str) -> Self {
+        Self { method: Method::GET, path, body: String::new(), max_bytes: status_document::MAX_BYTES }
+    }
+
+    fn post(path: &'a str, body: &Json) -> Self {
+        Self { method: Method::POST, body: body.to_string(), ..Self::get(path) }
+    }
+}
+
 pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Snapshot, AgentError> {
     let mut snapshot = fetch(target, "/v1/status", status_document::parse, deadline).await?;
     for condition in &mut snapshot.conditions {
@@ -107,7 +126,7 @@ pub async fn check_safe_to_stop(
     target: &AgentTarget,
     deadline: Instant,
 ) -> Result<Result<(), BoundedText>, AgentError> {
-    fetch(target, Probe::SafeToStop.path(), status_document::parse_stop, deadline).await
+    fetch_verdict(target, AgentRequest::get(Probe::SafeToStop.path()), deadline).await
 }
 
 /// The same for the removal of the node.
@@ -115,12 +134,14 @@ pub async fn check_safe_to_remove(
     target: &AgentTarget,
     deadline: Instant,
 ) -> Result<Result<(), BoundedText>, AgentError> {
-    fetch(target, Probe::SafeToRemove.path(), status_document::parse_stop, deadline).await
+    let request = AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..AgentRequest::get(Probe::SafeToRemove.path()) };
+    fetch_verdict(target, request, deadline).await
 }
 
 /// Sends an order to the orders port of an agent, and returns its number.
 pub async fn send_order(target: &AgentTarget, order: &OrderKind, deadline: Instant) -> Result<u64, AgentError> {
-    let body = send_request(target, Method::POST, order.path(), order.body().to_string(), deadline).await?;
+    let response = send_request(target, AgentRequest::post(order.path(), &order.body()), deadline).await?;
+    let body = require_success(target, response)?;
     let accepted: Result<OrderAcceptedBody, _> = serde_json::from_slice(&body);
     accepted.map(|accepted| accepted.order).map_err(|error| not_an_agent(target, error))
 }
@@ -139,18 +160,29 @@ async fn fetch<T>(
     parse: fn(&[u8]) -> Result<T, DocumentError>,
     deadline: Instant,
 ) -> Result<T, AgentError> {
-    let body = send_request(target, Method::GET, path, String::new(), deadline).await?;
+    let body = require_success(target, send_request(target, AgentRequest::get(path), deadline).await?)?;
     parse(&body).map_err(|source| AgentError::Unreadable { address: target.to_string(), source })
 }
 
-/// Sends a request on a new connection, and returns the body of the response if the agent has not refused the request.
+async fn fetch_verdict(
+    target: &AgentTarget,
+    request: AgentRequest<'_>,
+    deadline: Instant,
+) -> Result<Result<(), BoundedText>, AgentError> {
+    let body = match send_request(target, request, deadline).await? {
+        // The regular response of a node that is not safe to stop or to remove.
+        (StatusCode::SERVICE_UNAVAILABLE, body) => body,
+        response => require_success(target, response)?,
+    };
+    status_document::parse_stop(&body).map_err(|source| AgentError::Unreadable { address: target.to_string(), source })
+}
+
+/// Sends a request on a new connection.
 async fn send_request(
     target: &AgentTarget,
-    method: Method,
-    path: &str,
-    body: String,
+    AgentRequest { method, path, body, max_bytes }: AgentRequest<'_>,
     deadline: Instant,
-) -> Result<Bytes, AgentError> {
+) -> Result<(StatusCode, Bytes), AgentError> {
     let request = Request::builder()
         .method(method)
         .uri(path)
@@ -163,20 +195,20 @@ async fn send_request(
             AgentTarget::NotRunning { reason, .. } => Err(AgentError::NotRunning(reason.clone())),
             AgentTarget::Direct(address) => {
                 let stream = connect_tcp(address, deadline).await.map_err(AgentError::Unreachable)?;
-                exchange(target, stream, request).await
+                exchange(target, stream, request, max_bytes).await
             }
             AgentTarget::Tls { address, tls } => {
                 let stream = connect_tcp(address, deadline).await.map_err(AgentError::Unreachable)?;
                 let (config, _) = tls.client.handshake();
                 let verified = TlsConnector::from(config).connect(tls.server_name.clone(), stream).await;
                 let not_verified = |source| AgentError::NotAuthenticated { address: address.clone(), source };
-                exchange(target, verified.map_err(not_verified)?, request).await
+                exchange(target, verified.map_err(not_verified)?, request, max_bytes).await
             }
             AgentTarget::PortForward { api, pod, port } => {
                 let forwarded = api.port_forward(pod, *port).await;
                 let not_forwarded = |source| AgentError::NotForwarded { address: target.to_string(), source };
                 let (stream, refusal) = forwarded.map_err(not_forwarded)?;
-                let response = exchange(target, stream, request).await;
+                let response = exchange(target, stream, request, max_bytes).await;
                 if response.is_err()
                     && let Some(what) = refusal.await.map(BoundedText::new)
                 {
@@ -187,31 +219,29 @@ async fn send_request(
         }
     };
     let timed_out = |_| AgentError::TimedOut { address: target.to_string() };
-    let (status, body) = timeout_at(deadline, response).await.map_err(timed_out)??;
-    // 503 is the regular response of a node that is not safe to stop or to remove.
-    let is_stop_check = [Probe::SafeToStop, Probe::SafeToRemove].map(Probe::path).contains(&path);
-    let is_stop_status = is_stop_check && status == StatusCode::SERVICE_UNAVAILABLE;
-    if status.is_success() || is_stop_status { Ok(body) } else { Err(refused(target, status, &body)) }
+    timeout_at(deadline, response).await.map_err(timed_out)?
 }
 
 async fn exchange(
     target: &AgentTarget,
     stream: impl ByteStream + 'static,
     request: Request<Full<Bytes>>,
+    max_bytes: usize,
 ) -> Result<(StatusCode, Bytes), AgentError> {
-    let is_short = request.uri().path() == Probe::SafeToRemove.path();
-    let max_bytes = if is_short { MAX_REMOVAL_BYTES } else { status_document::MAX_BYTES };
     let response = http_client::exchange(Box::new(stream), request, max_bytes).await;
     response.map_err(|error| not_an_agent(target, error))
 }
 
-fn refused(target: &AgentTarget, status: StatusCode, body: &[u8]) -> AgentError {
+fn require_success(target: &AgentTarget, (status, body): (StatusCode, Bytes)) -> Result<Bytes, AgentError> {
+    if status.is_success() {
+        return Ok(body);
+    }
     let status = status.as_u16();
-    let Ok(RefusalBody { reason, message }) = serde_json::from_slice(body) else {
-        return not_an_agent(target, format_args!("status {status}"));
+    let Ok(RefusalBody { reason, message }) = serde_json::from_slice(&body) else {
+        return Err(not_an_agent(target, format_args!("status {status}")));
     };
     let (reason, message) = (BoundedText::new(reason), BoundedText::new(message));
-    AgentError::Refused { address: target.to_string(), status, reason, message }
+    Err(AgentError::Refused { address: target.to_string(), status, reason, message })
 }
 
 fn not_an_agent(target: &AgentTarget, what: impl fmt::Display) -> AgentError {
