@@ -28,6 +28,8 @@ pub struct QuorumEvaluator {
     pub controller: Option<ControllerEvaluation>,
     pub broker: Option<BrokerEvaluation>,
     pub partitions: Option<BrokerPartitions>,
+    /// When the settings last listed this broker.
+    pub broker_listed_at: Option<SystemTime>,
     /// Since when `under_min_isr` and `sole_in_sync` of `partitions` have had some.
     pub under_min_isr_since: Option<SystemTime>,
     pub sole_in_sync_since: Option<SystemTime>,
@@ -50,6 +52,7 @@ impl QuorumEvaluator {
             controller: None,
             broker: None,
             partitions: None,
+            broker_listed_at: None,
             under_min_isr_since: None,
             sole_in_sync_since: None,
             disagreement: None,
@@ -57,6 +60,9 @@ impl QuorumEvaluator {
     }
 
     pub fn record_controllers(&mut self, observation: &QuorumObservation) {
+        if self.config.brokers.contains(&self.config.node_id) {
+            self.broker_listed_at = Some(observation.at);
+        }
         self.history.record(observation, &self.config);
         self.quorum = evaluate_quorum(&mut self.quorum_state, &self.history, &self.config);
         self.controller = self.controller_evaluator.evaluate(&self.history, &self.config);

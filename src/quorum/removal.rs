@@ -3,13 +3,16 @@
 //! A stop waits only while the cluster needs the node at this moment. A removal also waits until the node has no
 //! replica and no vote, because nothing would replace them.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::status::StopFinding;
 use crate::reason::Reason;
 use crate::reporting::text::pluralize;
+
+/// A move to a broker that began just before it left the settings shows in the metadata within this time.
+const MOVE_START_TIME: Duration = Duration::from_secs(5);
 
 /// Why the node must not be removed. `is_fresh` accepts the time of an observation that is recent enough.
 pub fn blockers(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Vec<StopFinding> {
@@ -25,8 +28,8 @@ fn settings(evaluator: &QuorumEvaluator) -> Option<StopFinding> {
     let is_dynamic = evaluator.quorum.iter().flat_map(|quorum| &quorum.voters).any(|one| one.directory_id.is_some());
     // The agent of a static quorum keeps the controllers that Kafka was started with.
     let is_listed = brokers.contains(node_id) || (is_dynamic && controllers.contains(node_id));
-    let message = format!("the settings in the pod list node {node_id}; a change needs up to two minutes to arrive");
-    is_listed.then(|| StopFinding::new(Reason::NodeInSettings, message))
+    let message = || format!("the settings in the pod list node {node_id}; a change needs up to two minutes to arrive");
+    is_listed.then(|| StopFinding::new(Reason::NodeInSettings, message()))
 }
 
 fn replicas(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Option<StopFinding> {
@@ -35,9 +38,15 @@ fn replicas(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) 
         let message = format!("no broker has reported recently whether broker {id} has replicas");
         return Some(StopFinding::new(Reason::IsrNotObserved, message));
     };
-    let count = partitions.count;
-    let message = || format!("broker {id} has {}", pluralize(count as usize, "replica"));
-    (count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message()))
+    if partitions.count > 0 {
+        let message = format!("broker {id} has {}", pluralize(partitions.count as usize, "replica"));
+        return Some(StopFinding::new(Reason::ReplicasNotMoved, message));
+    }
+    let is_early =
+        |listed_at| !partitions.observed_at.duration_since(listed_at).is_ok_and(|gap| gap >= MOVE_START_TIME);
+    let is_outdated = !evaluator.config.brokers.contains(&id) && evaluator.broker_listed_at.is_some_and(is_early);
+    let message = || format!("the replicas of broker {id} have not been observed since its drain began");
+    is_outdated.then(|| StopFinding::new(Reason::IsrNotObserved, message()))
 }
 
 fn vote(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Option<StopFinding> {
@@ -88,6 +97,17 @@ mod tests {
         let removed = || NodeConfig { brokers: [].into(), ..node_config(101) };
         assert_eq!(messages(removed(), &[102, 101], true, true), ["broker 101 has 1 replica"]);
         assert_eq!(messages(removed(), &[102, 103], true, true), [""; 0]);
+    }
+
+    #[test]
+    fn broker_must_be_empty_after_it_has_left_the_settings() {
+        let mut evaluator = QuorumEvaluator::new(node_config(101));
+        evaluator.record_controllers(&QuorumObservation { at: at(10), controllers: Vec::new() });
+        evaluator.config.brokers.clear();
+        for (second, want) in [(9, 1), (14, 1), (15, 0)] {
+            evaluator.record_partitions(broker_partitions(second, partition(0, &[102], &[102])));
+            assert_eq!(blockers(&evaluator, |_| true).len(), want, "{second}");
+        }
     }
 
     #[test]
