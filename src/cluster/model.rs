@@ -127,6 +127,17 @@ impl Cluster {
         nodes
     }
 
+    /// The pool with `maxReplicas`.
+    pub fn scalable_pool(&self) -> Option<&Pool> {
+        self.pools.iter().find(|pool| pool.has_optional_brokers())
+    }
+
+    /// The same cluster with so many replicas in that pool, within its limits.
+    pub fn scaled(mut self, replicas: u32) -> Self {
+        self.pools.iter_mut().for_each(|pool| *pool = pool.scaled(replicas));
+        self
+    }
+
     /// Whether a controller at `host` is the pod that a pool has for its node id, also beyond the pool's `replicas`.
     pub fn is_controller_pod(&self, node_id: NodeId, host: &str, namespace: Option<&str>) -> bool {
         let host_in = |pool: &Pool| {

@@ -1,6 +1,6 @@
 //! A pool: a StatefulSet whose pods are nodes, and the range of their node ids.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{NodeRole, PoolSettings};
@@ -15,6 +15,8 @@ pub struct Pool {
     /// The headless Service of its pods.
     pub service: String,
     replicas: u32,
+    /// From `replicas` to `maxReplicas` in the settings. The brokers above the minimum are optional.
+    pub limits: RangeInclusive<u32>,
     ordinals_start: u32,
     first_node_id: u32,
     last_node_id: u32,
@@ -84,9 +86,18 @@ impl Pool {
         if replicas > MAX_REPLICAS {
             findings.add("replicas", format!("pool {name} has {replicas} replicas; want at most {MAX_REPLICAS}"));
         }
+        let max = pool.max_replicas.unwrap_or(replicas);
+        if pool.max_replicas.is_some() && !(replicas..=MAX_REPLICAS).contains(&max) {
+            let message =
+                format!("pool {name} has maxReplicas {max}; want from replicas ({replicas}) to {MAX_REPLICAS}");
+            findings.add("maxReplicas", message);
+        }
+        if pool.max_replicas.is_some() && roles.is_some_and(ProcessRoles::is_controller) {
+            findings.add("maxReplicas", format!("pool {name} has controllers; want maxReplicas only for brokers"));
+        }
         let first = pool.node_ids.first;
         let last = pool.node_ids.last.map_or(u64::from(first) + u64::from(DEFAULT_NODE_ID_COUNT) - 1, u64::from);
-        let last_ordinal = u64::from(pool.ordinals_start) + u64::from(replicas.max(1)) - 1;
+        let last_ordinal = u64::from(pool.ordinals_start) + u64::from(max.max(1)) - 1;
         let highest = u64::from(first) + last_ordinal;
         if last > u64::from(MAX_ORDINAL) {
             findings.add("nodeIds", format!("pool {name}: node ids end at {last}; Kafka's end at {MAX_ORDINAL}"));
@@ -100,6 +111,7 @@ impl Pool {
                 roles,
                 service: pool.service.clone().unwrap_or_else(|| default_service.to_owned()),
                 replicas,
+                limits: replicas..=max,
                 ordinals_start: pool.ordinals_start,
                 first_node_id: first,
                 last_node_id: last,
@@ -135,6 +147,21 @@ impl Pool {
     /// One for each replica.
     pub fn ordinals(&self) -> Range<u32> {
         self.ordinals_start..self.ordinals_start.saturating_add(self.replicas)
+    }
+
+    pub fn has_optional_brokers(&self) -> bool {
+        self.limits.start() < self.limits.end()
+    }
+
+    /// The number of replicas whose last one is this node; `None` unless it is an optional broker of this pool.
+    pub fn replicas_up_to(&self, node_id: NodeId) -> Option<u32> {
+        let replicas = self.pod_of(node_id)?.ordinal().checked_sub(self.ordinals_start)?.checked_add(1)?;
+        Some(replicas).filter(|replicas| self.limits.contains(replicas) && replicas != self.limits.start())
+    }
+
+    /// The same pool with the nearest number of replicas that its limits allow.
+    pub fn scaled(&self, replicas: u32) -> Self {
+        Self { replicas: replicas.min(*self.limits.end()).max(*self.limits.start()), ..self.clone() }
     }
 
     pub fn node_id_range(&self) -> String {
@@ -186,6 +213,15 @@ mod tests {
         check(
             "{statefulSet: k, roles: [broker], replicas: 2147483647, nodeIds: {last: 2147483647}}",
             "replicas: pool k has 2147483647 replicas; want at most 10000",
+        );
+        check(
+            "{statefulSet: k, roles: [broker], replicas: 1, maxReplicas: 3, nodeIds: {first: 10, last: 11}}",
+            "nodeIds: pool k: ordinals 0..2 need node ids up to 12; its range is 10..11",
+        );
+        check(
+            "{statefulSet: k, roles: [broker, controller], replicas: 3, maxReplicas: 2}",
+            "maxReplicas: pool k has maxReplicas 2; want from replicas (3) to 10000; \
+             maxReplicas: pool k has controllers; want maxReplicas only for brokers",
         );
         check(
             "{statefulSet: K, roles: [broker, broker], replicas: 0}",

@@ -200,31 +200,43 @@ pub struct InitialController {
 }
 
 /// How the members of a running cluster follow the settings.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct MembershipSettings {
     /// Whether kraftlet changes the voters of a dynamic quorum when the controllers or their disks change.
     pub controllers: MembershipMode,
     /// Whether kraftlet drains and unregisters a broker that is no longer in the settings.
     pub brokers: MembershipMode,
+    /// Whether a refused scale-down of the pool with maxReplicas starts the drain, as autoscalers need it; by default
+    /// manual. With auto, every client that reaches the webhook or the agents' port can start that drain.
+    pub scale_down: MembershipMode,
     /// How fast each broker may send and receive the replicas that are moved; by default without a limit. It must be
     /// higher than the rate at which records are produced to them.
     pub throttle_bytes_per_second: Option<NonZeroU32>,
 }
 
 impl MembershipSettings {
-    pub const MANUAL: Self =
-        Self { controllers: MembershipMode::Manual, brokers: MembershipMode::Manual, throttle_bytes_per_second: None };
+    pub const MANUAL: Self = Self {
+        controllers: MembershipMode::Manual,
+        brokers: MembershipMode::Manual,
+        scale_down: MembershipMode::Manual,
+        throttle_bytes_per_second: None,
+    };
+}
+
+impl Default for MembershipSettings {
+    fn default() -> Self {
+        Self { controllers: MembershipMode::Auto, brokers: MembershipMode::Auto, ..Self::MANUAL }
+    }
 }
 
 /// Whether kraftlet or a person adds and removes members.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum MembershipMode {
     /// kraftlet.
-    #[default]
     Auto,
-    /// A person, with Kafka's tools.
+    /// A person.
     Manual,
 }
 
@@ -239,6 +251,10 @@ pub struct PoolSettings {
     pub roles: Vec<NodeRole>,
     /// The number of pods, as in the StatefulSet.
     pub replicas: u32,
+    /// For one pool of dedicated brokers: its StatefulSet may have from replicas to this many pods, without a change of
+    /// the settings.
+    #[serde(default)]
+    pub max_replicas: Option<u32>,
     /// The first ordinal, .spec.ordinals.start of the StatefulSet.
     #[serde(default)]
     pub ordinals_start: u32,

@@ -10,7 +10,7 @@ use crate::cluster::listener::Listener;
 use crate::cluster::model::{Cluster, QuorumVoters, Templates};
 use crate::cluster::pool::{MAX_REPLICAS, Pool};
 use crate::cluster::property_keys;
-use crate::cluster::settings::{Authorizer, ClusterSettings, QuorumKind};
+use crate::cluster::settings::{Authorizer, ClusterSettings, MembershipMode, QuorumKind};
 use crate::cluster::template::Template;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{ClusterId, DirectoryId};
@@ -114,8 +114,16 @@ impl SettingsValidator<'_> {
         for (index, settings) in self.settings.pools.iter().enumerate() {
             let index = index.to_string();
             let Some(pool) = self.entry("pools", &index, Pool::new(settings, service)) else { continue };
+            let is_manual = self.settings.membership.brokers == MembershipMode::Manual;
             let mut add = |key, message: String| self.add_finding(&["pools", &index, key], message);
-            replicas += settings.replicas;
+            if pool.has_optional_brokers() && is_manual {
+                add("maxReplicas", "no agent would drain these brokers; want membership.brokers: auto".to_owned());
+            }
+            // Only the agents of the pods to remove learn of a scale-down, so two pools would drain into each other.
+            if pool.has_optional_brokers() && pools.iter().any(Pool::has_optional_brokers) {
+                add("maxReplicas", "another pool has maxReplicas too; want it in one pool only".to_owned());
+            }
+            replicas += pool.limits.end();
             if replicas > MAX_REPLICAS {
                 add("replicas", format!("the pools have {replicas} replicas; want at most {MAX_REPLICAS} in total"));
                 break;

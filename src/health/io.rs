@@ -20,13 +20,14 @@ use tokio::time::{Instant, timeout};
 
 use crate::health::address::AgentListenAddresses;
 use crate::health::metrics::ProbeDurations;
-use crate::health::order::{AcceptedOrder, OrderAcceptedBody, OrderKind, OrderState, OrderStatus};
+use crate::health::order::{AcceptedOrder, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, ScaleDownBody};
 use crate::health::prestop::PrestopWait;
 use crate::health::probe::Probe;
 use crate::health::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::health::snapshot::Snapshot;
 use crate::health::watchdog::Watchdog;
 use crate::health::{metrics, page, prestop, probe, routes, status_document};
+use crate::membership::pool_size::ScaleDownRequest;
 use crate::network::http_server::io as http_server;
 use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response};
 use crate::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
@@ -49,6 +50,10 @@ pub struct AgentServerContext {
     /// The queue of orders. If it is full, an order is refused.
     pub orders: mpsc::Sender<AcceptedOrder>,
     pub watchdog: Watchdog,
+    /// The last request to scale the pool with `maxReplicas` down.
+    pub scale_down: watch::Sender<Option<ScaleDownRequest>>,
+    /// Whether the read port accepts it too.
+    pub is_scale_down_automatic: watch::Receiver<bool>,
     pub prestop_calls: Arc<Notify>,
     pub max_prestop_wait: Duration,
 }
@@ -108,6 +113,7 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::LogLevel) => accept_order(&server, OrderKind::parse_log_level(&body)),
         Ok(HttpRoute::UpgradeFeatures(upgrade)) => accept_order(&server, Ok(OrderKind::UpgradeFeatures(upgrade))),
         Ok(HttpRoute::Rebalance(step)) => accept_order(&server, Ok(OrderKind::Rebalance(step))),
+        Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, &body),
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
         Ok(HttpRoute::Status) => json_response(StatusCode::OK, &**snapshots.borrow()),
         Ok(HttpRoute::Metrics) => {
@@ -153,6 +159,19 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     };
     server.probe_durations.get_or_create(&[("path", probe.path())]).observe(began.elapsed().as_secs_f64());
     answer
+}
+
+fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) -> HttpResponse {
+    if port == AgentPort::Read && !*server.context.is_scale_down_automatic.borrow() {
+        let message = "the settings in this pod do not have membership.scaleDown: auto";
+        return refusal_response(StatusCode::FORBIDDEN, Reason::ScaleDownNotAutomatic, message);
+    }
+    let Ok(ScaleDownBody { replicas }) = serde_json::from_slice(body) else {
+        let message = r#"the request cannot be read; want {"replicas": <number>}"#;
+        return refusal_response(StatusCode::BAD_REQUEST, Reason::OrderInvalid, message);
+    };
+    server.context.scale_down.send_replace(Some(ScaleDownRequest { replicas, at: Instant::now().into_std() }));
+    probe_response(server, Probe::SafeToRemove, false)
 }
 
 /// Announces the shutdown of this node, and responds when it is safe to stop, or after the longest wait. The kubelet

@@ -90,6 +90,13 @@ struct OrderBody {
     certificate: Option<String>,
 }
 
+/// The body of a request to [`SCALE_DOWN_PATH`]. It is no order, because other pods may be allowed to send it.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ScaleDownBody {
+    pub replicas: u32,
+}
+
 #[derive(Serialize, Deserialize)]
 pub struct OrderAcceptedBody {
     pub order: u64,
@@ -153,6 +160,7 @@ pub const DYNAMIC_QUORUM_PATH: &str = "/v1/dynamic-quorum";
 pub const CHECK_REBALANCE_PATH: &str = "/v1/check-rebalance";
 pub const REBALANCE_PATH: &str = "/v1/rebalance";
 pub const ELECT_LEADERS_PATH: &str = "/v1/elect-leaders";
+pub const SCALE_DOWN_PATH: &str = "/v1/scale-down";
 pub const LOG_LEVEL_PATH: &str = "/v1/log-level";
 
 fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {

@@ -17,7 +17,7 @@ use hyper::{HeaderMap, Method, StatusCode, header};
 
 use crate::health::order::{
     CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH, FINALIZE_FEATURES_PATH,
-    FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, REBALANCE_PATH, RENEW_PATH, RebalanceStep,
+    FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, REBALANCE_PATH, RENEW_PATH, RebalanceStep, SCALE_DOWN_PATH,
     UNBLOCK_FEATURES_PATH,
 };
 use crate::health::probe::Probe;
@@ -25,7 +25,7 @@ use crate::reason::Reason;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgentPort {
-    /// Read-only, for all clients.
+    /// For all clients. Read-only, except for `membership.scaleDown: auto`.
     Read,
     /// On loopback: for clients in the same pod, or through a port-forward.
     Orders,
@@ -45,6 +45,8 @@ pub enum HttpRoute {
     LogLevel,
     UpgradeFeatures(FeatureUpgrade),
     Rebalance(RebalanceStep),
+    /// Starts or continues the drain of an optional broker, and responds as `/v1/safe-to-remove`.
+    ScaleDown,
 }
 
 /// The names that are allowed in the `Host` header of a request, besides IP addresses and localhost.
@@ -63,7 +65,7 @@ pub struct HostNames {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RouteRefusal {
     #[error(
-        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/check-rebalance, /v1/rebalance, /v1/elect-leaders, /v1/log-level and /v1/orders/<number>"
+        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/check-rebalance, /v1/rebalance, /v1/elect-leaders, /v1/log-level and /v1/orders/<number>, and both /v1/scale-down"
     )]
     NotFound,
     #[error("the method is not allowed for this path; want {0}")]
@@ -134,7 +136,10 @@ pub fn route(
         return Err(RouteRefusal::UnknownHost);
     }
     let (want, route) = match (port, path) {
-        (AgentPort::Orders, _) if may_be_from_browser(headers) => return Err(RouteRefusal::FromBrowser),
+        (AgentPort::Orders, _) | (_, SCALE_DOWN_PATH) if may_be_from_browser(headers) => {
+            return Err(RouteRefusal::FromBrowser);
+        }
+        (_, SCALE_DOWN_PATH) => ("POST", HttpRoute::ScaleDown),
         (AgentPort::Orders, PRESTOP_PATH) => ("POST", HttpRoute::Prestop),
         (AgentPort::Orders, RENEW_PATH) => ("POST", HttpRoute::Renew),
         (AgentPort::Orders, FORGET_OLD_TRUST_PATH) => ("POST", HttpRoute::ForgetOldTrust),

@@ -190,7 +190,7 @@ pub fn plan_template(set: &Value, namespace: Option<&str>, cluster: &Cluster, co
     plan.warnings.extend(assumed_container_warning(template));
     let pool = plan::pool(name, cluster)?;
     let replicas = spec.get("replicas").and_then(Value::as_u64).unwrap_or(1);
-    let wanted = u64::try_from(pool.pods().count()).unwrap_or(u64::MAX);
+    let wanted = pool.scaled(u32::try_from(replicas).unwrap_or(u32::MAX)).ordinals().len() as u64;
     if replicas != wanted {
         let differs = format!("StatefulSet {name} has {replicas} replicas; its pool in the settings has {wanted}");
         // In a dynamic quorum the settings shrink first: the surplus pods run until they are no voters.

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::pool::Pool;
+use crate::cluster::settings::MembershipMode;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation_lists, lists, object_name};
@@ -23,6 +24,7 @@ pub struct ScaleDown {
     after: u32,
     /// Whether the changed object accepts [`Reason::NodeNotDrained`].
     accepts_undrained: bool,
+    is_dry_run: bool,
 }
 
 /// A pod that a [`ScaleDown`] deletes.
@@ -31,6 +33,8 @@ pub struct RemovedPod {
     pub name: String,
     /// `host:port` of its agent. The host depends on the search domains of the resolver.
     pub agent: String,
+    /// The new number of replicas, if the webhook starts the drain of the pod.
+    pub scale_down_to: Option<u32>,
 }
 
 /// The fields of a StatefulSet that its subresource `scale` does not have. The webhook reads the StatefulSets of all
@@ -123,6 +127,7 @@ impl ScaleDown {
             before,
             after,
             accepts_undrained: accepts(Reason::NodeNotDrained),
+            is_dry_run: request.dry_run,
         })
     }
 
@@ -135,9 +140,8 @@ impl ScaleDown {
             return Ok(());
         }
         let message = format!(
-            "StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. To remove nodes, \
-             lower replicas in the settings first, and wait until they are drained (docs/scaling.md). To stop them \
-             only for a while: {}",
+            "StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. To remove nodes: \
+             kubectl kraftlet scale {name} --replicas {after} (docs/scaling.md). To stop them only for a while: {}",
             self.accept_command(BELOW_SETTINGS)
         );
         Err(InjectionRefusal::new(BELOW_SETTINGS, message))
@@ -159,10 +163,23 @@ impl ScaleDown {
         }
         let (stateful_set, first) = (self.stateful_set.clone(), set.first_ordinal);
         let domain = format!("{}.{namespace}.svc:{}", set.service, cluster.agent.port);
+        let is_automatic = self.has_optional_brokers(cluster) && cluster.membership.scale_down == MembershipMode::Auto;
+        let scale_down_to = Some(self.after).filter(|_| is_automatic && !self.is_dry_run);
         Ok((self.after..end).map(move |index| {
             let name = format!("{stateful_set}-{}", first.saturating_add(index));
-            RemovedPod { agent: format!("{name}.{domain}"), name }
+            RemovedPod { agent: format!("{name}.{domain}"), name, scale_down_to }
         }))
+    }
+
+    /// A sentence about how the drain of optional brokers begins; empty for other pools, where the settings start it.
+    pub fn drain_advice(&self, cluster: &Cluster) -> String {
+        let Self { stateful_set: name, after, .. } = self;
+        let command = format!("kubectl kraftlet scale {name} --replicas {after}");
+        match cluster.membership.scale_down {
+            _ if !self.has_optional_brokers(cluster) => String::new(),
+            MembershipMode::Auto => format!(". The drain runs while this request is repeated, as by {command}"),
+            MembershipMode::Manual => format!(". To drain the pods and remove them: {command}"),
+        }
     }
 
     /// The refusal if a pod is not known to be drained.
@@ -170,6 +187,10 @@ impl ScaleDown {
         let (name, command) = (&self.stateful_set, self.accept_command(Reason::NodeNotDrained));
         let message = format!("StatefulSet {name} cannot be scaled down yet: {cause}. To do it anyway: {command}");
         InjectionRefusal::new(Reason::NodeNotDrained, message)
+    }
+
+    fn has_optional_brokers(&self, cluster: &Cluster) -> bool {
+        cluster.scalable_pool().is_some_and(|pool| pool.stateful_set == self.stateful_set)
     }
 
     fn accept_command(&self, reason: Reason) -> String {
@@ -196,6 +217,15 @@ mod tests {
     use super::*;
     use crate::cluster::parse;
 
+    fn cluster(roles: &str, more: &str) -> Cluster {
+        let settings = format!(
+            "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
+             kafkaVersion: 4.4.0\npools:\n- {{statefulSet: broker, roles: {roles}, replicas: 3}}\n\
+             - {{statefulSet: other, roles: [controller], replicas: 1, nodeIds: {{first: 1000}}}}\n{more}"
+        );
+        parse::parse("cluster.yaml", settings.as_bytes()).unwrap()
+    }
+
     /// The agents to query if a StatefulSet with ordinals from 10 on is scaled from 5 replicas to 3.
     fn agents(roles: &str, stored_accept: &str, new_accept: &str) -> Result<Vec<String>, Reason> {
         let set = |replicas: u32, accept: &str| {
@@ -214,13 +244,30 @@ mod tests {
         let change = ScaleDown::of(&serde_json::from_value(request).unwrap());
         let managed = ScaledStatefulSet::deserialize(&stored).unwrap().into_managed();
         let Some((change, managed)) = change.zip(managed) else { return Ok(Vec::new()) };
-        let settings = format!(
-            "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
-             kafkaVersion: 4.4.0\npools:\n- {{statefulSet: broker, roles: [{roles}], replicas: 3}}\n\
-             - {{statefulSet: other, roles: [controller], replicas: 1, nodeIds: {{first: 1000}}}}\n"
-        );
-        let pods = change.removed_pods(&managed, &parse::parse("cluster.yaml", settings.as_bytes()).unwrap(), "prod");
+        let pods = change.removed_pods(&managed, &cluster(&format!("[{roles}]"), ""), "prod");
         Ok(pods.map_err(|refusal| refusal.reason())?.map(|pod| pod.agent).collect())
+    }
+
+    #[test]
+    fn drain_is_started_only_if_the_settings_allow_it() {
+        let set = ManagedStatefulSet {
+            config_map: String::new(),
+            service: String::new(),
+            first_ordinal: 0,
+            accepts_undrained: false,
+        };
+        for (limit, mode, is_dry_run, want) in [
+            (", maxReplicas: 5", "auto", false, Some(3)),
+            (", maxReplicas: 5", "auto", true, None),
+            (", maxReplicas: 5", "manual", false, None),
+            ("", "auto", false, None),
+        ] {
+            let cluster = cluster(&format!("[broker]{limit}"), &format!("membership: {{scaleDown: {mode}}}"));
+            let stateful_set = "broker".to_owned();
+            let change = ScaleDown { stateful_set, before: 5, after: 3, accepts_undrained: false, is_dry_run };
+            let pods = change.removed_pods(&set, &cluster, "prod").unwrap();
+            assert_eq!(Vec::from_iter(pods.map(|pod| pod.scale_down_to)), [want; 2], "{limit} {mode} {is_dry_run}");
+        }
     }
 
     #[test]

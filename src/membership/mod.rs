@@ -3,6 +3,7 @@
 
 pub mod voter_change;
 pub mod removed_controllers;
+pub mod pool_size;
 pub mod disk_space;
 pub mod portion;
 pub mod broker_removal;

@@ -14,7 +14,7 @@ use crate::yaml_tree;
 pub struct ScalePlan {
     /// With the new number of replicas.
     pub pool: Pool,
-    /// The text with only this number changed; `None` if it has the number already.
+    /// The text with only this number changed; `None` if it allows the number already.
     pub settings: Option<String>,
 }
 
@@ -34,8 +34,8 @@ pub fn plan(
         let message = format!("the settings have pools for {}; want one of these StatefulSets", cluster.pool_names());
         return Err(ScaleRefusal(Reason::StatefulSetUnknown, message));
     };
-    if pool.ordinals().len() == replicas as usize {
-        return Ok(ScalePlan { pool: pool.clone(), settings: None });
+    if pool.limits.contains(&replicas) {
+        return Ok(ScalePlan { pool: pool.scaled(replicas), settings: None });
     }
     check_agents_can_follow(cluster, pool, replicas)?;
     let invalid = |message: String| ScaleRefusal(Reason::SettingsInvalid, message);
@@ -76,7 +76,7 @@ fn with_replicas(text: &str, pool: usize, replicas: u32) -> Option<String> {
 pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
     let mut blockers = snapshot.stop.iter().flat_map(|stop| &stop.removal_blockers);
     if snapshot.node.roles.is_broker() && !blockers.any(|one| one.reason == Reason::NodeInSettings) {
-        return Err("the new settings have not arrived in the pod yet".to_owned());
+        return Err("its broker is still being drained; a change needs up to two minutes to arrive".to_owned());
     }
     match &snapshot.controller {
         _ if !snapshot.node.roles.is_controller() => Ok(()),
@@ -106,6 +106,9 @@ mod tests {
         for (more, name, replicas, want) in [
             ("", Some("broker"), 12, Ok(Some((3, 12)))),
             ("", Some("broker"), 3, Ok(None)),
+            ("  maxReplicas: 5", Some("broker"), 5, Ok(None)),
+            ("  maxReplicas: 5", Some("broker"), 2, Ok(Some((3, 2)))),
+            ("  maxReplicas: 5", Some("broker"), 6, Err(Reason::SettingsInvalid)),
             (DYNAMIC, Some("controller"), 5, Ok(Some((5, 3)))),
             ("", Some("controller"), 3, Ok(None)),
             ("", Some("controller"), 4, Err(Reason::PoolNotScalable)),

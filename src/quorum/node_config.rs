@@ -26,6 +26,8 @@ pub struct NodeConfig {
     pub brokers: BTreeSet<NodeId>,
     /// Whether the agent moves the replicas of this broker to the others, because the settings no longer list it.
     pub is_draining: bool,
+    /// Whether this broker is above the `replicas` of its pool, and within its `maxReplicas`.
+    pub is_optional: bool,
     /// `controller.quorum.fetch.timeout.ms`.
     pub fetch_timeout: Duration,
     /// `metadata.max.idle.interval.ms`; `None` for 0: an idle leader then writes no no-op records.

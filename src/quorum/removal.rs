@@ -24,11 +24,14 @@ pub fn blockers(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bo
 
 /// An empty node may get a replica or a vote at any time while the settings in its pod list it.
 fn settings(evaluator: &QuorumEvaluator) -> Option<StopFinding> {
-    let NodeConfig { node_id, brokers, controllers, .. } = &evaluator.config;
+    let NodeConfig { node_id, brokers, controllers, is_optional, .. } = &evaluator.config;
     let is_dynamic = evaluator.quorum.iter().flat_map(|quorum| &quorum.voters).any(|one| one.directory_id.is_some());
     // The agent of a static quorum keeps the controllers that Kafka was started with.
     let is_listed = brokers.contains(node_id) || (is_dynamic && controllers.contains(node_id));
-    let message = || format!("the settings in the pod list node {node_id}; a change needs up to two minutes to arrive");
+    let message = || match is_optional {
+        true => format!("the drain of broker {node_id} has not begun"),
+        false => format!("the settings in the pod list node {node_id}; a change needs up to two minutes to arrive"),
+    };
     is_listed.then(|| StopFinding::new(Reason::NodeInSettings, message()))
 }
 

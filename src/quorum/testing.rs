@@ -38,6 +38,7 @@ pub(crate) fn node_config(id: i32) -> NodeConfig {
         controllers: [1, 2, 3].map(node).into(),
         brokers: [101, 102, 103].map(node).into(),
         is_draining: false,
+        is_optional: false,
         fetch_timeout: FETCH_TIMEOUT,
         no_op_interval: Some(NO_OP_INTERVAL),
         session_timeout: SESSION_TIMEOUT,

@@ -1,4 +1,5 @@
-//! The loop that removes a broker from the cluster when the settings no longer list it, and rebalances one on order.
+//! The loop that removes a broker from the cluster when the settings no longer list it, and rebalances one on order or
+//! if it is optional.
 //!
 //! The agent beside that broker moves its replicas to the others, so there is one actor for each broker. After the stop
 //! of the broker, the agent of the first broker in the settings removes its registration, which would block an upgrade.
@@ -12,16 +13,18 @@ use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
 use crate::error_chain::error_chain;
-use crate::health::order::OrderState;
+use crate::health::order::{OrderState, RebalanceStep};
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::node_id::NodeId;
 use crate::membership::broker_removal::{DrainPlan, StoppedBrokers};
 use crate::membership::drain_progress::DrainProgress;
+use crate::quorum::status::BrokerStatus;
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
 use crate::sidecar::cluster_queries::read_topics;
 use crate::sidecar::context::SidecarContext;
+use crate::sidecar::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
 use crate::sidecar::orders::RebalanceOrder;
 use crate::sidecar::removed_nodes::has_stopped;
 use crate::sidecar::replica_mover::{ReplicaMover, connect, replica_bytes};
@@ -34,12 +37,6 @@ const DRAIN_INTERVAL: Duration = Duration::from_secs(3);
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// An election or the restart of another broker ends within this number of idle intervals.
-const MAX_FAILURES: u32 = 5;
-
-/// Draining is expected to end within this time.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The removal of this node's broker.
 #[derive(Default)]
@@ -64,6 +61,7 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
     let own_id = context.channels.node_id;
     let mut mover = ReplicaMover::new(Rc::clone(&context));
     let (mut drain, mut stopped) = (BrokerDrain::default(), StoppedBrokers::default());
+    let mut automatic = AutomaticRebalance::default();
     loop {
         heartbeat.record(Instant::now());
         mover.endpoints.refresh(&context);
@@ -78,6 +76,7 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
         }
         match wanted.zip(endpoint) {
             Some((wanted, endpoint)) if !wanted.contains(&own_id) => {
+                automatic = AutomaticRebalance::default();
                 let result = mover.drain(endpoint, wanted).await;
                 let is_empty = result.as_ref().is_ok_and(|plan| plan.remaining == 0);
                 let bytes = if is_empty { None } else { replica_bytes(endpoint).await };
@@ -93,6 +92,19 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
                 // A failure of the broker itself is a condition of the quorum loop.
                 conditions.extend(result.ok().flatten());
             }
+            Some((_, endpoint)) if controllers.node_config.is_optional && may_take_replicas(&context) => {
+                drain = BrokerDrain::default();
+                let was_moving = automatic.is_moving();
+                conditions
+                    .extend(automatic.record(&context.publisher, mover.rebalance(endpoint, RebalanceStep::Move).await));
+                if automatic.is_moving() {
+                    interval = DRAIN_INTERVAL;
+                }
+                if was_moving {
+                    // After a failure, Kafka elects them itself.
+                    mover.rebalance(endpoint, RebalanceStep::ElectLeaders).await;
+                }
+            }
             _ => drain = BrokerDrain::default(),
         }
         context.publisher.set_conditions("brokers", conditions);
@@ -104,6 +116,13 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
             rebalance(&mut mover, endpoint, order).await;
         }
     }
+}
+
+/// Whether the broker serves, and is not about to stop.
+fn may_take_replicas(context: &SidecarContext) -> bool {
+    let snapshot = context.publisher.latest();
+    snapshot.broker.as_ref().is_some_and(|broker| broker.status == BrokerStatus::Unfenced)
+        && snapshot.stop.as_ref().is_some_and(|stop| stop.announced_at.is_none())
 }
 
 async fn rebalance(
@@ -147,9 +166,9 @@ impl BrokerDrain {
         }
         let left = self.remaining.map(|replicas| self.progress.describe(replicas, bytes, Instant::now()));
         let left = left.as_deref().unwrap_or("its replicas are left to move");
-        let message = format!("broker {broker} is not in the settings; {left}");
+        let message = format!("broker {broker} is being removed; {left}");
         let Some(failure) = failure.filter(|_| self.failures >= MAX_FAILURES) else {
-            return Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + DAY));
+            return Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + MOVE_TIME));
         };
         let message = format!("{message}: {failure}");
         if self.failures == MAX_FAILURES {
@@ -218,7 +237,7 @@ mod tests {
             let found = found.as_ref().map(|one| (one.reason.as_str(), one.message.as_str()));
             assert_eq!(found, want, "{remaining}");
         };
-        let left = "broker 4 is not in the settings; 7 replicas left to move";
+        let left = "broker 4 is being removed; 7 replicas left to move";
         for _ in 1..MAX_FAILURES {
             check(7, Some("too many"), Some(("BrokerDraining", left)));
         }
@@ -239,7 +258,7 @@ mod tests {
         let mut drain = BrokerDrain { failures: MAX_FAILURES - 1, ..BrokerDrain::default() };
         let error = ConnectionError::Dial(DialError::ConnectTimedOut { address: "kafka-4:9091".to_owned() });
         let found = drain.record(&publisher, node(4), Err(error), None).unwrap();
-        let message = "broker 4 is not in the settings; its replicas are left to move: ";
+        let message = "broker 4 is being removed; its replicas are left to move: ";
         assert_eq!(found.reason.as_str(), "BrokerDrainBlocked");
         assert!(found.message.as_str().starts_with(message), "{}", found.message.as_str());
     }

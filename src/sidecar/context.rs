@@ -15,7 +15,9 @@ use crate::cluster::io as cluster_io;
 use crate::cluster::settings::{ClientAuth, ReloadSetting};
 use crate::health::watchdog::Watchdog;
 use crate::kafka::endpoint::{Endpoint, EndpointTls};
+use crate::kafka::node_id::NodeId;
 use crate::kafka::version::KafkaVersion;
+use crate::membership::pool_size::ScaleDownRequest;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::handshake::TlsClient;
 use crate::pki::hostname::Host;
@@ -61,6 +63,12 @@ pub struct NodeState {
     /// The TLS configuration of the read port, from the quorum loop for the HTTP server. It presents the controller
     /// listener's certificate, which every node has.
     pub peer_tls: watch::Sender<Option<Arc<ServerConfig>>>,
+    /// The observers that fetch from the leader, from the quorum loop for the settings loop.
+    pub running_observers: watch::Sender<Vec<NodeId>>,
+    /// From the HTTP server for the settings loop.
+    pub scale_down: watch::Sender<Option<ScaleDownRequest>>,
+    /// Whether the read port accepts that request too, from the settings loop for the HTTP server.
+    pub is_scale_down_automatic: watch::Sender<bool>,
     /// Each loop has its own heartbeat in it.
     pub watchdog: Watchdog,
 }
@@ -82,6 +90,9 @@ impl NodeState {
             verifications: watch::Sender::default(),
             own_listener: watch::Sender::default(),
             peer_tls: watch::Sender::default(),
+            running_observers: watch::Sender::default(),
+            scale_down: watch::Sender::default(),
+            is_scale_down_automatic: watch::Sender::default(),
             watchdog: Watchdog::default(),
         }
     }

@@ -62,7 +62,8 @@ impl QuorumClientConfig {
         controllers.nodes = vec![inputs.node.clone()];
         controllers.node_config.controllers.clear();
         controllers.node_config.formed = inputs.cluster.formed;
-        Ok(controllers.with_nodes(inputs, &inputs.cluster, &[])?)
+        let replicas = inputs.node.pool.replicas_up_to(inputs.node.node_id).unwrap_or(0);
+        Ok(controllers.with_nodes(inputs, &inputs.cluster.clone().scaled(replicas), &[])?)
     }
 
     /// The same with the nodes of the `present` settings. The addresses follow from the settings that Kafka was started
@@ -84,6 +85,8 @@ impl QuorumClientConfig {
             updated.node_config.controllers = with_role(&nodes, ProcessRoles::is_controller);
         }
         let own_id = self.node_config.node_id;
+        updated.node_config.is_optional =
+            present.scalable_pool().and_then(|pool| pool.replicas_up_to(own_id)).is_some();
         let is_kept = |id| id == own_id || voters.contains(&id) || updated.node_config.controllers.contains(&id);
         for node in self.nodes.iter().filter(|node| is_kept(node.node_id)) {
             match nodes.iter_mut().find(|one| one.node_id == node.node_id) {
@@ -183,6 +186,10 @@ impl QuorumClientConfig {
         Some(&self.node_config.brokers).filter(|brokers| is_managed && !brokers.is_empty())
     }
 
+    pub fn is_scale_down_automatic(&self) -> bool {
+        self.membership.scale_down == MembershipMode::Auto
+    }
+
     /// In bytes per second.
     pub fn throttle_rate(&self) -> Option<u32> {
         self.membership.throttle_bytes_per_second.map(u32::from)
@@ -237,6 +244,7 @@ fn parse_node_config(properties: &NodeProperties, channels: &NodeChannels, contr
         controllers: controllers.iter().filter_map(|one| one.node_id).collect(),
         brokers: BTreeSet::new(),
         is_draining: false,
+        is_optional: false,
         fetch_timeout: milliseconds("controller.quorum.fetch.timeout.ms", node_config::FETCH_TIMEOUT),
         no_op_interval: Some(no_op_interval).filter(|interval| !interval.is_zero()),
         session_timeout: milliseconds("broker.session.timeout.ms", node_config::SESSION_TIMEOUT),

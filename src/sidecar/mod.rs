@@ -26,6 +26,7 @@ pub mod quorum_loop;
 pub mod replication_throttle;
 pub mod cordon;
 pub mod replica_mover;
+pub mod optional_broker;
 pub mod broker_loop;
 pub mod log_dir_observer;
 pub mod startup_loop;
@@ -134,6 +135,8 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         host_names,
         orders,
         watchdog: context.state.watchdog.clone(),
+        scale_down: context.state.scale_down.clone(),
+        is_scale_down_automatic: context.state.is_scale_down_automatic.subscribe(),
         prestop_calls: Arc::clone(&prestop_calls),
         max_prestop_wait: context.shutdown_timeouts.max_wait,
     };

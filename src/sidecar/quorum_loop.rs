@@ -15,6 +15,7 @@ use crate::cluster::io as cluster_io;
 use crate::kafka::meta_properties::MetaProperties;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
+use crate::membership::removed_controllers;
 use crate::quorum::conditions::conditions;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::io::{BrokerPoller, ControllerEndpoint, QuorumPoller};
@@ -163,6 +164,7 @@ impl QuorumLoop {
             self.controller_observer = QuorumPoller::default();
             self.controllers = controllers;
         }
+        self.evaluator.config.is_optional = self.controllers.node_config.is_optional;
         self.evaluator.config.is_draining = self.controllers.is_draining();
         let is_incomplete = self.endpoints.controllers.is_empty() || self.evaluator.history.leaderless_since.is_some();
         if is_incomplete || self.round.is_multiple_of(REFRESH_ROUNDS) {
@@ -187,6 +189,9 @@ impl QuorumLoop {
             context.state.own_listener.send_replace(Some(own_listener));
         }
         self.evaluator.record_controllers(&observation);
+        if let Some(info) = observation.controllers.iter().find_map(|one| one.response.leader_info()) {
+            context.state.running_observers.send_replace(removed_controllers::fetching(info).collect());
+        }
         let leader = own_index.and_then(|index| {
             let info = observation.controllers.get(index)?.response.leader_info()?;
             // At an outdated address of this pod, another node may respond, which has its own agent.

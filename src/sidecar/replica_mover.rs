@@ -127,7 +127,8 @@ impl ReplicaMover {
             Err(message) => return blocked(state_if_full, message),
         };
         let names: Vec<String> = moves.iter().take(3).map(|one| format!("{}-{}", one.topic, one.partition)).collect();
-        if step == RebalanceStep::Move {
+        // Its drain may have begun during the requests above.
+        if step == RebalanceStep::Move && !self.context.controllers().is_draining() {
             self.start_moves(&mut connection, &mut moves, remaining > 0).await?;
         }
         connection.close().await;

@@ -19,6 +19,7 @@ use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::property_line::differences;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::properties;
+use crate::membership::pool_size::PoolSize;
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::status::QuorumVoter;
@@ -40,15 +41,23 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The keys that a restart would change; `None` if the files that Kafka was started with cannot be read.
 type ChangedKeys = Option<Vec<BoundedText>>;
 
+/// The present settings, and the comparison for this pod. An error is the reason why they are refused.
+type SettingsComparison = (Result<Cluster, String>, Result<ChangedKeys, String>);
+
 /// Never returns. In attach mode there are no settings to compare.
 pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let Some(inputs) = &context.inputs else { return pending().await };
     let heartbeat = context.state.watchdog.watch_loop("settings", HEARTBEAT_TIMEOUT, Instant::now());
-    let mut comparison_task = BackgroundTask::default();
-    let mut published = None;
+    let mut comparison_task = BackgroundTask::<SettingsComparison>::default();
+    let (mut published, mut repeated, mut pool_size) = (None, None, PoolSize::default());
     loop {
         heartbeat.record(Instant::now());
-        if let Some((present, comparison)) = comparison_task.take_result().await {
+        if let Some((present, comparison)) = comparison_task.take_result().await.or(repeated.take()) {
+            // The nodes of such a pool change without the settings.
+            if present.as_ref().is_ok_and(|cluster| cluster.scalable_pool().is_some()) {
+                repeated = Some((present.clone(), comparison.clone()));
+            }
+            let present = present.map(|cluster| with_present_size(&context, cluster, &mut pool_size));
             let comparison = update_nodes(&context, inputs, present).and(comparison);
             if published.as_ref() != Some(&comparison) {
                 publish(&context, comparison.clone());
@@ -63,11 +72,19 @@ pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     }
 }
 
-/// The present settings, and the comparison for this pod. An error is the reason why they are refused.
-fn compare(args: &InputArgs, run_folder: &Path) -> (Result<Cluster, String>, Result<ChangedKeys, String>) {
+fn compare(args: &InputArgs, run_folder: &Path) -> SettingsComparison {
     let present = inputs::read_cluster(&args.settings).map_err(|failure| failure.message());
     let of_pod = present.clone().and_then(|cluster| inputs::read_for_pod(cluster, args).map_err(|one| one.message()));
     (present, of_pod.map(|inputs| changed_keys(&inputs, run_folder)))
+}
+
+/// The cluster with the optional brokers that are members now.
+fn with_present_size(context: &SidecarContext, cluster: Cluster, size: &mut PoolSize) -> Cluster {
+    let (Some(pool), state) = (cluster.scalable_pool(), &context.state) else { return cluster };
+    let observers = state.running_observers.borrow();
+    let running = observers.iter().copied().chain([context.channels.node_id]);
+    let replicas = size.update(pool, running, *state.scale_down.borrow(), Instant::now());
+    cluster.scaled(replicas)
 }
 
 /// Passes the nodes in the settings to the other loops. Returns why the settings are refused.
@@ -91,6 +108,7 @@ fn update_nodes(
             known.with_nodes(started_with, cluster, &voters).map_err(|error| error.to_string())?
         }
     };
+    context.state.is_scale_down_automatic.send_replace(updated.is_scale_down_automatic());
     if updated != *known {
         context.state.controllers.send_replace(Rc::new(updated));
     }

@@ -221,9 +221,10 @@ impl Webhook {
             Ok(Some((set, cluster))) => {
                 change.check_settings(&cluster)?;
                 let pods = change.removed_pods(&set, &cluster, namespace)?;
+                let advice = change.drain_advice(&cluster);
                 drop(cluster);
                 let checked = self.removal_checks.check(namespace, pods, REMOVAL_TIMEOUT).await;
-                checked.map_err(|cause| change.undrained_refusal(&cause))?;
+                checked.map_err(|cause| change.undrained_refusal(&(cause + &advice)))?;
             }
             Ok(None) => {}
             Err(refusal) => plan.warnings.push(format!("kraftlet has not checked the replicas: {refusal}")),

@@ -103,6 +103,8 @@ pub(crate) fn serving(
         host_names: HostNames::default(),
         orders,
         watchdog,
+        scale_down: watch::Sender::default(),
+        is_scale_down_automatic: watch::channel(false).1,
         prestop_calls: Arc::default(),
         max_prestop_wait: LONG_TIMEOUT,
     }

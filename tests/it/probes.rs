@@ -204,6 +204,31 @@ fn prestop_hook_has_a_timeout_and_names_what_is_open() {
 }
 
 #[test]
+fn other_pods_start_a_drain_only_if_that_is_automatic() {
+    let (_publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
+    let (orders, _taken) = mpsc::channel(1);
+    let (automatic, is_scale_down_automatic) = watch::channel(false);
+    let serving = AgentServerContext { is_scale_down_automatic, ..serving(snapshots, orders) };
+    let requests = serving.scale_down.clone();
+    run(with_agent(serving, async |read, orders| {
+        let body = r#"{"replicas": 3}"#;
+        for (address, is_automatic, header, body, want) in [
+            (read, false, ORDER_HEADER, body, "ScaleDownNotAutomatic"),
+            (read, true, "", body, "BrowserRequestRejected"),
+            (read, true, ORDER_HEADER, r#"{"replicas": -1}"#, "OrderInvalid"),
+            (read, true, ORDER_HEADER, body, "safe to remove"),
+            (orders, false, ORDER_HEADER, body, "safe to remove"),
+        ] {
+            automatic.send_replace(is_automatic);
+            let answer = send(address, request("POST", "/v1/scale-down", header, body)).await;
+            assert!(answer.contains(want), "want {want} in {answer}");
+            let requested = requests.send_replace(None).map(|request| request.replicas);
+            assert_eq!(requested, (want == "safe to remove").then_some(3), "{want}");
+        }
+    }));
+}
+
+#[test]
 fn agent_presents_its_leaf_to_peers() {
     let (ours, other) = (TestCa::new(), TestCa::new());
     let (_publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));

@@ -33,7 +33,8 @@ metadata:
 webhooks:
 - name: statefulsets.kraftlet.dev
   admissionReviewVersions: [v1]
-  sideEffects: None
+  # With membership.scaleDown: auto, a refused scale-down starts a drain.
+  sideEffects: NoneOnDryRun
   failurePolicy: Fail
   timeoutSeconds: 10
   clientConfig:
@@ -57,7 +58,7 @@ webhooks:
 # are admitted while it is unavailable.
 - name: scale.kraftlet.dev
   admissionReviewVersions: [v1]
-  sideEffects: None
+  sideEffects: NoneOnDryRun
   failurePolicy: Ignore
   timeoutSeconds: 5
   clientConfig:

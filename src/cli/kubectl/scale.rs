@@ -34,7 +34,7 @@ use crate::reason::Reason;
   kubectl kraftlet scale --namespace prod events-broker --replicas 3 --dry-run
 
 The command changes replicas in the settings and in the StatefulSet. If you keep them in git, change them \
-there too. Pods are removed only when their nodes have no replicas and no votes left. Controllers need a \
+there too. Within the maxReplicas of a pool, the settings do not change. Pods are removed only when their nodes have no replicas and no votes left. Controllers need a \
 dynamic quorum. After Ctrl-C the agents continue; run the command again to finish. To keep nodes \
 that were to be removed, run it with the former number.
 
@@ -73,11 +73,15 @@ struct StatefulSetScaleSpec {
     replicas: u32,
 }
 
-struct PoolScaling {
+/// The steps of a change, which `kubectl kraftlet drain` shares.
+pub struct PoolScaling {
     session: ClusterSession,
-    progress: CommandProgress,
+    pub progress: CommandProgress,
+    settings: SettingsConfigMap,
+    /// The new text of the settings, if they change.
+    new_settings: Option<String>,
     /// With the new number of replicas.
-    pool: Pool,
+    pub pool: Pool,
     replicas: u32,
 }
 
@@ -86,15 +90,15 @@ const IF_NEVER_RUN: &str =
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlScaleArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
-        let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pod");
-        let settings = SettingsConfigMap::read(&session, session.pods.first().ok_or_else(no_pod)?).await?;
+        let settings = read_settings(&session).await?;
         let name = args.stateful_set.as_deref().map(|name| name.rsplit_once('/').map_or(name, |(_kind, name)| name));
-        let ScalePlan { pool, settings: text } =
-            scaling::plan(&settings.cluster, &settings.text, name, args.replicas).map_err(refusal_error)?;
-        let operation = format!("cannot scale StatefulSet {}", pool.stateful_set);
-        let progress = CommandProgress::new(operation, args.timeout, Reason::ScaleTimedOut);
-        PoolScaling { session, progress, pool, replicas: args.replicas }.run(args, &settings, text.as_deref()).await
+        PoolScaling::plan(session, settings, name, args.replicas, args.timeout)?.run(args).await
     })
+}
+
+pub async fn read_settings(session: &ClusterSession) -> Result<SettingsConfigMap, CommandError> {
+    let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pod");
+    SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_pod)?).await
 }
 
 fn refusal_error(ScaleRefusal(reason, message): ScaleRefusal) -> CommandError {
@@ -103,23 +107,27 @@ fn refusal_error(ScaleRefusal(reason, message): ScaleRefusal) -> CommandError {
 }
 
 impl PoolScaling {
-    /// `text` has the new settings, if they change.
-    async fn run(
-        &self,
-        args: &KubectlScaleArgs,
-        settings: &SettingsConfigMap,
-        text: Option<&str>,
-    ) -> Result<(), CommandError> {
-        let (Self { session, progress, pool, replicas }, begun) = (self, Instant::now());
+    /// `timeout` is for each step.
+    pub fn plan(
+        session: ClusterSession,
+        settings: SettingsConfigMap,
+        stateful_set: Option<&str>,
+        replicas: u32,
+        timeout: Duration,
+    ) -> Result<Self, CommandError> {
+        let ScalePlan { pool, settings: new_settings } =
+            scaling::plan(&settings.cluster, &settings.text, stateful_set, replicas).map_err(refusal_error)?;
+        let operation = format!("cannot scale StatefulSet {}", pool.stateful_set);
+        let progress = CommandProgress::new(operation, timeout, Reason::ScaleTimedOut);
+        Ok(Self { session, progress, settings, new_settings, pool, replicas })
+    }
+
+    async fn run(&self, args: &KubectlScaleArgs) -> Result<(), CommandError> {
+        let (Self { session, progress, settings, pool, replicas, .. }, begun) = (self, Instant::now());
         let (name, note) = (&pool.stateful_set, if args.dry_run { " (dry run)" } else { "" });
         // Before any change, because the StatefulSet or the permission may be missing.
-        let before = self.read_scale().await.map_err(|error| progress.api_failure(&error))?.spec.replicas;
-        if let Some(text) = text {
-            if !args.dry_run {
-                settings.replace(session, text).await.map_err(|error| progress.api_failure(&error))?;
-            }
-            progress.print(&format!("ConfigMap {}: pool {name} has {replicas} replicas{note}", settings.name));
-        }
+        let before = self.present_replicas().await?;
+        self.change_settings(args.dry_run).await?;
         if before != *replicas {
             if !args.dry_run {
                 progress.retry_until(&format!("{name} cannot be scaled yet"), async || self.scale().await).await?;
@@ -138,16 +146,39 @@ impl PoolScaling {
         Ok(())
     }
 
-    /// Scales the StatefulSet if every pod that it would lose is safe to remove.
-    async fn scale(&self) -> Result<(), StepError> {
-        let StatefulSetScale { metadata, spec } = self.read_scale().await?;
-        let (pods, kept) = (self.session.list_pods().await?, self.pool.ordinals());
-        for ordinal in kept.end..kept.start.saturating_add(spec.replicas) {
+    /// Those of the StatefulSet.
+    pub async fn present_replicas(&self) -> Result<u32, CommandError> {
+        Ok(self.read_scale().await.map_err(|error| self.progress.api_failure(&error))?.spec.replicas)
+    }
+
+    pub async fn change_settings(&self, is_dry_run: bool) -> Result<(), CommandError> {
+        let Self { session, progress, settings, pool, replicas, new_settings } = self;
+        let Some(text) = new_settings else { return Ok(()) };
+        if !is_dry_run {
+            settings.replace(session, text).await.map_err(|error| progress.api_failure(&error))?;
+        }
+        let (name, note) = (&pool.stateful_set, if is_dry_run { " (dry run)" } else { "" });
+        progress.print(&format!("ConfigMap {}: pool {name} has {replicas} replicas{note}", settings.name));
+        Ok(())
+    }
+
+    /// Checks that every pod is safe to remove that a StatefulSet with `present` replicas would lose.
+    pub async fn check_drained(&self, present: u32) -> Result<(), StepError> {
+        let (pods, kept, mut result) = (self.session.list_pods().await?, self.pool.ordinals(), Ok(()));
+        for ordinal in kept.end..kept.start.saturating_add(present) {
             let name = PodName::new(&self.pool.stateful_set, ordinal).to_string();
             let running = find_pod(&pods, &name).and_then(|pod| pod.read_port().map(|_| pod));
             let pod = running.map_err(|cause| format!("{name}: {cause}; {IF_NEVER_RUN}"))?;
-            self.check_safe_to_remove(pod).await.map_err(|cause| format!("{name}: {cause}"))?;
+            // Also after a pod that is not drained, because the request starts the drain of an optional broker.
+            result = result.and(self.check_safe_to_remove(pod).await.map_err(|cause| format!("{name}: {cause}")));
         }
+        Ok(result?)
+    }
+
+    /// Scales the StatefulSet if every pod that it would lose is safe to remove.
+    async fn scale(&self) -> Result<(), StepError> {
+        let StatefulSetScale { metadata, spec } = self.read_scale().await?;
+        self.check_drained(spec.replicas).await?;
         // With the version, pods that were added meanwhile are not removed without a check.
         let patch =
             json!({"metadata": {"resourceVersion": metadata.resource_version}, "spec": {"replicas": self.replicas}});
@@ -159,8 +190,13 @@ impl PoolScaling {
     }
 
     async fn check_safe_to_remove(&self, pod: &ClusterPod) -> Result<(), String> {
-        let address = self.session.status_port(pod).address;
-        let answer = client::check_safe_to_remove(&address, Instant::now() + RESPONSE_TIMEOUT).await;
+        let (agent, scale_down_to) = if self.pool.has_optional_brokers() {
+            (self.session.orders_port(pod, self.settings.cluster.agent.orders_port), Some(self.replicas))
+        } else {
+            (self.session.status_port(pod), None)
+        };
+        let answer =
+            client::check_safe_to_remove(&agent.address, scale_down_to, Instant::now() + RESPONSE_TIMEOUT).await;
         answer.map_err(|error| error_chain(&error))?.map_err(|cause| cause.to_string())
     }
 

@@ -5,12 +5,12 @@ use std::{fmt, io};
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode, header};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::health::client::agent_target::AgentTarget;
-use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus};
+use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus, SCALE_DOWN_PATH, ScaleDownBody};
 use crate::health::probe::Probe;
 use crate::health::snapshot::Snapshot;
 use crate::health::status_document::{DocumentError, PeerStatus};
@@ -129,13 +129,18 @@ pub async fn check_safe_to_stop(
     fetch_verdict(target, AgentRequest::get(Probe::SafeToStop.path()), deadline).await
 }
 
-/// The same for the removal of the node.
+/// The same for the removal of the node. With `scale_down_to`, an optional broker above that number of replicas is
+/// drained; the read port accepts this only with `membership.scaleDown: auto`.
 pub async fn check_safe_to_remove(
     target: &AgentTarget,
+    scale_down_to: Option<u32>,
     deadline: Instant,
 ) -> Result<Result<(), BoundedText>, AgentError> {
-    let request = AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..AgentRequest::get(Probe::SafeToRemove.path()) };
-    fetch_verdict(target, request, deadline).await
+    let request = match scale_down_to {
+        Some(replicas) => AgentRequest::post(SCALE_DOWN_PATH, &json!(ScaleDownBody { replicas })),
+        None => AgentRequest::get(Probe::SafeToRemove.path()),
+    };
+    fetch_verdict(target, AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..request }, deadline).await
 }
 
 /// Sends an order to the orders port of an agent, and returns its number.

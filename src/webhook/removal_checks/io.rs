@@ -35,12 +35,17 @@ impl RemovalChecks {
     ) -> Result<(), String> {
         let _running = self.start(namespace).ok_or("other StatefulSets are being checked; try again")?;
         let deadline = Instant::now() + timeout;
-        for RemovedPod { name, agent } in pods {
-            let verdict = check_safe_to_remove(&AgentTarget::Direct(agent), deadline).await;
+        let mut result = Ok(());
+        for RemovedPod { name, agent, scale_down_to } in pods {
+            let verdict = check_safe_to_remove(&AgentTarget::Direct(agent), scale_down_to, deadline).await;
             let verdict = verdict.map_err(|error| not_queried(&name, &error))?;
-            verdict.map_err(|message| format!("{name} reports {message}"))?;
+            result = result.and(verdict.map_err(|message| format!("{name} reports {message}")));
+            // All drains must begin, because each agent leaves some replicas to the others.
+            if result.is_err() && scale_down_to.is_none() {
+                break;
+            }
         }
-        Ok(())
+        result
     }
 
     fn start<'a>(&'a self, namespace: &'a str) -> Option<RunningCheck<'a>> {
@@ -61,6 +66,7 @@ fn not_queried(pod: &str, error: &AgentError) -> String {
         AgentError::Unreachable(_) | AgentError::TimedOut { .. } => {
             "a NetworkPolicy may block the connection".to_owned()
         }
+        AgentError::Refused { status: 403, .. } => "its settings do not have scaleDown: auto yet".to_owned(),
         // Without the text of the response, which may be from any program in the pod.
         other => other.reason().name().to_owned(),
     };
@@ -86,7 +92,7 @@ mod tests {
             stream.write_all(response.as_bytes()).await.unwrap();
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
-        RemovedPod { name: "events-4".to_owned(), agent }
+        RemovedPod { name: "events-4".to_owned(), agent, scale_down_to: None }
     }
 
     #[tokio::test]
@@ -110,7 +116,7 @@ mod tests {
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let agent = closed.local_addr().unwrap().to_string();
         let want = format!("the agent of events-3 cannot be queried: it does not run (cannot connect to {agent})");
-        let pods = [RemovedPod { name: "events-3".to_owned(), agent }];
+        let pods = [RemovedPod { name: "events-3".to_owned(), agent, scale_down_to: None }];
         assert_eq!(RemovalChecks::default().check("prod", pods.into_iter(), Duration::from_secs(300)).await, Err(want));
     }
 

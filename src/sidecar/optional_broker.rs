@@ -1,0 +1,81 @@
+//! Gives an optional broker its share of the replicas without an order, because an autoscaler only starts its pod.
+
+use std::time::{Duration, SystemTime};
+
+use crate::health::order::{OrderResult, OrderState};
+use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
+use crate::sidecar::snapshot_publisher::SnapshotPublisher;
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub enum AutomaticRebalance {
+    #[default]
+    Unknown,
+    /// Since this time, steps have failed or replicas are moved. With the number of failures in a row.
+    Incomplete(SystemTime, u32),
+    Complete,
+}
+
+/// An election or the restart of another broker ends within this number of idle iterations of the broker loop.
+pub const MAX_FAILURES: u32 = 5;
+
+/// Moves from or to a broker are expected to end within this time.
+pub const MOVE_TIME: Duration = Duration::from_secs(24 * 60 * 60);
+
+impl AutomaticRebalance {
+    /// Takes the result of a step. Logs the end, and returns the condition until then.
+    pub fn record(&mut self, publisher: &SnapshotPublisher, result: OrderResult) -> Option<HealthCondition> {
+        let ((state, reason, message), now) = (result, SystemTime::now());
+        let (since, failures) = match *self {
+            Self::Incomplete(since, failures) => (since, failures),
+            // For example, another broker restarts.
+            Self::Complete if state == OrderState::Failed => return None,
+            Self::Unknown | Self::Complete => (now, 0),
+        };
+        if reason == Reason::BrokerRebalanced {
+            if matches!(std::mem::replace(self, Self::Complete), Self::Incomplete(..)) {
+                publisher.publish_info(reason, &message);
+            }
+            return None;
+        }
+        let failures = if state == OrderState::Done { 0 } else { failures.saturating_add(1) };
+        *self = Self::Incomplete(since, failures);
+        if failures == MAX_FAILURES {
+            publisher.publish_warning(reason, &message);
+        }
+        let is_reported = failures == 0 || failures >= MAX_FAILURES;
+        is_reported.then(|| HealthCondition::new(reason, &message, since, since + MOVE_TIME))
+    }
+
+    pub fn is_moving(&self) -> bool {
+        matches!(self, Self::Incomplete(_, 0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::testing::full_snapshot;
+
+    #[test]
+    fn only_moves_and_lasting_failures_are_reported() {
+        let (publisher, _snapshots) = SnapshotPublisher::new(full_snapshot());
+        let (before, mut rebalance) = (publisher.latest().events.iter().count(), AutomaticRebalance::default());
+        for (state, reason, times, is_reported) in [
+            (OrderState::Done, Reason::BrokerRebalanced, 2, false),
+            (OrderState::Failed, Reason::RebalanceBlocked, 9, false),
+            (OrderState::Done, Reason::BrokerRebalancing, 2, true),
+            (OrderState::Failed, Reason::RebalanceBlocked, MAX_FAILURES - 1, false),
+            (OrderState::Refused, Reason::RebalanceBlocked, 2, true),
+            (OrderState::Done, Reason::BrokerRebalanced, 2, false),
+        ] {
+            for _ in 0..times {
+                let condition = rebalance.record(&publisher, (state, reason, String::new()));
+                assert_eq!(condition.is_some_and(|one| one.reason == reason), is_reported, "{state:?} {reason}");
+            }
+        }
+        let snapshot = publisher.latest();
+        let reasons: Vec<&str> = snapshot.events.iter().skip(before).map(|event| event.reason.as_str()).collect();
+        assert_eq!(reasons, ["RebalanceBlocked", "BrokerRebalanced"]);
+    }
+}
