@@ -388,6 +388,22 @@ fn scale_removes_only_drained_pods() {
 }
 
 #[test]
+fn drain_changes_only_the_settings() {
+    let next = "to remove the pods, run: kubectl scale statefulset events --namespace prod --replicas 1\n";
+    for (is_drained, present, want_code, in_settings, want) in
+        [(true, 2, 0, 1, next), (false, 2, 1, 1, "draining: events-1: 7 replicas\n"), (true, 3, 64, 2, "")]
+    {
+        let (proxied, settings) = cluster_to_scale(is_drained);
+        proxied.objects.put(&format!("{STATEFUL_SET}/scale"), json!({"spec": {"replicas": present}}));
+        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "drain events-1 --timeout=1s");
+        assert!(printed.ends_with(want) && code == want_code, "{code} {printed}{failed}");
+        let changed = settings.replace("replicas: 2", &format!("replicas: {in_settings}"));
+        assert_eq!(proxied.objects.get(CONFIG_MAP).unwrap()["data"]["cluster.yaml"], changed);
+        assert_eq!(proxied.objects.get(&format!("{STATEFUL_SET}/scale")).unwrap()["spec"]["replicas"], present);
+    }
+}
+
+#[test]
 fn rebalance_repeats_its_order_until_the_end() {
     for (flag, state, reason, code, want) in [
         ("--dry-run", "Done", "BrokerRebalancing", 0, "events-0: text\nevents-1: text\n"),

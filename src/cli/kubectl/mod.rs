@@ -21,6 +21,7 @@ pub mod upgrade;
 pub mod rebalance;
 pub mod restart;
 pub mod scale;
+pub mod drain;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -29,6 +30,7 @@ use clap::{Parser, Subcommand};
 
 use crate::cli::kubectl::check::KubectlCheckArgs;
 use crate::cli::kubectl::client::KubectlClientArgs;
+use crate::cli::kubectl::drain::KubectlDrainArgs;
 use crate::cli::kubectl::explain::KubectlExplainArgs;
 use crate::cli::kubectl::log_level::KubectlLogLevelArgs;
 use crate::cli::kubectl::rebalance::KubectlRebalanceArgs;
@@ -116,6 +118,8 @@ Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
     Restart(KubectlRestartArgs),
     /// Add or remove nodes, in the settings and in their StatefulSet
     Scale(KubectlScaleArgs),
+    /// Move all replicas and votes away from the last pods of a StatefulSet, and leave them running
+    Drain(KubectlDrainArgs),
     /// Move replicas to the brokers that have less than their share, such as new ones
     Rebalance(KubectlRebalanceArgs),
     /// Check and finalize the features of a new Kafka release, or make the quorum dynamic
@@ -168,6 +172,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Signer(command) => signer::run(cluster, command).map(CommandOutput::from),
         KubectlCommand::Rebalance(args) => rebalance::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Scale(args) => scale::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::Drain(args) => drain::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Restart(args) => restart::run(cluster, args).map(|()| CommandOutput::default()),
     }
 }

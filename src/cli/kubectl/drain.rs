@@ -1,0 +1,67 @@
+//! `kubectl kraftlet drain`: the first half of `scale`. It empties the last pods of a StatefulSet and leaves them running,
+//! so that a person or a GitOps tool can remove them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::kubectl::scale::{PoolScaling, read_settings};
+use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
+use crate::cli::orders::parse_timeout;
+use crate::cli::table::span;
+use crate::membership::pool_size::REQUEST_LIFETIME;
+use crate::pod::name::PodName;
+use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet drain --namespace prod events-broker-3 events-broker-4
+  kubectl scale statefulset --namespace prod events-broker --replicas 3
+
+The command lowers replicas in the settings, and waits until the nodes have no replicas and no votes \
+left. It does not change the StatefulSet; kubectl kraftlet scale does both. After Ctrl-C, run it again. \
+To keep the nodes, run kubectl kraftlet scale with the present number of pods.
+
+Required permissions: list pods; get and create pods/portforward; get and patch configmaps; get \
+statefulsets/scale.
+Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub struct KubectlDrainArgs {
+    /// The last pods of one StatefulSet
+    #[arg(value_name = "POD", required = true)]
+    pods: Vec<String>,
+    /// How long to wait for the drain
+    #[arg(long, value_name = "TIME", default_value = "6h", value_parser = parse_timeout)]
+    timeout: Duration,
+}
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlDrainArgs) -> Result<(), CommandError> {
+    with_cluster(cluster, CommandAccess::Change, async |session| {
+        let named = session.pods_named(&args.pods)?;
+        let pods: BTreeSet<PodName> = named.iter().filter_map(|pod| pod.name().parse().ok()).collect();
+        let not_last = || {
+            let message = "a StatefulSet removes only its last pods; want all pods from one ordinal to the last one";
+            CommandError::new(Exit::Usage, Reason::DrainedPodsNotLast, message)
+        };
+        let (first, flags) = (pods.first().ok_or_else(not_last)?, session.flags.clone());
+        let (name, settings) = (first.stateful_set(), read_settings(&session).await?);
+        let pool = settings.cluster.pools.iter().find(|pool| pool.stateful_set == name);
+        let start = pool.map_or(0, |pool| pool.ordinals().start);
+        let replicas = first.ordinal().saturating_sub(start);
+        let scaling = PoolScaling::plan(session, settings, Some(name), replicas, args.timeout)?;
+        let present = scaling.present_replicas().await?;
+        let last = (first.ordinal()..start.saturating_add(present)).map(|ordinal| PodName::new(name, ordinal));
+        if !last.eq(pods.iter().cloned()) {
+            return Err(not_last());
+        }
+        scaling.change_settings(false).await?;
+        scaling.progress.retry_until("draining", async || scaling.check_drained(present).await).await?;
+        pods.iter().for_each(|pod| scaling.progress.print(&format!("{pod}: has no replicas and no vote")));
+        // Optional brokers take replicas again afterwards.
+        let limit = scaling.pool.has_optional_brokers().then(|| format!(" within {}", span(REQUEST_LIFETIME)));
+        let command = format!("kubectl scale statefulset {name}{flags} --replicas {replicas}");
+        scaling.progress.print(&format!("to remove the pods, run{}: {command}", limit.unwrap_or_default()));
+        Ok(())
+    })
+}
