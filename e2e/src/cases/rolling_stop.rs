@@ -13,6 +13,7 @@ use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::cluster_under_load::ClusterUnderLoad;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::http_client::AgentHttpResponse;
+use crate::wait;
 
 /// BrokerLifecycleManager logs this text each time that the broker is unfenced.
 const UNFENCED: &str = "The broker has been unfenced";
@@ -25,6 +26,7 @@ pub fn cases() -> Vec<TestCase> {
 }
 
 fn run(context: &CaseContext<'_>, cluster: TestCluster) -> Result<()> {
+    cluster.edit_settings(|text| format!("properties: {{all: {{auto.leader.rebalance.enable: 'false'}}}}\n{text}"))?;
     let mut loaded = ClusterUnderLoad::start(cluster)?;
     let mut agents = AgentPoller::start(&loaded.cluster)?;
     expect_ready(context, &agents)?;
@@ -33,8 +35,20 @@ fn run(context: &CaseContext<'_>, cluster: TestCluster) -> Result<()> {
         expect_safe_to_stop(context, &pod, &loaded.cluster.node(&pod)?.agent()?.prestop()?)?;
         replace_pod(context, &mut loaded.cluster, &mut agents, &pod)?;
     }
+    elect_leaders(context, &loaded.cluster)?;
     two_simultaneous_stops(context, &mut loaded.cluster, &mut agents)?;
     loaded.stop_workload_allowing_interruptions(context).map(drop)
+}
+
+/// The broker that restarted last leads no partition.
+fn elect_leaders(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    let agent = cluster.node("demo-2")?.agent()?;
+    let first = agent.execute_order("/v1/elect-leaders")?;
+    context.verify_observed("the last broker has partitions left to lead", first.contains(" left for "), &first)?;
+    context.eventually("it leads them after an order", || {
+        let message = agent.execute_order("/v1/elect-leaders")?;
+        wait::holds(message.contains("leads all partitions"), || message)
+    })
 }
 
 fn expect_ready(context: &CaseContext<'_>, agents: &AgentPoller) -> Result<()> {

@@ -3,6 +3,7 @@
 mod admission;
 mod adopt;
 mod attach;
+mod autoscaling;
 mod cert_manager;
 mod chart;
 mod combined;
@@ -33,6 +34,8 @@ pub fn cases() -> Vec<TestCase> {
         case("getting-started", COMBINED_PODS, getting_started::run).only_in_all(),
         case("combined", COMBINED_PODS, combined::run).only_in_all(),
         case("scale", COMBINED_PODS, scale::run).only_in_all(),
+        case("three-rounds", COMBINED_PODS, scale::three_rounds).only_on_request(),
+        case("autoscaling", autoscaling::PODS, autoscaling::run).only_in_all(),
         case("power-failure", COMBINED_PODS, power_failure::run).only_in_all(),
         case("admission", COMBINED_PODS, admission::run).only_in_all(),
         case("adopt", COMBINED_PODS, adopt::run).only_in_all(),

@@ -3,14 +3,34 @@
 
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::cluster::settings::dynamic_quorum_settings;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document, with_anonymous_clients, with_setting};
+use crate::process::output_of;
 use crate::wait;
 
+/// A fault in the middle of a change.
+type Fault = fn(&KafkaPods<'_>) -> Result<()>;
+
+const ADDED_PODS: [&str; 2] = ["events-3", "events-4"];
+
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    first_round(kafka)?;
+    kafka.stop_clients()
+}
+
+/// Two more rounds with `kubectl scale`. In each, the leader is killed and a disk is lost.
+pub(super) fn three_rounds(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let settings = first_round(kafka)?;
+    round_with_faults(kafka, &settings, kill_leader, destroy_disk)?;
+    round_with_faults(kafka, &settings, destroy_disk, kill_leader)?;
+    kafka.stop_clients()
+}
+
+/// Starts the cluster and its clients, and scales with `kubectl kraftlet scale`. Returns the ConfigMap.
+fn first_round(kafka: &mut KafkaPods<'_>) -> Result<String> {
     let quorum = dynamic_quorum_settings(kafka.context, 0..3)?.trim_end().replace('\n', "\n    ");
     let example = with_anonymous_clients(&with_setting(&kafka.example("combined", KafkaVolumes::EmptyDir)?, &quorum));
     kafka.apply(&example)?;
@@ -22,24 +42,82 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.apply(&settings)?;
     kafka.start_clients_of_signer()?;
 
-    scale(kafka, 5, &["--rebalance"])?;
-    for pod in ["events-3", "events-4"] {
-        kafka.context.eventually(&format!("{pod} has replicas"), || {
-            let blockers = kafka.status_at(pod, "/stop/removalBlockers")?.to_string();
-            wait::holds(blockers.contains("ReplicasNotMoved"), || blockers)
-        })?;
-    }
+    scale(kafka, 5, &["--rebalance"], Instant::now())?;
+    expect_replicas_on(kafka, &ADDED_PODS)?;
     expect_refused(kafka, "its pool in the settings has 5")?;
     // The votes are removed two minutes after this change.
     kafka.apply(&settings)?;
     expect_refused(kafka, "controller 3 is a voter")?;
-    scale(kafka, 3, &[])?;
+    scale(kafka, 3, &[], Instant::now())?;
     kafka.expect_no_restarts(true)?;
-    kafka.stop_clients()
+    Ok(settings)
 }
 
-fn scale(kafka: &mut KafkaPods<'_>, replicas: usize, flags: &[&str]) -> Result<()> {
-    let (started_at, count) = (Instant::now(), replicas.to_string());
+fn round_with_faults(
+    kafka: &mut KafkaPods<'_>,
+    settings: &str,
+    while_adding: Fault,
+    while_removing: Fault,
+) -> Result<()> {
+    let started_at = Instant::now();
+    kafka.apply(&settings.replace("replicas: 3", "replicas: 5"))?;
+    kafka.kubectl(&["scale", "statefulset", "events", "--replicas=5"])?;
+    kafka.context.eventually("a new controller has its vote", || {
+        let voters = kafka.status_at("events-0", "/quorum/voters")?;
+        wait::holds(voters.as_array().is_some_and(|voters| voters.len() > 3), || voters.to_string())
+    })?;
+    while_adding(kafka)?;
+    scale(kafka, 5, &["--rebalance"], started_at)?;
+    expect_replicas_on(kafka, &ADDED_PODS)?;
+
+    let started_at = Instant::now();
+    kafka.apply(settings)?;
+    kafka.context.eventually("the drain has begun", || {
+        let blockers = kafka.status_at("events-4", "/stop/removalBlockers")?.to_string();
+        wait::holds(!blockers.contains("NodeInSettings"), || blockers)
+    })?;
+    while_removing(kafka)?;
+    kafka.expect_plugin_succeeds(&[&["drain", "--timeout", "10m"][..], &ADDED_PODS].concat())?;
+    // It is refused for some seconds if the quorum elects a leader.
+    kafka.context.eventually("kubectl scale is admitted after the drain", || {
+        kafka.kubectl(&["scale", "statefulset", "events", "--replicas=3"]).map(drop)
+    })?;
+    scale(kafka, 3, &[], started_at)
+}
+
+fn kill_leader(kafka: &KafkaPods<'_>) -> Result<()> {
+    let leader = wait::until("an agent reports the pod of the leader", || {
+        let leader = kafka.status_at("events-0", "/quorum/leader")?.as_i64();
+        leader.map(|node_id| format!("events-{node_id}")).context("there is no leader")
+    })?;
+    kill_kafka(kafka, &leader)
+}
+
+/// The disk is an `emptyDir`.
+fn destroy_disk(kafka: &KafkaPods<'_>) -> Result<()> {
+    kill_kafka(kafka, "events-1")?;
+    kafka.kubectl(&["delete", "pod", "events-1", "--force", "--grace-period=0"]).map(drop)
+}
+
+fn kill_kafka(kafka: &KafkaPods<'_>, pod: &str) -> Result<()> {
+    kafka.context.note(format_args!("killing Kafka in {pod}"));
+    let container = kafka.field("pod", pod, "{.status.containerStatuses[0].containerID}")?;
+    let id = container.trim_start_matches("containerd://");
+    output_of(&mut kafka.cluster.node.ctr(&["tasks", "kill", "--signal", "SIGKILL", id])).map(drop)
+}
+
+pub(super) fn expect_replicas_on(kafka: &KafkaPods<'_>, pods: &[&str]) -> Result<()> {
+    pods.iter().try_for_each(|pod| {
+        kafka.context.eventually(&format!("{pod} has replicas"), || {
+            let blockers = kafka.status_at(pod, "/stop/removalBlockers")?.to_string();
+            wait::holds(blockers.contains("ReplicasNotMoved"), || blockers)
+        })
+    })
+}
+
+/// The command also completes a change that has begun.
+fn scale(kafka: &mut KafkaPods<'_>, replicas: usize, flags: &[&str], started_at: Instant) -> Result<()> {
+    let count = replicas.to_string();
     kafka.expect_plugin_succeeds(&[&["scale", "--replicas", &count, "--timeout", "10m"], flags].concat())?;
     kafka.context.report(&format!("scaled to {replicas} nodes in {} s\n", started_at.elapsed().as_secs()));
     kafka.pods = (0..replicas).map(|ordinal| format!("events-{ordinal}")).collect();
