@@ -290,6 +290,16 @@ impl Snapshot {
         }
     }
 
+    /// Whether the node has left the settings, or is an optional broker that is drained. `false` if that is unknown, as
+    /// for a controller of a static quorum.
+    pub fn is_being_removed(&self) -> bool {
+        let is_dynamic = self.quorum.iter().flat_map(|quorum| &quorum.voters).any(|one| one.directory_id.is_some());
+        let is_listed =
+            |stop: &StopDecision| stop.removal_blockers.iter().any(|one| one.reason == Reason::NodeInSettings);
+        let is_known = self.agent.mode == AgentMode::Managed && (self.node.roles.is_broker() || is_dynamic);
+        is_known && self.stop.as_ref().is_some_and(|stop| !is_listed(stop))
+    }
+
     pub fn set_changed_keys(&mut self, keys: Option<Vec<BoundedText>>) {
         self.restart_pending = keys.as_ref().map(|keys| !keys.is_empty());
         self.changed_keys = keys;

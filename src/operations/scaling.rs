@@ -74,9 +74,8 @@ fn with_replicas(text: &str, pool: usize, replicas: u32) -> Option<String> {
 
 /// Checks that a broker is not drained any more, and that a controller has its vote. Its pod may be ready before.
 pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
-    let mut blockers = snapshot.stop.iter().flat_map(|stop| &stop.removal_blockers);
-    if snapshot.node.roles.is_broker() && !blockers.any(|one| one.reason == Reason::NodeInSettings) {
-        return Err("its broker is still being drained; a change needs up to two minutes to arrive".to_owned());
+    if snapshot.stop.is_none() || snapshot.is_being_removed() {
+        return Err("its agent does not count it as a member yet; a change needs up to two minutes".to_owned());
     }
     match &snapshot.controller {
         _ if !snapshot.node.roles.is_controller() => Ok(()),

@@ -21,7 +21,7 @@ use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::private_key::PrivateKey;
 use kraftlet::pki::sign::CertificateAuthority;
 use kraftlet::pki::stores::certificate_pem;
-use kraftlet::quorum::status::{ControllerStatus, QuorumState, StopFinding};
+use kraftlet::quorum::status::{ControllerStatus, QuorumState};
 use kraftlet::reason::Reason;
 use kraftlet::reporting::condition::HealthCondition;
 use kraftlet::reporting::text::BoundedText;
@@ -362,9 +362,6 @@ fn cluster_to_scale(is_drained: bool) -> (FakeCluster, String) {
     let settings = SETTINGS.replace("broker, controller", "broker").replace("\ncert", controllers);
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": settings}}));
     proxied.objects.put(&format!("{STATEFUL_SET}/scale"), json!({"spec": {"replicas": 2}}));
-    let mut staying = snapshot_of(&proxied, "events-0");
-    staying.stop.as_mut().unwrap().removal_blockers = vec![StopFinding::new(Reason::NodeInSettings, "")];
-    set_agent_status(&proxied, &staying);
     let response = (if is_drained { 200 } else { 503 }, json!({"safe": is_drained, "message": "7 replicas"}));
     proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/safe-to-remove", response);
     (proxied, settings)

@@ -48,6 +48,10 @@ fn first_round(kafka: &mut KafkaPods<'_>) -> Result<String> {
     // The votes are removed two minutes after this change.
     kafka.apply(&settings)?;
     expect_refused(kafka, "controller 3 is a voter")?;
+    kafka.context.eventually("the doctor names the unfinished removal", || {
+        let printed = kafka.run_plugin(&["doctor"])?.output();
+        wait::holds(printed.contains("NodeRemovalUnfinished"), || printed)
+    })?;
     scale(kafka, 3, &[], Instant::now())?;
     kafka.expect_no_restarts(true)?;
     Ok(settings)
