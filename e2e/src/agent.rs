@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+use crate::harness::case::CaseContext;
 use crate::http_client::{AgentHttpResponse, BlockingHttpClient};
 use crate::wait;
 
@@ -72,6 +73,14 @@ impl AgentClient {
             let mut ended = orders.as_array().into_iter().flatten().filter(|one| one["state"] != "Running");
             let order = ended.find(|one| one["number"] == number).with_context(|| orders.to_string())?;
             Ok(order["message"].as_str().unwrap_or_default().to_owned())
+        })
+    }
+
+    /// Repeats an order until its result contains `want`.
+    pub fn expect_order_result(&self, context: &CaseContext<'_>, path: &str, want: &str) -> Result<()> {
+        context.eventually(&format!("the result of {path} is {want:?}"), || {
+            let message = self.execute_order(path)?;
+            wait::holds(message.contains(want), || message)
         })
     }
 

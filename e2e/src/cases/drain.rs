@@ -135,12 +135,7 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
 
 fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     let (agent, id) = (cluster.node(POD)?.agent()?, cluster.node(POD)?.id()?.to_string());
-    let expect = |path: &str, want: &str| {
-        context.eventually(&format!("the result of {path} is {want:?}"), || {
-            let message = agent.execute_order(path)?;
-            wait::holds(message.contains(want), || message)
-        })
-    };
+    let expect = |path: &str, want: &str| agent.expect_order_result(context, path, want);
     let count = || -> Result<usize> {
         Ok(cluster.client()?.call(&["in-sync", TOPIC, "1", "60"])?.concat().iter().filter(|one| **one == id).count())
     };

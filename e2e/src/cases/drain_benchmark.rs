@@ -1,14 +1,15 @@
 //! The drain of a broker with a thousand partitions and 2 GB, with a restart of its agent in the middle.
 //!
-//! For comparison, the partitions first move to that broker all at once with the same throttle, as Kafka's tool does.
+//! For comparison, the partitions first move to that broker with Kafka's own tool and the same throttle.
 
+use std::fs;
+use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use kraftlet::kafka::configs::ConfigResource;
 use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::reassignments::ReplicaAssignment;
 use regex::Regex;
+use serde_json::json;
 
 use crate::bench::BenchmarkFigure;
 use crate::cases::drain::throttle;
@@ -16,7 +17,7 @@ use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kraftlet_client::KraftletClient;
-use crate::process::resident_kb;
+use crate::process::{output_of, resident_kb};
 use crate::{bench, wait};
 
 const POD: &str = "demo-broker-1";
@@ -24,6 +25,9 @@ const TOPIC: &str = "large";
 const PARTITIONS: i32 = 1000;
 const BYTES: f64 = 2e9;
 const BYTES_PER_SECOND: u32 = 20_000_000;
+
+/// `kafka-reassign-partitions.sh`.
+const REASSIGN_TOOL: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
 
 pub fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Bench, "bench/drain", WHOLE_MACHINE, run).only_on_request()]
@@ -35,7 +39,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     cluster.programs.kraftlet = bench::build_release_binary(&[])?;
     bring_up(cluster)?;
     cluster.client()?.call(&["fill", TOPIC, "0", &PARTITIONS.to_string(), "20", "100000"])?;
-    let at_once_s = move_at_once(context, cluster)?;
+    let tool_s = move_with_tool(context, cluster)?;
 
     cluster.edit_settings(|text| text.replace("replicas: 2", "replicas: 1") + &throttle(BYTES_PER_SECOND))?;
     let started_at = Instant::now();
@@ -49,7 +53,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let (seconds, rest_s) = (started_at.elapsed().as_secs_f64(), interrupted_at.elapsed().as_secs());
     let peak_kb = resident_kb(cluster.node(POD)?.sidecar.pid()?, "VmHWM")?.max(first_peak_kb);
 
-    context.report(&format!("drain {seconds:.0} s, all at once {at_once_s:.0} s; {mib} MiB were reported at first\n"));
+    context.report(&format!("drain {seconds:.0} s, Kafka's tool {tool_s:.0} s; {mib} MiB were reported at first\n"));
     context.report(&format!("with {left} replicas left, {minutes} min were reported, and {rest_s} s were needed\n"));
     context.verify_observed(
         "the reported size is right",
@@ -63,7 +67,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
             100.0,
             110.0,
         ),
-        BenchmarkFigure::at_most("time, times that of all at once", seconds / at_once_s, 1.25, 3.0),
+        BenchmarkFigure::at_most("time, times that of Kafka's tool", seconds / tool_s, 1.25, 3.0),
         BenchmarkFigure::at_most("sidecar, peak memory, KB", peak_kb, 10_000.0, 12_000.0),
     ];
     bench::report(context, &figures)
@@ -82,29 +86,28 @@ fn bring_up(cluster: &mut TestCluster) -> Result<()> {
 }
 
 /// Moves all partitions from broker 0 to broker 1, and returns the seconds.
-fn move_at_once(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<f64> {
+fn move_with_tool(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<f64> {
     let broker = cluster.first_broker()?;
     let (client, address) = (KraftletClient::read(&broker.store_folder())?, broker.listener_at(9091)?);
-    let set_throttle = |replicas: Option<&str>, rate: &[&str]| -> Result<()> {
-        for (side, id) in [("leader", "0"), ("follower", "1")] {
-            let key = |name: &str| format!("{side}.replication.throttled.{name}");
-            let topic = ConfigResource::Topic(TOPIC);
-            client.query(&address, async |one| one.alter_config(topic, &key("replicas"), replicas).await)?;
-            cluster.client()?.call(&[&["alter", id, &key("rate")], rate].concat())?;
-        }
-        Ok(())
+    let moves = (0..PARTITIONS).map(|partition| json!({"topic": TOPIC, "partition": partition, "replicas": [1]}));
+    let plan = context.folder.join("plan.json");
+    fs::write(&plan, json!({"version": 1, "partitions": Vec::from_iter(moves)}).to_string())?;
+    let tool = |arguments: &[&str]| -> Result<Command> {
+        let mut tool = cluster.release.tool(&context.testbed.cache, REASSIGN_TOOL)?;
+        tool.args(["--bootstrap-server", &broker.listener_at(9092)?]).arg("--reassignment-json-file").arg(&plan);
+        tool.arg("--command-config").arg(broker.run_folder().join("client.properties")).args(arguments);
+        Ok(tool)
     };
-    set_throttle(Some("*"), &[&BYTES_PER_SECOND.to_string()])?;
-    let target = NodeId::try_from(1)?;
-    let assignment = |partition| ReplicaAssignment { topic: TOPIC.to_owned(), partition, replicas: vec![target] };
-    let (moves, started_at): (Vec<_>, _) = ((0..PARTITIONS).map(assignment).collect(), Instant::now());
-    client.query(&address, async |one| one.reassign_partitions(&moves).await)?;
+    let mut execute = tool(&["--execute", "--throttle", &BYTES_PER_SECOND.to_string()])?;
+    let (target, started_at) = (NodeId::try_from(1)?, Instant::now());
+    output_of(&mut execute)?;
     context.eventually("all partitions have moved", || {
         let left = client.query(&address, async |one| one.reassignments_of(target).await)?.len();
         wait::holds(left == 0, || format!("{left} are left"))
     })?;
     let seconds = started_at.elapsed().as_secs_f64();
-    set_throttle(None, &[])?;
+    // This removes the throttle.
+    output_of(&mut tool(&["--verify"])?)?;
     Ok(seconds)
 }
 

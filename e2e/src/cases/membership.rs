@@ -24,7 +24,7 @@ const TOPIC: &str = "moved";
 const RECORDS: u32 = 1_000;
 
 pub fn cases() -> Vec<TestCase> {
-    ["4.4.0", "3.9.2"].map(case).map(TestCase::only_in_all).into()
+    [case("4.4.0"), case("3.9.2"), migration()].map(TestCase::only_in_all).into()
 }
 
 fn case(release: &'static str) -> TestCase {
@@ -37,6 +37,21 @@ fn case(release: &'static str) -> TestCase {
         replace_disk(context, &mut loaded.cluster)?;
         add_controllers(context, &mut loaded)?;
         remove_nodes(context, &mut loaded.cluster)?;
+        loaded.stop_workload_allowing_interruptions(context).map(drop)
+    })
+}
+
+/// A static quorum becomes dynamic, and then grows.
+fn migration() -> TestCase {
+    let spec = ClusterSpec::new("4.3.1", NodeLayout::Combined);
+    TestCase::standalone(CaseTag::Kafka, "kafka/membership/from-static", spec.nodes() + 4, move |context| {
+        let mut loaded = ClusterUnderLoad::start(TestCluster::from_spec(context.testbed, &context.folder, &spec)?)?;
+        let agent = loaded.cluster.first_broker()?.agent()?;
+        agent.expect_order_result(context, "/v1/dynamic-quorum", "the quorum is dynamic")?;
+        loaded.cluster.set_formed()?;
+        loaded.cluster.edit_settings(|text| text + "quorum: {type: dynamic}\n")?;
+        loaded.cluster.pods().iter().try_for_each(|pod| loaded.restart_pod(pod))?;
+        add_controllers(context, &mut loaded)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
     })
 }

@@ -13,7 +13,6 @@ use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::cluster_under_load::ClusterUnderLoad;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::http_client::AgentHttpResponse;
-use crate::wait;
 
 /// BrokerLifecycleManager logs this text each time that the broker is unfenced.
 const UNFENCED: &str = "The broker has been unfenced";
@@ -45,10 +44,7 @@ fn elect_leaders(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()>
     let agent = cluster.node("demo-2")?.agent()?;
     let first = agent.execute_order("/v1/elect-leaders")?;
     context.verify_observed("the last broker has partitions left to lead", first.contains(" left for "), &first)?;
-    context.eventually("it leads them after an order", || {
-        let message = agent.execute_order("/v1/elect-leaders")?;
-        wait::holds(message.contains("leads all partitions"), || message)
-    })
+    agent.expect_order_result(context, "/v1/elect-leaders", "leads all partitions")
 }
 
 fn expect_ready(context: &CaseContext<'_>, agents: &AgentPoller) -> Result<()> {

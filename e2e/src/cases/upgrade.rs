@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::cases::membership::replace_disk;
 use crate::cluster::TestCluster;
+use crate::cluster::files::FolderContent;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, dynamic_quorum_settings, small_cluster};
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
@@ -68,7 +69,8 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
         return expect_report(context, cluster, "/v1/finalize-features", "metadata.version is 3.9-IV0");
     }
     expect_report(context, cluster, "/v1/finalize-features", "removed controller 1 is not registered any more")?;
-    expect_registered(context, cluster, &[0])
+    expect_registered(context, cluster, &[0])?;
+    refuse_older_release(context, cluster)
 }
 
 fn expect_reported_as_removed(context: &CaseContext<'_>, cluster: &TestCluster, want: &[i32]) -> Result<()> {
@@ -128,11 +130,7 @@ fn restart(context: &CaseContext<'_>, cluster: &mut TestCluster, pod: &str) -> R
 
 /// Gives an order until its result contains `want`: an agent that has just started does not know the leader yet.
 fn expect_report(context: &CaseContext<'_>, cluster: &TestCluster, path: &str, want: &str) -> Result<()> {
-    let agent = cluster.first_broker()?.agent()?;
-    context.eventually(&format!("the result of {path} is {want:?}"), || {
-        let message = agent.execute_order(path)?;
-        wait::holds(message.contains(want), || message)
-    })
+    cluster.first_broker()?.agent()?.expect_order_result(context, path, want)
 }
 
 /// The new level is on the disk of every node.
@@ -143,9 +141,12 @@ fn refuse_older_release(context: &CaseContext<'_>, cluster: &mut TestCluster) ->
         let node = cluster.node_mut(&pod)?;
         node.kafka.kill()?;
         node.sidecar.stop()?;
+        let disk = [node.data_folder()];
+        let before = FolderContent::read(&disk)?;
         let finished = cluster.try_init(&pod, &settings, &[])?;
         let is_refused = finished.code() == 2 && finished.output().contains("[MetadataVersionTooNew]");
         context.verify_observed(&format!("init of {pod} refuses 4.3.1"), is_refused, finished.output())?;
+        context.verify(&format!("the disk of {pod} is unchanged"), FolderContent::read(&disk)? == before)?;
     }
     Ok(())
 }

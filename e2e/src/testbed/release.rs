@@ -82,6 +82,24 @@ impl KafkaRelease {
         command
     }
 
+    /// A command that runs a class of `kafka-tools`, whose jar is fetched if it is not in the cache.
+    pub fn tool(&self, cache: &TestCache, class: &str) -> Result<Command> {
+        let tools = cache.entry(&format!("kafka-{}-tool-jars", self.version), |folder| {
+            let mut maven = Command::new("mvn");
+            maven.args(["--batch-mode", "-f"]).arg(repository().join("e2e/java/pom.xml")).arg("dependency:copy");
+            maven.arg(format!("-Dartifact=org.apache.kafka:kafka-tools:{}", self.version));
+            maven.arg(format!("-DoutputDirectory={}", folder.display()));
+            retried(|| output_of(&mut maven).map(drop))
+        })?;
+        let mut command = self.java(CLIENT_HEAP, "client.jsa");
+        command.arg(self.silent_logging()).args([
+            "-cp",
+            &format!("{}:{}/*", self.class_path(), tools.display()),
+            class,
+        ]);
+        Ok(command)
+    }
+
     /// A command that runs one of the harness's Java programs or one of Kafka's tools. It prints no log lines.
     pub fn program(&self, class: &str) -> Command {
         let mut command = self.java(CLIENT_HEAP, "client.jsa");
