@@ -27,7 +27,7 @@ use crate::health::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::health::snapshot::Snapshot;
 use crate::health::watchdog::Watchdog;
 use crate::health::{metrics, page, prestop, probe, routes, status_document};
-use crate::membership::pool_size::ScaleDownRequest;
+use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
 use crate::network::http_server::io as http_server;
 use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response};
 use crate::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
@@ -52,8 +52,7 @@ pub struct AgentServerContext {
     pub watchdog: Watchdog,
     /// The last request to scale the pool with `maxReplicas` down.
     pub scale_down: watch::Sender<Option<ScaleDownRequest>>,
-    /// Whether the read port accepts it too.
-    pub is_scale_down_automatic: watch::Receiver<bool>,
+    pub scale_down_policy: watch::Receiver<ScaleDownPolicy>,
     pub prestop_calls: Arc<Notify>,
     pub max_prestop_wait: Duration,
 }
@@ -162,7 +161,8 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
 }
 
 fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) -> HttpResponse {
-    if port == AgentPort::Read && !*server.context.is_scale_down_automatic.borrow() {
+    let policy = *server.context.scale_down_policy.borrow();
+    if port == AgentPort::Read && !policy.is_automatic {
         let message = "the settings in this pod do not have membership.scaleDown: auto";
         return refusal_response(StatusCode::FORBIDDEN, Reason::ScaleDownNotAutomatic, message);
     }
@@ -170,7 +170,9 @@ fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) 
         let message = r#"the request cannot be read; want {"replicas": <number>}"#;
         return refusal_response(StatusCode::BAD_REQUEST, Reason::OrderInvalid, message);
     };
-    server.context.scale_down.send_replace(Some(ScaleDownRequest { replicas, at: Instant::now().into_std() }));
+    if replicas < policy.own_replicas {
+        server.context.scale_down.send_replace(Some(ScaleDownRequest { replicas, at: Instant::now().into_std() }));
+    }
     probe_response(server, Probe::SafeToRemove, false)
 }
 

@@ -5,7 +5,9 @@
 
 use std::time::{Duration, Instant};
 
+use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
+use crate::cluster::settings::MembershipMode;
 use crate::kafka::node_id::NodeId;
 
 /// The wish to scale the pool down, as the agents of the pods to remove receive it.
@@ -13,6 +15,16 @@ use crate::kafka::node_id::NodeId;
 pub struct ScaleDownRequest {
     pub replicas: u32,
     pub at: Instant,
+}
+
+/// Which requests to scale down an agent accepts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ScaleDownPolicy {
+    /// Whether other pods may send them.
+    pub is_automatic: bool,
+    /// Requests for fewer replicas than this remove the agent's own broker; 0 unless that is optional. All others are
+    /// ignored: they could end a drain, or hide peers from the agent.
+    pub own_replicas: u32,
 }
 
 /// The number of replicas up to the last running broker, and when that was observed.
@@ -25,6 +37,15 @@ pub const REQUEST_LIFETIME: Duration = Duration::from_secs(120);
 
 /// The last broker remains a member for this time after its stop, which covers an election and most restarts.
 const STOPPED_FOR: Duration = Duration::from_secs(60);
+
+impl ScaleDownPolicy {
+    pub fn of(cluster: &Cluster, node_id: NodeId) -> Self {
+        Self {
+            is_automatic: cluster.membership.scale_down == MembershipMode::Auto,
+            own_replicas: cluster.scalable_pool().and_then(|pool| pool.replicas_up_to(node_id)).unwrap_or(0),
+        }
+    }
+}
 
 impl PoolSize {
     /// Returns the number of replicas, within the limits of the pool. `running` may have any nodes.

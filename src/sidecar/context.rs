@@ -17,7 +17,7 @@ use crate::health::watchdog::Watchdog;
 use crate::kafka::endpoint::{Endpoint, EndpointTls};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::version::KafkaVersion;
-use crate::membership::pool_size::ScaleDownRequest;
+use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
 use crate::pki::certificate::Fingerprint;
 use crate::pki::handshake::TlsClient;
 use crate::pki::hostname::Host;
@@ -67,8 +67,8 @@ pub struct NodeState {
     pub running_observers: watch::Sender<Vec<NodeId>>,
     /// From the HTTP server for the settings loop.
     pub scale_down: watch::Sender<Option<ScaleDownRequest>>,
-    /// Whether the read port accepts that request too, from the settings loop for the HTTP server.
-    pub is_scale_down_automatic: watch::Sender<bool>,
+    /// From the settings loop for the HTTP server.
+    pub scale_down_policy: watch::Sender<ScaleDownPolicy>,
     /// Each loop has its own heartbeat in it.
     pub watchdog: Watchdog,
 }
@@ -92,7 +92,7 @@ impl NodeState {
             peer_tls: watch::Sender::default(),
             running_observers: watch::Sender::default(),
             scale_down: watch::Sender::default(),
-            is_scale_down_automatic: watch::Sender::default(),
+            scale_down_policy: watch::Sender::default(),
             watchdog: Watchdog::default(),
         }
     }

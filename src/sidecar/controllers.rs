@@ -28,7 +28,7 @@ use crate::reload::node_properties::{ListenerName, NodeProperties};
 pub struct QuorumClientConfig {
     /// The controller listener and its security protocol; `None` if the properties name none.
     listener: Option<(ListenerName, SecurityProtocol)>,
-    /// The nodes of the settings, this node, and the voters that have left the settings; empty in attach mode.
+    /// The nodes of the settings, this node, and members that have left the settings; empty in attach mode.
     pub nodes: Vec<ClusterNode>,
     addresses: Vec<NodeAddress>,
     /// The inter-broker listeners of the other brokers; empty in attach mode.
@@ -67,12 +67,13 @@ impl QuorumClientConfig {
     }
 
     /// The same with the nodes of the `present` settings. The addresses follow from the settings that Kafka was started
-    /// with. A controller that is still among the `voters` remains known, as it may be the leader.
+    /// with. A node that is still among the `members`, the voters and running observers, remains known: it may be the
+    /// leader, and it is a peer in a CA rotation.
     pub fn with_nodes(
         &self,
         started_with: &NodeInputs,
         present: &Cluster,
-        voters: &[NodeId],
+        members: &[NodeId],
     ) -> Result<Self, TemplateError> {
         let mut nodes = present.nodes(started_with.facts.namespace.as_deref());
         let mut updated = self.clone();
@@ -87,7 +88,7 @@ impl QuorumClientConfig {
         let own_id = self.node_config.node_id;
         updated.node_config.is_optional =
             present.scalable_pool().and_then(|pool| pool.replicas_up_to(own_id)).is_some();
-        let is_kept = |id| id == own_id || voters.contains(&id) || updated.node_config.controllers.contains(&id);
+        let is_kept = |id| id == own_id || members.contains(&id) || updated.node_config.controllers.contains(&id);
         for node in self.nodes.iter().filter(|node| is_kept(node.node_id)) {
             match nodes.iter_mut().find(|one| one.node_id == node.node_id) {
                 None => nodes.push(node.clone()),
@@ -184,10 +185,6 @@ impl QuorumClientConfig {
     pub fn wanted_brokers(&self) -> Option<&BTreeSet<NodeId>> {
         let is_managed = self.membership.brokers == MembershipMode::Auto;
         Some(&self.node_config.brokers).filter(|brokers| is_managed && !brokers.is_empty())
-    }
-
-    pub fn is_scale_down_automatic(&self) -> bool {
-        self.membership.scale_down == MembershipMode::Auto
     }
 
     /// In bytes per second.

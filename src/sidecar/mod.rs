@@ -136,7 +136,7 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         orders,
         watchdog: context.state.watchdog.clone(),
         scale_down: context.state.scale_down.clone(),
-        is_scale_down_automatic: context.state.is_scale_down_automatic.subscribe(),
+        scale_down_policy: context.state.scale_down_policy.subscribe(),
         prestop_calls: Arc::clone(&prestop_calls),
         max_prestop_wait: context.shutdown_timeouts.max_wait,
     };

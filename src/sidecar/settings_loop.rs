@@ -17,9 +17,8 @@ use tokio::time::sleep;
 use crate::cluster::io as cluster_io;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::property_line::differences;
-use crate::kafka::node_id::NodeId;
 use crate::kafka::properties;
-use crate::membership::pool_size::PoolSize;
+use crate::membership::pool_size::{PoolSize, ScaleDownPolicy};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::status::QuorumVoter;
@@ -104,11 +103,13 @@ fn update_nodes(
     let updated = match &present {
         Err(_) => known.without_settings(),
         Ok(cluster) => {
-            let voters: Vec<NodeId> = voters.iter().map(|voter| voter.node_id).collect();
-            known.with_nodes(started_with, cluster, &voters).map_err(|error| error.to_string())?
+            let mut members = context.state.running_observers.borrow().clone();
+            members.extend(voters.iter().map(|voter| voter.node_id));
+            known.with_nodes(started_with, cluster, &members).map_err(|error| error.to_string())?
         }
     };
-    context.state.is_scale_down_automatic.send_replace(updated.is_scale_down_automatic());
+    let policy = present.as_ref().ok().map(|cluster| ScaleDownPolicy::of(cluster, context.channels.node_id));
+    context.state.scale_down_policy.send_replace(policy.unwrap_or_default());
     if updated != *known {
         context.state.controllers.send_replace(Rc::new(updated));
     }

@@ -104,7 +104,7 @@ pub(crate) fn serving(
         orders,
         watchdog,
         scale_down: watch::Sender::default(),
-        is_scale_down_automatic: watch::channel(false).1,
+        scale_down_policy: watch::Sender::default().subscribe(),
         prestop_calls: Arc::default(),
         max_prestop_wait: LONG_TIMEOUT,
     }

@@ -16,6 +16,7 @@ use kraftlet::health::io::{AgentServerContext, AgentSockets};
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::watchdog::Watchdog;
 use kraftlet::inject::kafka_changes;
+use kraftlet::membership::pool_size::ScaleDownPolicy;
 use kraftlet::quorum::status::{
     ControllerStatus, LogRecovery, QuorumState, StartupProgress, StopDecision, StopFinding,
 };
@@ -207,8 +208,8 @@ fn prestop_hook_has_a_timeout_and_names_what_is_open() {
 fn other_pods_start_a_drain_only_if_that_is_automatic() {
     let (_publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
     let (orders, _taken) = mpsc::channel(1);
-    let (automatic, is_scale_down_automatic) = watch::channel(false);
-    let serving = AgentServerContext { is_scale_down_automatic, ..serving(snapshots, orders) };
+    let (policy, scale_down_policy) = watch::channel(ScaleDownPolicy::default());
+    let serving = AgentServerContext { scale_down_policy, ..serving(snapshots, orders) };
     let requests = serving.scale_down.clone();
     run(with_agent(serving, async |read, orders| {
         let body = r#"{"replicas": 3}"#;
@@ -217,9 +218,11 @@ fn other_pods_start_a_drain_only_if_that_is_automatic() {
             (read, true, "", body, "BrowserRequestRejected"),
             (read, true, ORDER_HEADER, r#"{"replicas": -1}"#, "OrderInvalid"),
             (read, true, ORDER_HEADER, body, "safe to remove"),
+            // It does not remove this broker.
+            (read, true, ORDER_HEADER, r#"{"replicas": 4}"#, "HTTP/1.1 200"),
             (orders, false, ORDER_HEADER, body, "safe to remove"),
         ] {
-            automatic.send_replace(is_automatic);
+            policy.send_replace(ScaleDownPolicy { is_automatic, own_replicas: 4 });
             let answer = send(address, request("POST", "/v1/scale-down", header, body)).await;
             assert!(answer.contains(want), "want {want} in {answer}");
             let requested = requests.send_replace(None).map(|request| request.replicas);
