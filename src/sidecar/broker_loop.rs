@@ -76,7 +76,7 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
         }
         match wanted.zip(endpoint) {
             Some((wanted, endpoint)) if !wanted.contains(&own_id) => {
-                automatic = AutomaticRebalance::default();
+                automatic = AutomaticRebalance::Drained(Instant::now());
                 let result = mover.drain(endpoint, wanted).await;
                 let is_empty = result.as_ref().is_ok_and(|plan| plan.remaining == 0);
                 let bytes = if is_empty { None } else { replica_bytes(endpoint).await };
@@ -92,7 +92,7 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
                 // A failure of the broker itself is a condition of the quorum loop.
                 conditions.extend(result.ok().flatten());
             }
-            Some((_, endpoint)) if controllers.node_config.is_optional && may_take_replicas(&context) => {
+            Some((_, endpoint)) if may_take_replicas(&context) && !automatic.is_paused(Instant::now()) => {
                 drain = BrokerDrain::default();
                 let was_moving = automatic.is_moving();
                 conditions
@@ -118,10 +118,11 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
     }
 }
 
-/// Whether the broker serves, and is not about to stop.
+/// Whether the broker is optional, serves, and is not about to stop.
 fn may_take_replicas(context: &SidecarContext) -> bool {
     let snapshot = context.publisher.latest();
-    snapshot.broker.as_ref().is_some_and(|broker| broker.status == BrokerStatus::Unfenced)
+    context.controllers().node_config.is_optional
+        && snapshot.broker.as_ref().is_some_and(|broker| broker.status == BrokerStatus::Unfenced)
         && snapshot.stop.as_ref().is_some_and(|stop| stop.announced_at.is_none())
 }
 
@@ -210,7 +211,8 @@ async fn unregister_stopped(
     }
     connection.close().await;
     let (names, now) = (with_replicas.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "), SystemTime::now());
-    let message = format!("brokers that are not in the settings are down, but still have replicas: {names}");
+    let message =
+        format!("brokers that are optional or not in the settings are down, but still have replicas: {names}");
     Ok((!with_replicas.is_empty()).then(|| HealthCondition::new(Reason::StoppedBrokerHasReplicas, &message, now, now)))
 }
 

@@ -1,6 +1,6 @@
 //! Gives an optional broker its share of the replicas without an order, because an autoscaler only starts its pod.
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::health::order::{OrderResult, OrderState};
 use crate::reason::Reason;
@@ -14,6 +14,8 @@ pub enum AutomaticRebalance {
     /// Since this time, steps have failed or replicas are moved. With the number of failures in a row.
     Incomplete(SystemTime, u32),
     Complete,
+    /// The broker was being drained until this time.
+    Drained(Instant),
 }
 
 /// An election or the restart of another broker ends within this number of idle iterations of the broker loop.
@@ -22,7 +24,15 @@ pub const MAX_FAILURES: u32 = 5;
 /// Moves from or to a broker are expected to end within this time.
 pub const MOVE_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// The load of a drain can make an autoscaler withdraw its request for some minutes. If the broker took replicas again
+/// at once, drain and rebalance could alternate without end. And an admitted removal may wait for other pods.
+const PAUSE_AFTER_DRAIN: Duration = Duration::from_secs(30 * 60);
+
 impl AutomaticRebalance {
+    pub fn is_paused(&self, now: Instant) -> bool {
+        matches!(self, Self::Drained(until) if now.duration_since(*until) < PAUSE_AFTER_DRAIN)
+    }
+
     /// Takes the result of a step. Logs the end, and returns the condition until then.
     pub fn record(&mut self, publisher: &SnapshotPublisher, result: OrderResult) -> Option<HealthCondition> {
         let ((state, reason, message), now) = (result, SystemTime::now());
@@ -30,7 +40,7 @@ impl AutomaticRebalance {
             Self::Incomplete(since, failures) => (since, failures),
             // For example, another broker restarts.
             Self::Complete if state == OrderState::Failed => return None,
-            Self::Unknown | Self::Complete => (now, 0),
+            Self::Unknown | Self::Complete | Self::Drained(_) => (now, 0),
         };
         if reason == Reason::BrokerRebalanced {
             if matches!(std::mem::replace(self, Self::Complete), Self::Incomplete(..)) {
@@ -56,6 +66,14 @@ impl AutomaticRebalance {
 mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
+
+    #[test]
+    fn rebalance_pauses_for_half_an_hour_after_a_drain() {
+        let until = Instant::now();
+        let is_paused =
+            |minutes: u64| AutomaticRebalance::Drained(until).is_paused(until + Duration::from_secs(60 * minutes));
+        assert!(is_paused(29) && !is_paused(30) && !AutomaticRebalance::Unknown.is_paused(until));
+    }
 
     #[test]
     fn only_moves_and_lasting_failures_are_reported() {

@@ -127,8 +127,7 @@ impl ReplicaMover {
             Err(message) => return blocked(state_if_full, message),
         };
         let names: Vec<String> = moves.iter().take(3).map(|one| format!("{}-{}", one.topic, one.partition)).collect();
-        // Its drain may have begun during the requests above.
-        if step == RebalanceStep::Move && !self.context.controllers().is_draining() {
+        if step == RebalanceStep::Move {
             self.start_moves(&mut connection, &mut moves, remaining > 0).await?;
         }
         connection.close().await;
@@ -166,6 +165,10 @@ impl ReplicaMover {
             |topic: &str, index, _: &[NodeId]| moves.iter().any(|one| one.partition == index && one.topic == topic);
         let started = own.list_reassignments(&is_planned).await?;
         moves.retain(|one| !started.contains_key(&(one.topic.clone(), one.partition)));
+        // A drain may have begun since a rebalance was planned, and an empty broker may be removed within seconds.
+        if self.context.controllers().is_draining() {
+            moves.retain(|one| !one.replicas.contains(&self.context.channels.node_id));
+        }
         own.reassign_partitions(moves).await
     }
 
