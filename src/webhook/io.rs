@@ -209,7 +209,8 @@ impl Webhook {
         response(StatusCode::OK, "application/json", admission_review::render(&question.uid, &outcome))
     }
 
-    /// The API server sends changes of `Scale` for all StatefulSets. So they are admitted if an object cannot be read.
+    /// The API server sends changes of `Scale` for all StatefulSets. So they are admitted if an object does not exist,
+    /// is invalid or may not be read. Not after a transient error, because an autoscaler tries hundreds of times.
     async fn review_scale_down(
         &self,
         change: &ScaleDown,
@@ -227,6 +228,7 @@ impl Webhook {
                 checked.map_err(|cause| change.undrained_refusal(&(cause + &advice)))?;
             }
             Ok(None) => {}
+            Err(refusal) if refusal.reason() == Reason::SettingsUnreadable => return Err(refusal),
             Err(refusal) => plan.warnings.push(format!("kraftlet has not checked the replicas: {refusal}")),
         }
         Ok(plan)
@@ -244,9 +246,12 @@ impl Webhook {
             // One read for any size: nearly all of its bytes are skipped.
             self.count_read(namespace, from)?;
             let set = async { self.api.get(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await };
-            // One message for all errors, so that a caller does not learn which names exist.
-            let unreadable =
-                |_| InjectionRefusal::new(Reason::SettingsUnreadable, "the StatefulSet cannot be read".to_owned());
+            // One message for all lasting errors, so that a caller does not learn which names exist.
+            let unreadable = |error: ApiError| {
+                let is_transient = error.is_retryable() && !error.is_forbidden() && !error.is_not_found();
+                let reason = if is_transient { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
+                InjectionRefusal::new(reason, "the StatefulSet cannot be read".to_owned())
+            };
             set.await.map(ScaledStatefulSet::into_managed).map_err(unreadable)?
         };
         let Some(set) = set else { return Ok(None) };
@@ -437,18 +442,30 @@ mod tests {
                     "spec": {"template": {"metadata": {"annotations": of_pods}}}, "data": {"cluster.yaml": SETTINGS},
                 }),
             );
-            let scale = |replicas| json!({"metadata": {"name": "events"}, "spec": {"replicas": replicas}});
-            let request = json!({
-                "uid": "1", "resource": {"resource": "statefulsets"}, "subResource": "scale", "namespace": "prod",
-                "object": scale(after.clone()), "oldObject": scale(json!(before)),
-            });
-            let review = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string();
-            let response = webhook.review(review.into(), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
-            let review: Value = serde_json::from_slice(&response.collect().await.unwrap().to_bytes()).unwrap();
-            let found =
-                ["/allowed", "/status/reason", "/warnings"].map(|path| review["response"].pointer(path).cloned());
+            let found = review_scale(&webhook, json!(before), after.clone()).await;
             let reason = (!want).then(|| json!("ReplicasBelowSettings"));
             assert_eq!(found, [Some(json!(want)), reason, None], "{of_pods} {accept} {before} {after}");
+        }
+    }
+
+    /// Whether the change of a `Scale` is allowed, the reason of a refusal, and the warnings.
+    async fn review_scale(webhook: &Webhook, before: Value, after: Value) -> [Option<Value>; 3] {
+        let scale = |replicas| json!({"metadata": {"name": "events"}, "spec": {"replicas": replicas}});
+        let request = json!({
+            "uid": "1", "resource": {"resource": "statefulsets"}, "subResource": "scale", "namespace": "prod",
+            "object": scale(after), "oldObject": scale(before),
+        });
+        let review = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string();
+        let response = webhook.review(review.into(), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
+        let review: Value = serde_json::from_slice(&response.collect().await.unwrap().to_bytes()).unwrap();
+        ["/allowed", "/status/reason", "/warnings"].map(|path| review["response"].pointer(path).cloned())
+    }
+
+    #[tokio::test]
+    async fn scale_down_is_refused_after_a_transient_error() {
+        for (status, want) in [(500, false), (403, true), (404, true)] {
+            let [is_allowed, ..] = review_scale(&start_with_response(status, json!({})).0, json!(5), json!(3)).await;
+            assert_eq!(is_allowed, Some(json!(want)), "{status}");
         }
     }
 

@@ -38,10 +38,10 @@ impl RemovalChecks {
         let mut result = Ok(());
         for RemovedPod { name, agent, scale_down_to } in pods {
             let verdict = check_safe_to_remove(&AgentTarget::Direct(agent), scale_down_to, deadline).await;
-            let verdict = verdict.map_err(|error| not_queried(&name, &error))?;
-            result = result.and(verdict.map_err(|message| format!("{name} reports {message}")));
+            let verdict = verdict.map_err(|error| not_queried(&name, &error));
+            result = result.and(verdict.and_then(|safe| safe.map_err(|message| format!("{name} reports {message}"))));
             // All drains must begin, because each agent leaves some replicas to the others.
-            if result.is_err() && scale_down_to.is_none() {
+            if result.is_err() && (scale_down_to.is_none() || Instant::now() >= deadline) {
                 break;
             }
         }
