@@ -20,6 +20,7 @@ use crate::sidecar::removed_nodes::{blocking_controllers, release_controllers};
 #[derive(Default)]
 pub struct RegistrationCheck {
     task: BackgroundTask<Result<Vec<NodeId>, ConnectionError>>,
+    was_rejected: bool,
     /// Those that may block an upgrade, as last observed.
     pub removed_controllers: Vec<NodeId>,
 }
@@ -27,15 +28,18 @@ pub struct RegistrationCheck {
 /// Nothing but the next upgrade depends on it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Kafka logs each request that it rejects: before `metadata.version` 3.7, or without ALTER on the cluster.
+const REJECTED_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+
 impl RegistrationCheck {
     /// `leader` has the response and the endpoint of this node's own controller, if that is the leader.
     pub async fn advance(&mut self, context: &Rc<SidecarContext>, leader: Option<(&QuorumInfo, &Endpoint)>) {
-        // After a failure, the next check tries again.
-        if let Some(Ok(found)) = self.task.take_result().await {
-            self.removed_controllers = found;
+        if let Some(result) = self.task.take_result().await {
+            self.was_rejected = result.as_ref().is_err_and(ConnectionError::is_rejection);
+            self.removed_controllers = result.unwrap_or_default();
         }
         let Some((info, endpoint)) = leader else { return self.removed_controllers.clear() };
-        if self.task.is_due(CHECK_INTERVAL) {
+        if self.task.is_due(if self.was_rejected { REJECTED_INTERVAL } else { CHECK_INTERVAL }) {
             let is_dynamic = info.voters.iter().all(|voter| voter.directory_id.is_some());
             let may_release = is_dynamic && !context.controllers().wanted_voters().is_empty();
             self.task.start(spawn_local(check(Rc::clone(context), endpoint.clone(), may_release)));
