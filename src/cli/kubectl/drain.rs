@@ -2,6 +2,7 @@
 //! so that a person or a GitOps tool can remove them.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use clap::Args;
@@ -10,6 +11,7 @@ use crate::cli::kubectl::scale::{PoolScaling, read_settings};
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
+use crate::cluster::pool::Pool;
 use crate::membership::pool_size::REQUEST_LIFETIME;
 use crate::pod::name::PodName;
 use crate::program::command_error::{CommandError, Exit};
@@ -22,7 +24,8 @@ use crate::reason::Reason;
 
 The command lowers replicas in the settings, and waits until the nodes have no replicas and no votes \
 left. It does not change the StatefulSet; kubectl kraftlet scale does both. After Ctrl-C, run it again. \
-To keep the nodes, run kubectl kraftlet scale with the present number of pods.
+To keep the nodes, run kubectl kraftlet scale with the present number of pods. Optional brokers \
+(maxReplicas) are drained without a change of the settings, and only until two minutes after the command.
 
 Required permissions: list pods; get and create pods/portforward; get and patch configmaps; get \
 statefulsets/scale.
@@ -47,7 +50,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlDrainArgs) -> Result<(), Command
         let (first, flags) = (pods.first().ok_or_else(not_last)?, session.flags.clone());
         let (name, settings) = (first.stateful_set(), read_settings(&session).await?);
         let pool = settings.cluster.pools.iter().find(|pool| pool.stateful_set == name);
-        let start = pool.map_or(0, |pool| pool.ordinals().start);
+        let Range { start, end } = pool.map_or(0..0, Pool::ordinals);
         let replicas = first.ordinal().saturating_sub(start);
         let scaling = PoolScaling::plan(session, settings, Some(name), replicas, args.timeout)?;
         let present = scaling.present_replicas().await?;
@@ -55,10 +58,13 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlDrainArgs) -> Result<(), Command
         if !last.eq(pods.iter().cloned()) {
             return Err(not_last());
         }
-        scaling.change_settings(false).await?;
+        // With fewer replicas in the settings, more pods are being drained already.
+        if first.ordinal() < end {
+            scaling.change_settings(false).await?;
+        }
         scaling.progress.retry_until("draining", async || scaling.check_drained(present).await).await?;
         pods.iter().for_each(|pod| scaling.progress.print(&format!("{pod}: has no replicas and no vote")));
-        // Optional brokers take replicas again afterwards.
+        // Afterwards, optional brokers are members again.
         let limit = scaling.pool.has_optional_brokers().then(|| format!(" within {}", span(REQUEST_LIFETIME)));
         let command = format!("kubectl scale statefulset {name}{flags} --replicas {replicas}");
         scaling.progress.print(&format!("to remove the pods, run{}: {command}", limit.unwrap_or_default()));

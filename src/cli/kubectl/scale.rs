@@ -35,7 +35,8 @@ use crate::reason::Reason;
 
 The command changes replicas in the settings and in the StatefulSet. If you keep them in git, change them \
 there too. Within the maxReplicas of a pool, the settings do not change. Pods are removed only when their nodes have no replicas and no votes left. Controllers need a \
-dynamic quorum. After Ctrl-C the agents continue; run the command again to finish. To keep nodes \
+dynamic quorum. After Ctrl-C, run the command again to finish. Meanwhile the agents continue, except with \
+the drain of optional brokers. To keep nodes \
 that were to be removed, run it with the former number.
 
 Required permissions: list pods; get and create pods/portforward; get and patch configmaps and \
@@ -168,9 +169,12 @@ impl PoolScaling {
         for ordinal in kept.end..kept.start.saturating_add(present) {
             let name = PodName::new(&self.pool.stateful_set, ordinal).to_string();
             let running = find_pod(&pods, &name).and_then(|pod| pod.read_port().map(|_| pod));
-            let pod = running.map_err(|cause| format!("{name}: {cause}; {IF_NEVER_RUN}"))?;
             // Also after a pod that is not drained, because the request starts the drain of an optional broker.
-            result = result.and(self.check_safe_to_remove(pod).await.map_err(|cause| format!("{name}: {cause}")));
+            let verdict = match running {
+                Ok(pod) => self.check_safe_to_remove(pod).await,
+                Err(cause) => Err(format!("{cause}; {IF_NEVER_RUN}")),
+            };
+            result = result.and(verdict.map_err(|cause| format!("{name}: {cause}")));
         }
         Ok(result?)
     }
