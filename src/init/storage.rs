@@ -64,6 +64,7 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
         cluster_id: cluster.cluster_id.clone(),
         roles: node.pool.roles,
         kafka_version: cluster.kafka_version,
+        image_release: inputs.image_release,
         bootstrap_records: bootstrap_records(inputs)?,
         log_dirs,
         metadata_log_dir,

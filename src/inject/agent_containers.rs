@@ -14,6 +14,7 @@ use crate::inject::kafka_container::{KafkaContainer, annotation, has_named, text
 use crate::inject::mount::AgentMounts;
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{annotations, entry_point, mount};
+use crate::kafka::version::KafkaVersion;
 use crate::kubernetes::io::SERVICE_ACCOUNT_DIR;
 use crate::reason::Reason;
 
@@ -112,7 +113,13 @@ pub fn init_and_sidecar(
     // `init` calls the API server only for cert-manager.
     let is_for_init = |mount: &&Value| uses_cert_manager(cluster) || text(mount, "name") != Some(API_VOLUME);
     let for_init = own_mounts.iter().filter(is_for_init).cloned().chain(kafka_mounts.for_init());
-    let mut init = container(kafka, config, env.clone(), for_init.collect())?;
+    let older_release = kafka.image_release().filter(|release| *release < cluster.kafka_version.release);
+    let older_release =
+        older_release.and_then(|(major, minor)| format!("{major}.{minor}").parse::<KafkaVersion>().ok());
+    // Only if it is older: in injected manifests, the variable would remain after a change of the image.
+    let older_release =
+        older_release.map(|one| json!({"name": annotations::IMAGE_RELEASE_VARIABLE, "value": one.to_string()}));
+    let mut init = container(kafka, config, env.iter().cloned().chain(older_release).collect(), for_init.collect())?;
     init["name"] = json!(annotations::INIT_CONTAINER);
     init["args"] = json!(["init"]);
     let for_sidecar = own_mounts.into_iter().chain(kafka_mounts.for_sidecar());

@@ -18,6 +18,9 @@ pub const IMAGE_PROFILE: &str = "kraftlet.dev/image-profile";
 /// The variable with the image profile for `init`, which cannot see the image.
 pub const IMAGE_PROFILE_VARIABLE: &str = "KRAFTLET_IMAGE_PROFILE";
 
+/// For `kraftlet init`: the release of Kafka's image, if it is older than that of the settings.
+pub const IMAGE_RELEASE_VARIABLE: &str = "KRAFTLET_IMAGE_RELEASE";
+
 /// The Secrets from which the settings may take certificates, separated by commas. Without this annotation, a user
 /// who can write only ConfigMaps could have any Secret of the namespace mounted.
 pub const SECRETS: &str = "kraftlet.dev/secrets";

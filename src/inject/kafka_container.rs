@@ -64,6 +64,11 @@ impl<'a> KafkaContainer<'a> {
         self.profile.unwrap_or(ImageProfile::Apache)
     }
 
+    /// The major and minor version of Kafka according to the tag of the image.
+    pub fn image_release(&self) -> Option<(u8, u8)> {
+        self.profile().kafka_release(text(self.container, "image")?)
+    }
+
     pub fn start_script(&self) -> Result<&'static str, InjectionRefusal> {
         let unknown = || self.unknown_image("its start script", "give the container a `command`");
         self.profile.map(ImageProfile::start_script).ok_or_else(unknown)

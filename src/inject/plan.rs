@@ -162,7 +162,7 @@ fn check_secrets(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), In
 /// the releases differ, and a pod that is deleted then has to be created again.
 fn release_warning(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Option<String> {
     let (name, image, version) = (kafka.name, text(kafka.container, "image")?, cluster.kafka_version);
-    let (major, minor) = kafka.profile().kafka_release(image).filter(|found| *found != version.release)?;
+    let (major, minor) = kafka.image_release().filter(|found| *found != version.release)?;
     let found = format!("the image {image} has Kafka {major}.{minor}");
     Some(format!("container {name}: {found}; the settings have kafkaVersion {version}"))
 }

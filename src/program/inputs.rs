@@ -15,6 +15,7 @@ use crate::cluster::{derived_properties, io as cluster_io, kafka_rules, parse, s
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::{annotations, entry_point, manifests};
 use crate::kafka::sasl::SaslLogin;
+use crate::kafka::version::KafkaVersion;
 use crate::pki::stores::StorePassword;
 use crate::pod::metadata::PodMetadata;
 use crate::pod::{io as pod_io, metadata};
@@ -35,6 +36,9 @@ pub struct InputArgs {
     /// The naming scheme of the KAFKA_* variables in Kafka's image: apache, confluent, bitnami or kubedb
     #[arg(long, env = annotations::IMAGE_PROFILE_VARIABLE, default_value_t = ImageProfile::Apache, value_name = "PROFILE")]
     pub image_profile: ImageProfile,
+    /// The Kafka release of the image, if it is older than kafkaVersion in the settings
+    #[arg(long, env = annotations::IMAGE_RELEASE_VARIABLE, value_name = "RELEASE")]
+    pub image_release: Option<KafkaVersion>,
 }
 
 /// The node's configuration, before its disks, certificates or peers are observed.
@@ -55,6 +59,8 @@ pub struct NodeInputs {
     pub client_properties: ServerProperties,
     /// A warning that names environment variables without effect.
     pub ineffective_variables: Option<String>,
+    /// The release of Kafka's image, if it is older than that of the settings.
+    pub image_release: Option<KafkaVersion>,
 }
 
 /// Reads all inputs and renders the properties. It changes nothing.
@@ -76,6 +82,7 @@ pub fn read_for_pod(cluster: Cluster, args: &InputArgs) -> Result<NodeInputs, Co
     Ok(NodeInputs {
         client_properties: server_properties::merge(&run_folder, client_lines, Vec::new()),
         ineffective_variables: entry_point::without_effect(&pod.environment, pod.image_profile),
+        image_release: args.image_release,
         facts: pod.facts,
         cluster,
         node,

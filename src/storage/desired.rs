@@ -18,6 +18,8 @@ pub struct DesiredStorage {
     pub roles: ProcessRoles,
     /// The release that will read the directories. It determines which files a format writes.
     pub kafka_version: KafkaVersion,
+    /// The release of the image, if it is known to be older.
+    pub image_release: Option<KafkaVersion>,
     /// The bootstrap records of a new cluster: feature levels, then SCRAM credentials.
     pub bootstrap_records: Vec<MetadataRecord>,
     /// `log.dirs`, exactly as in `server.properties`.

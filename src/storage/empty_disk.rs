@@ -334,6 +334,7 @@ mod tests {
             cluster_id: "WoNHcZcVRoKp7mPTt0CfJQ".parse().unwrap(),
             roles: ProcessRoles::Controller,
             kafka_version: "4.4.0".parse().unwrap(),
+            image_release: None,
             bootstrap_records: Vec::new(),
             log_dirs: Vec::new(),
             metadata_log_dir: PathBuf::from("/data"),

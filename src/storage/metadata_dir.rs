@@ -50,7 +50,8 @@ pub fn evaluate<'a>(check: &mut StorageCheck<'a>, log_dirs: &[InspectedLogDir<'_
     if let (Some(meta), Some(contents)) = (metadata.meta_properties(), contents) {
         let path = &metadata.dir.path;
         first_snapshot = check.inspect_checkpoints(path, contents);
-        let (release, newest) = (desired.kafka_version, desired.kafka_version.default_metadata_version());
+        let release = desired.image_release.map_or(desired.kafka_version, |image| image.min(desired.kafka_version));
+        let newest = release.default_metadata_version();
         if let MetadataLog::Present { metadata_version: Some(found), .. } = &contents.metadata_log
             && release.is_too_old_for(*found)
         {

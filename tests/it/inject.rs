@@ -520,9 +520,10 @@ fn other_kafka_release_and_host_network_are_warnings() {
     let mut pod = pod();
     pod["spec"]["containers"][0]["image"] = json!("confluentinc/cp-kafka:7.9.1");
     pod["spec"]["hostNetwork"] = json!(true);
-    let warnings = manage(&pod, &cluster("certificates: {node: {source: {signer: {}}}}\n")).unwrap().warnings;
+    let plan = manage(&pod, &cluster("certificates: {node: {source: {signer: {}}}}\n")).unwrap();
+    assert!(json!(plan.operations).to_string().contains(r#"{"name":"KRAFTLET_IMAGE_RELEASE","value":"3.9"}"#));
     assert_eq!(
-        warnings,
+        plan.warnings,
         [
             "container kafka: the image confluentinc/cp-kafka:7.9.1 has Kafka 3.9; the settings have kafkaVersion 4.4.0",
             "the pod has hostNetwork: every process of its machine can order a stop or a renewal on port 9641"

@@ -284,6 +284,8 @@ fn release_older_than_the_metadata_version_is_refused() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     let before = cluster.files("pods");
+    let old_image = cluster.init(&[POD_VARIABLE, ("KRAFTLET_IMAGE_RELEASE", "4.3")]);
+    assert_exit(&old_image, 2, &["but Kafka 4.3 reads 4.3-IV0 at most", "[MetadataVersionTooNew]"]);
     cluster.edit("kafkaVersion: 4.4.0", "kafkaVersion: 4.3.1");
     let want = ["has metadata.version 4.4-IV2, but Kafka 4.3.1 reads 4.3-IV0 at most", "[MetadataVersionTooNew]"];
     for program in ["init", "explain"] {

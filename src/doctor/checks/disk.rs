@@ -100,6 +100,7 @@ mod tests {
             cluster_id: CLUSTER_ID.parse().unwrap(),
             roles: ProcessRoles::Combined,
             kafka_version: "4.4.0".parse().unwrap(),
+            image_release: None,
             bootstrap_records: Vec::new(),
             log_dirs: vec![PathBuf::from("/data")],
             metadata_log_dir: PathBuf::from("/data"),

@@ -64,6 +64,7 @@ fn wanted(root: &Path, version: &str) -> DesiredStorage {
         cluster_id: "WoNHcZcVRoKp7mPTt0CfJQ".parse().unwrap(),
         roles: ProcessRoles::Combined,
         kafka_version: version.parse().unwrap(),
+        image_release: None,
         bootstrap_records: records(version),
         log_dirs: vec![root.join("data-0"), root.join("data-1")],
         metadata_log_dir: root.join("data-0"),
