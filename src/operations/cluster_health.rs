@@ -1,6 +1,6 @@
 //! The health of a cluster, and the differences between the reports of its agents.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::error_chain::error_chain;
 use crate::health::client::io::AgentError;
@@ -8,7 +8,7 @@ use crate::health::node_health::NodeHealth;
 use crate::health::snapshot::Snapshot;
 use crate::kubernetes::error::ApiError;
 use crate::quorum::evaluator::describe_disagreement;
-use crate::quorum::status::QuorumEvaluation;
+use crate::quorum::status::{BrokerStatus, QuorumEvaluation, QuorumState};
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 
@@ -65,6 +65,14 @@ pub fn disagreements(snapshots: &[&Snapshot]) -> Vec<String> {
         }
     }
     messages
+}
+
+/// For how long the quorum has been healthy and the broker has served without a break, by the agent's own clock.
+pub fn healthy_for(snapshot: &Snapshot) -> Duration {
+    let quorum = snapshot.quorum.as_ref().filter(|one| one.state == QuorumState::Healthy).map(|one| one.since);
+    let broker = snapshot.broker.as_ref().filter(|one| one.status == BrokerStatus::Unfenced).map(|one| one.since);
+    let since = if snapshot.node.roles.is_broker() { quorum.zip(broker).map(|(a, b)| a.max(b)) } else { quorum };
+    since.and_then(|since| snapshot.taken_at.duration_since(since).ok()).unwrap_or_default()
 }
 
 /// The nodes that have observed the quorum.

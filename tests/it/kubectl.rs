@@ -21,7 +21,7 @@ use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::private_key::PrivateKey;
 use kraftlet::pki::sign::CertificateAuthority;
 use kraftlet::pki::stores::certificate_pem;
-use kraftlet::quorum::status::{ControllerStatus, QuorumState};
+use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
 use kraftlet::reason::Reason;
 use kraftlet::reporting::condition::HealthCondition;
 use kraftlet::reporting::text::BoundedText;
@@ -582,6 +582,17 @@ fn client_key_is_not_printed_on_a_terminal() {
 #[test]
 fn features_are_finalized_only_after_a_confirmation() {
     let proxied = cluster();
+    for (minutes, want) in [(9, "FeatureUpgradeTooEarly"), (10, "UpgradeNotConfirmed")] {
+        for mut snapshot in ["events-0", "events-1"].map(|pod| snapshot_of(&proxied, pod)) {
+            snapshot.quorum.as_mut().unwrap().since = snapshot.taken_at - Duration::from_secs(3600);
+            let broker = snapshot.broker.as_mut().unwrap();
+            (broker.status, broker.since) =
+                (BrokerStatus::Unfenced, snapshot.taken_at - Duration::from_secs(60 * minutes));
+            set_agent_status(&proxied, &snapshot);
+        }
+        let (_, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "upgrade --finalize");
+        assert!(failed.contains(want), "{failed}");
+    }
     let message = "metadata.version is 4.4-IV2, the newest that all nodes support";
     let answers = [
         ("/v1/check-features", (202, json!({"order": 7}))),

@@ -6,9 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use tokio::task::spawn_blocking;
 
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
+use crate::cli::agents::SelectedAgent;
+use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
+use crate::cli::table::span;
 use crate::health::order::{FeatureUpgrade, OrderKind};
+use crate::operations::cluster_health::healthy_for;
 use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
 
@@ -33,6 +36,9 @@ pub struct KubectlUpgradeArgs {
     /// Change a static quorum into a dynamic one
     #[arg(long, group = "change")]
     dynamic_quorum: bool,
+    /// For how long every node must have been healthy before --finalize
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = orders::parse_timeout)]
+    healthy_for: Duration,
     /// Do not ask for a confirmation
     #[arg(long, requires = "change")]
     yes: bool,
@@ -53,6 +59,9 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), Comma
         _ => (FeatureUpgrade::Check, None),
     };
     with_cluster(cluster, CommandAccess::Change, async |session| {
+        if args.finalize {
+            check_healthy(&session, args.healthy_for).await?;
+        }
         if let Some(effect) = permanent_effect.filter(|_| !args.yes) {
             let (name, namespace) = (&session.cluster, session.api.namespace());
             eprint!("After this, cluster {name} in {namespace} can never {effect}. Type yes to continue: ");
@@ -66,6 +75,18 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), Comma
         let order = OrderKind::UpgradeFeatures(upgrade);
         orders::send_to_each(agent.as_slice(), &order, Some(TIMEOUT), false).await
     })
+}
+
+/// A release that fails soon after its start must remain reversible.
+async fn check_healthy(session: &ClusterSession, wanted: Duration) -> Result<(), CommandError> {
+    for (SelectedAgent { name: pod, .. }, status) in session.fetch_statuses(&session.pods).await {
+        let found = status.as_ref().map(healthy_for).unwrap_or_default();
+        if found < wanted {
+            let message = format!("{pod} has been healthy for {}; want {} (--healthy-for)", span(found), span(wanted));
+            return Err(CommandError::new(Exit::Retryable, Reason::FeatureUpgradeTooEarly, message));
+        }
+    }
+    Ok(())
 }
 
 /// Reads the answer on another thread, so that Ctrl-C ends the command.
