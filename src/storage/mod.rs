@@ -10,4 +10,5 @@ pub mod inspect;
 pub mod layout;
 pub mod metadata_dir;
 pub mod plan;
+pub mod topic_sizes;
 pub mod io;
