@@ -35,7 +35,7 @@ use crate::reporting::text::pluralize;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   kubectl kraftlet restart --namespace prod                  # all pods
-  kubectl kraftlet restart --namespace prod --only-pending   # pods with changed settings or a new image
+  kubectl kraftlet restart --namespace prod --only-pending   # changed settings, a new image
   kubectl kraftlet restart --namespace prod --pod events-1
   kubectl kraftlet restart --namespace prod --dry-run        # print the order of the pods
 
