@@ -293,7 +293,7 @@ impl Snapshot {
     /// Whether the node has left the settings, or is an optional broker that is drained. `false` if that is unknown, as
     /// for a controller of a static quorum.
     pub fn is_being_removed(&self) -> bool {
-        let is_dynamic = self.quorum.iter().flat_map(|quorum| &quorum.voters).any(|one| one.directory_id.is_some());
+        let is_dynamic = self.quorum.as_ref().and_then(QuorumEvaluation::is_dynamic) == Some(true);
         let is_listed =
             |stop: &StopDecision| stop.removal_blockers.iter().any(|one| one.reason == Reason::NodeInSettings);
         let is_known = self.agent.mode == AgentMode::Managed && (self.node.roles.is_broker() || is_dynamic);

@@ -51,6 +51,14 @@ pub struct ReplicaState {
     pub last_caught_up_timestamp_ms: Option<i64>,
 }
 
+impl QuorumInfo {
+    /// Whether the voters can change while they run. Those of a static quorum (`kraft.version` 0) have no directory
+    /// ids (KIP-853).
+    pub fn is_dynamic(&self) -> bool {
+        !self.voters.is_empty() && self.voters.iter().all(|voter| voter.directory_id.is_some())
+    }
+}
+
 pub fn encode_describe_quorum() -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(1).compact_string(METADATA_TOPIC);

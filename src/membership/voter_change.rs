@@ -93,8 +93,7 @@ impl VoterPlanner {
         known: &BTreeSet<NodeId>,
         now: Instant,
     ) -> VoterPlan {
-        // The voters of a static quorum (`kraft.version` 0) have no directory ids.
-        if wanted.is_empty() || info.voters.iter().any(|row| row.directory_id.is_none()) {
+        if wanted.is_empty() || !info.is_dynamic() {
             return VoterPlan::Complete;
         }
         let Some(leader) = info.voters.iter().find(|row| Some(row.replica_id) == info.leader_id) else {

@@ -25,7 +25,7 @@ pub fn blockers(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bo
 /// An empty node may get a replica or a vote at any time while the settings in its pod list it.
 fn settings(evaluator: &QuorumEvaluator) -> Option<StopFinding> {
     let NodeConfig { node_id, brokers, controllers, is_optional, .. } = &evaluator.config;
-    let is_dynamic = evaluator.quorum.iter().flat_map(|quorum| &quorum.voters).any(|one| one.directory_id.is_some());
+    let is_dynamic = evaluator.quorum.as_ref().is_some_and(|quorum| quorum.is_dynamic() == Some(true));
     // The agent of a static quorum keeps the controllers that Kafka was started with.
     let is_listed = brokers.contains(node_id) || (is_dynamic && controllers.contains(node_id));
     let message = || match is_optional {

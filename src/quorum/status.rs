@@ -219,6 +219,14 @@ impl StopFinding {
     }
 }
 
+impl QuorumEvaluation {
+    /// Whether the voters can change while they run; `None` until a leader has responded. See
+    /// [`QuorumInfo::is_dynamic`](crate::kafka::describe_quorum::QuorumInfo::is_dynamic).
+    pub fn is_dynamic(&self) -> Option<bool> {
+        (!self.voters.is_empty()).then(|| self.voters.iter().all(|voter| voter.directory_id.is_some()))
+    }
+}
+
 impl QuorumState {
     pub fn reason(self) -> Reason {
         match self {

@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep};
 use crate::error_chain::error_chain;
 use crate::health::order::{FeatureUpgrade, OrderResult, OrderState};
 use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::describe_quorum::ReplicaState;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::features::default_levels;
 use crate::kafka::io::KafkaConnection;
@@ -128,8 +127,7 @@ async fn make_quorum_dynamic(
     let mut connection = KafkaConnection::open(leader, deadline + TIMEOUT).await?;
     let mut response = Ok(());
     loop {
-        let voters = connection.describe_quorum().await?.voters;
-        if let Some(result) = evaluate_quorum(&features, &voters) {
+        if let Some(result) = evaluate_quorum(&features, connection.describe_quorum().await?.is_dynamic()) {
             connection.close().await;
             return Ok(result);
         }
@@ -212,9 +210,8 @@ fn evaluate(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, Orde
 }
 
 /// The result if the quorum is dynamic or cannot be; `None` if `kraft.version` must be raised.
-fn evaluate_quorum(nodes: &[(String, NodeFeatures)], voters: &[ReplicaState]) -> Option<OrderResult> {
-    // The leader of a static quorum lists no directory ids.
-    if !voters.is_empty() && voters.iter().all(|voter| voter.directory_id.is_some()) {
+fn evaluate_quorum(nodes: &[(String, NodeFeatures)], is_dynamic: bool) -> Option<OrderResult> {
+    if is_dynamic {
         let message = "the quorum is dynamic; the settings need quorum: {type: dynamic} and formed: true; after this \
                        change, run kubectl kraftlet restart --only-pending";
         return Some((OrderState::Done, Reason::QuorumDynamic, message.to_owned()));
@@ -247,7 +244,6 @@ fn supported_version(features: &NodeFeatures) -> MetadataVersion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quorum::testing::replica;
 
     /// Nodes that support and have finalized these levels of `metadata.version`, and have finalized `share.version` 1.
     fn features(nodes: &[(i16, i16)]) -> Vec<(String, NodeFeatures)> {
@@ -284,14 +280,12 @@ mod tests {
 
     #[test]
     fn static_quorum_needs_kafka_4_1_to_become_dynamic() {
-        let of_dynamic = [1, 2, 3].map(|id| replica(id, 0, 100));
-        let of_static = of_dynamic.clone().map(|voter| ReplicaState { directory_id: None, ..voter });
-        for (voters, supported, want) in [
-            (&of_static, [26, 33], None),
-            (&of_static, [33, 25], Some((OrderState::Refused, "FeatureUpgradeBlocked"))),
-            (&of_dynamic, [21, 21], Some((OrderState::Done, "QuorumDynamic"))),
+        for (is_dynamic, supported, want) in [
+            (false, [26, 33], None),
+            (false, [33, 25], Some((OrderState::Refused, "FeatureUpgradeBlocked"))),
+            (true, [21, 21], Some((OrderState::Done, "QuorumDynamic"))),
         ] {
-            let result = evaluate_quorum(&features(&supported.map(|level| (level, 21))), voters);
+            let result = evaluate_quorum(&features(&supported.map(|level| (level, 21))), is_dynamic);
             assert_eq!(result.map(|(state, reason, _)| (state, reason.name())), want, "{supported:?}");
         }
     }

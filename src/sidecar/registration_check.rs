@@ -40,8 +40,7 @@ impl RegistrationCheck {
         }
         let Some((info, endpoint)) = leader else { return self.removed_controllers.clear() };
         if self.task.is_due(if self.was_rejected { REJECTED_INTERVAL } else { CHECK_INTERVAL }) {
-            let is_dynamic = info.voters.iter().all(|voter| voter.directory_id.is_some());
-            let may_release = is_dynamic && !context.controllers().wanted_voters().is_empty();
+            let may_release = info.is_dynamic() && !context.controllers().wanted_voters().is_empty();
             self.task.start(spawn_local(check(Rc::clone(context), endpoint.clone(), may_release)));
         }
     }

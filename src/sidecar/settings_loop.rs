@@ -21,7 +21,7 @@ use crate::kafka::properties;
 use crate::membership::pool_size::{PoolSize, ScaleDownPolicy};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::quorum::status::QuorumVoter;
+use crate::quorum::status::QuorumEvaluation;
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
 use crate::reporting::text::BoundedText;
@@ -93,10 +93,10 @@ fn update_nodes(
     present: Result<Cluster, String>,
 ) -> Result<(), String> {
     let snapshot = context.publisher.latest();
-    let voters: Vec<&QuorumVoter> = snapshot.quorum.iter().flat_map(|quorum| &quorum.voters).collect();
+    let is_dynamic = snapshot.quorum.as_ref().and_then(QuorumEvaluation::is_dynamic);
     let present = present.and_then(|cluster| {
         check_identity(started_with, &cluster)?;
-        check_quorum(&cluster, &voters)?;
+        check_quorum(&cluster, is_dynamic)?;
         Ok(cluster)
     });
     let known = context.controllers();
@@ -104,7 +104,7 @@ fn update_nodes(
         Err(_) => known.without_settings(),
         Ok(cluster) => {
             let mut members = context.state.running_observers.borrow().clone();
-            members.extend(voters.iter().map(|voter| voter.node_id));
+            members.extend(snapshot.quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.node_id));
             known.with_nodes(started_with, cluster, &members).map_err(|error| error.to_string())?
         }
     };
@@ -128,10 +128,8 @@ fn check_identity(started_with: &NodeInputs, present: &Cluster) -> Result<(), St
 }
 
 /// Checks that the quorum is dynamic if the settings have that type. Otherwise an empty disk could vote.
-fn check_quorum(present: &Cluster, voters: &[&QuorumVoter]) -> Result<(), String> {
-    // The leader of a static quorum lists no directory ids.
-    let is_static = voters.iter().any(|voter| voter.directory_id.is_none());
-    if is_static && present.quorum != QuorumVoters::Static {
+fn check_quorum(present: &Cluster, is_dynamic: Option<bool>) -> Result<(), String> {
+    if is_dynamic == Some(false) && present.quorum != QuorumVoters::Static {
         return Err("the quorum is static; first run kubectl kraftlet upgrade --dynamic-quorum".to_owned());
     }
     Ok(())
