@@ -509,12 +509,14 @@ impl Default for CertificateSettings {
     }
 }
 
+pub const DEFAULT_ORDERS_PORT: u16 = 9641;
+
 impl Default for AgentSettings {
     fn default() -> Self {
         Self {
             // Unassigned at IANA, and far from Kafka's 909x.
             port: 9640,
-            orders_port: 9641,
+            orders_port: DEFAULT_ORDERS_PORT,
             termination_grace_period_seconds: DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS,
             events: false,
             sasl: None,

@@ -423,13 +423,13 @@ fn restart_waits_for_the_disruption_budget() {
     let proxied = cluster();
     let why = "Cannot evict pod as it would violate the pod's disruption budget.";
     proxied.objects.set_refusal(&format!("{PODS}/events-1/eviction"), 429, why);
-    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --timeout 1s");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --timeout 1s --orders-port 9741");
     assert_eq!(code, 1);
     assert_eq!(printed, format!("events-1 cannot stop yet: the API server rejected the request: {why}\n"));
     let want = format!(
         "error: timeout after 1s: events-1 cannot stop yet: the API server rejected the request: {why} [RestartTimedOut]\n\
-         try: kubectl kraftlet restart --namespace prod --cluster events --created-until 2026-11-23T18:08:54Z  \
-         # continues this restart\n"
+         try: kubectl kraftlet restart --namespace prod --cluster events --orders-port 9741 \
+         --created-until 2026-11-23T18:08:54Z  # continues this restart\n"
     );
     assert_eq!(failed, want);
 }

@@ -130,7 +130,7 @@ impl RollingRestart<'_> {
             }
         }
         if !self.args.no_elections {
-            self.elect_leaders().await;
+            self.elect_leaders().await?;
         }
         let (pods, cluster, time) = (pluralize(all, "pod"), &self.session.cluster, span(begun.elapsed()));
         self.progress.print(&format!("{pods} of {cluster} restarted in {time}"));
@@ -138,13 +138,15 @@ impl RollingRestart<'_> {
     }
 
     /// A restarted broker leads no partition. Brokers of an interrupted restart are included.
-    async fn elect_leaders(&self) {
+    async fn elect_leaders(&self) -> Result<(), CommandError> {
         let is_managed_broker = |one: &Snapshot| one.node.roles.is_broker() && one.agent.mode == AgentMode::Managed;
-        for ObservedPod { pod, status } in self.observe_pods().await.unwrap_or_default() {
+        let pods = self.progress.retry_until("the brokers are not known", async || Ok(self.observe_pods().await?));
+        for ObservedPod { pod, status } in pods.await? {
             if status.as_ref().is_ok_and(is_managed_broker) {
                 elect_leaders(&self.session.orders_port(&pod, self.args.orders.port), &self.progress).await;
             }
         }
+        Ok(())
     }
 
     /// Waits until all pods exist, because one may still be restarting after an interrupted restart.
@@ -196,8 +198,8 @@ impl RollingRestart<'_> {
             let next = restart_order::next_pods(&remaining, &found, self.args.parallel_racks)
                 .map_err(|message| CommandError::new(Exit::Retryable, Reason::RestartBlocked, message))?;
             for pod in &next {
-                let status = self.session.fetch_status(pod).await.ok();
-                let refused = status.as_ref().and_then(restart_order::settings_refusal);
+                let status = found.iter().find(|one| one.pod.name() == pod.name()).map(|one| &one.status);
+                let refused = status.and_then(|status| restart_order::settings_refusal(status.as_ref().ok()?));
                 let result = match (refused, self.check_may_stop(pod).await) {
                     (Some(message), _) => format!("must not stop: {message}"),
                     (None, Ok(())) => "can stop now".to_owned(),
@@ -224,6 +226,7 @@ impl RollingRestart<'_> {
             (no_elections, " --no-elections"),
         ];
         command.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
+        command += &self.args.orders.flag();
         let youngest = || self.session.pods.iter().filter_map(ClusterPod::created_at).max();
         let began = self.args.created_until.or_else(youngest);
         command.extend(began.map(|began| format!(" --created-until {began}")));

@@ -13,6 +13,7 @@ use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::proxy::{KubeconfigArgs, KubectlProxy};
 use crate::cli::status;
 use crate::cli::status::AgentResponse;
+use crate::cluster::settings::DEFAULT_ORDERS_PORT;
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
@@ -42,8 +43,15 @@ pub struct ClusterArgs {
 #[derive(Debug, Clone, Args)]
 pub struct OrdersPortArgs {
     /// The port on which the agents accept orders (agent.ordersPort in the settings)
-    #[arg(long = "orders-port", id = "orders_port", value_name = "PORT", default_value_t = 9641)]
+    #[arg(long = "orders-port", id = "orders_port", value_name = "PORT", default_value_t = DEFAULT_ORDERS_PORT)]
     pub port: u16,
+}
+
+impl OrdersPortArgs {
+    /// The flag with a leading space; empty for the default.
+    pub fn flag(&self) -> String {
+        if self.port == DEFAULT_ORDERS_PORT { String::new() } else { format!(" --orders-port {}", self.port) }
+    }
 }
 
 #[derive(Debug, Clone)]
