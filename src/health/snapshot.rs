@@ -48,12 +48,31 @@ pub struct Snapshot {
     /// Those that the agent sees. An older agent reports none.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
-    /// Controllers that were removed, and whose registrations may block an upgrade. Only the leader's agent has them.
     #[serde(default)]
-    pub removed_controllers: Vec<NodeId>,
+    pub unfinished: UnfinishedChanges,
     pub conditions: Vec<HealthCondition>,
     pub events: RecentItems<AgentEvent>,
     pub orders: RecentItems<OrderStatus>,
+}
+
+/// Changes of the cluster that a person has yet to finish. Kafka serves as before, so they are not conditions. One
+/// agent of the cluster reports each of them, for `doctor`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UnfinishedChanges {
+    /// Controllers that were removed, and whose registrations may block an upgrade.
+    pub removed_controllers: Vec<NodeId>,
+    /// The same for fenced brokers that are not in the settings, if the agents do not remove their registrations.
+    pub removed_brokers: Vec<NodeId>,
+    /// Whether the finalized `metadata.version` is below that of the leader's release and of the settings.
+    pub feature_upgrade: bool,
+    /// Whether the quorum is dynamic, and the settings still have a static one.
+    pub quorum_migration: bool,
+}
+
+impl UnfinishedChanges {
+    /// For each list. A compromised node could list thousands.
+    pub const MAX_NODES: usize = 16;
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -283,7 +302,7 @@ impl Snapshot {
             restart_pending: None,
             changed_keys: None,
             log_dirs: Vec::new(),
-            removed_controllers: Vec::new(),
+            unfinished: UnfinishedChanges::default(),
             conditions: Vec::new(),
             events: RecentItems::default(),
             orders: RecentItems::default(),

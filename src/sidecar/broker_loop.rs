@@ -14,6 +14,7 @@ use tokio::time::timeout_at;
 
 use crate::error_chain::error_chain;
 use crate::health::order::{OrderState, RebalanceStep};
+use crate::health::snapshot::UnfinishedChanges;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::node_id::NodeId;
@@ -108,6 +109,12 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
             _ => drain = BrokerDrain::default(),
         }
         context.publisher.set_conditions("brokers", conditions);
+        let in_settings = &controllers.node_config.brokers;
+        let removed = match endpoint.filter(|_| wanted.is_none() && in_settings.first() == Some(&own_id)) {
+            Some(endpoint) => find_fenced(endpoint, in_settings).await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        context.publisher.update(|snapshot| snapshot.unfinished.removed_brokers = removed);
         let next_at = Instant::now() + interval;
         while let Ok(order) = timeout_at(next_at.into(), orders.recv()).await {
             // The channel is closed only while the sidecar ends.
@@ -177,6 +184,15 @@ impl BrokerDrain {
         }
         Some(HealthCondition::new(Reason::BrokerDrainBlocked, &message, now, now))
     }
+}
+
+/// The fenced brokers that are not `in_settings`. Kafka lists them from 4.0 on.
+async fn find_fenced(endpoint: &Endpoint, in_settings: &BTreeSet<NodeId>) -> Result<Vec<NodeId>, ConnectionError> {
+    let mut connection = connect(endpoint).await?;
+    let listed = connection.describe_cluster().await?;
+    connection.close().await;
+    let removed = listed.iter().filter(|one| one.is_fenced && !in_settings.contains(&one.node_id));
+    Ok(removed.map(|one| one.node_id).take(UnfinishedChanges::MAX_NODES).collect())
 }
 
 /// Removes the registration of a stopped broker that is not in the settings. Those that still have replicas are kept,

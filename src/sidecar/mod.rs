@@ -21,7 +21,7 @@ pub mod renewal_loop;
 pub mod channel_loop;
 pub mod background_task;
 pub mod voter_changes;
-pub mod registration_check;
+pub mod upgrade_check;
 pub mod quorum_loop;
 pub mod replication_throttle;
 pub mod cordon;

@@ -33,8 +33,8 @@ use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::{ClusterEndpoints, query_peer_agents, read_isr};
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::controllers::QuorumClientConfig;
-use crate::sidecar::registration_check::RegistrationCheck;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
+use crate::sidecar::upgrade_check::UpgradeCheck;
 use crate::sidecar::voter_changes::VoterChanges;
 use crate::storage::io as storage_io;
 
@@ -74,7 +74,7 @@ struct QuorumLoop {
     peer_agents_task: BackgroundTask<Vec<(PeerShutdown, Option<QuorumEvaluation>)>>,
     peer_stops: BTreeMap<NodeId, PeerShutdown>,
     voter_changes: VoterChanges,
-    registrations: RegistrationCheck,
+    upgrade: UpgradeCheck,
     shutdown: ShutdownPhase,
     kafka: ListenerState,
     round: usize,
@@ -113,7 +113,7 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
         peer_agents_task: BackgroundTask::default(),
         peer_stops: BTreeMap::new(),
         voter_changes: VoterChanges::default(),
-        registrations: RegistrationCheck::default(),
+        upgrade: UpgradeCheck::default(),
         shutdown: ShutdownPhase::default(),
         kafka: ListenerState::Unknown,
         round: 0,
@@ -199,7 +199,7 @@ impl QuorumLoop {
             is_own.then_some((info, &self.endpoints.controllers.get(index)?.endpoint))
         });
         self.voter_changes.advance(context, leader).await;
-        self.registrations.advance(context, leader).await;
+        self.upgrade.advance(context, leader).await;
         let is_unfenced = self.evaluator.broker.as_ref().is_some_and(|one| one.status == BrokerStatus::Unfenced);
         if roles.is_broker() && (!is_unfenced || self.round.is_multiple_of(BROKER_ROUNDS)) {
             let peer_brokers = self.endpoints.peer_brokers(self.round / BROKER_ROUNDS);
@@ -287,7 +287,8 @@ impl QuorumLoop {
             snapshot.broker = evaluator.broker.clone();
             snapshot.controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
             snapshot.stop = Some(stop);
-            snapshot.removed_controllers.clone_from(&self.registrations.removed_controllers);
+            snapshot.unfinished.removed_controllers.clone_from(&self.upgrade.state.removed_controllers);
+            snapshot.unfinished.feature_upgrade = self.upgrade.state.is_unfinalized;
             snapshot.observed_at = Some(SystemTime::now());
         });
         if let Some(quorum) = &evaluator.quorum {

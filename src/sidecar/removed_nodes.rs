@@ -28,6 +28,8 @@ pub struct ReleasedControllers {
     pub released: Vec<String>,
     /// They were not changed, because their addresses accept connections or do not respond.
     pub not_stopped: Vec<String>,
+    /// The node ids of `released`.
+    pub released_ids: Vec<NodeId>,
 }
 
 /// For a new connection, which only shows whether something listens.
@@ -35,9 +37,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// For all requests, and the connections to a few removed controllers.
 const TIMEOUT: Duration = Duration::from_secs(15);
-
-/// They are in the status, and a compromised controller could list thousands.
-const MAX_REPORTED: usize = 16;
 
 /// 4.4-IV2 (`MetadataVersion.isControllerUnregistrationSupported`).
 const UNREGISTRATION_SINCE: i16 = 33;
@@ -61,7 +60,9 @@ pub async fn release_controllers(
         let (node_id, (_, port)) = (one.node_id, host_and_port(&one.address)?);
         if Instant::now() >= connection.deadline || !(is_released(one) || has_stopped(context, &one.address).await) {
             found.not_stopped.push(format!("removed controller {node_id} may still run: stop its pod"));
-        } else if can_unregister {
+            continue;
+        }
+        if can_unregister {
             connection.unregister_controller(node_id).await?;
             found.released.push(format!("removed controller {node_id} is not registered any more"));
         } else {
@@ -69,20 +70,14 @@ pub async fn release_controllers(
             connection.register_controller(&registration).await?;
             found.released.push(format!("removed controller {node_id} does not block an upgrade any more"));
         }
+        found.released_ids.push(node_id);
     }
     connection.close().await;
     Ok(found)
 }
 
-/// The removed controllers whose registrations may block an upgrade.
-pub async fn blocking_controllers(context: &SidecarContext, leader: &Endpoint) -> Result<Vec<NodeId>, ConnectionError> {
-    let mut connection = KafkaConnection::open(leader, Instant::now() + TIMEOUT).await?;
-    let removed = find_removed(context, &mut connection).await?;
-    connection.close().await;
-    Ok(removed.iter().filter(|one| !is_released(one)).map(|one| one.node_id).take(MAX_REPORTED).collect())
-}
-
-async fn find_removed(
+/// The controllers that were removed and are still registered.
+pub async fn find_removed(
     context: &SidecarContext,
     leader: &mut KafkaConnection,
 ) -> Result<Vec<ListedBroker>, ConnectionError> {

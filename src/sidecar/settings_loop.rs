@@ -99,6 +99,12 @@ fn update_nodes(
         check_quorum(&cluster, is_dynamic)?;
         Ok(cluster)
     });
+    let is_leader = context.publisher.leader() == Some(context.channels.node_id);
+    let has_static_settings = present.as_ref().is_ok_and(|cluster| cluster.quorum == QuorumVoters::Static);
+    let is_migrating = is_leader && is_dynamic == Some(true) && has_static_settings;
+    if is_migrating != snapshot.unfinished.quorum_migration {
+        context.publisher.update(|snapshot| snapshot.unfinished.quorum_migration = is_migrating);
+    }
     let known = context.controllers();
     let updated = match &present {
         Err(_) => known.without_settings(),

@@ -11,6 +11,7 @@ use crate::cluster::settings::SmallLayout::Combined;
 use crate::cluster::settings::{LOCAL_CA, small_cluster};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::process::{ProcessOutput, run_command};
+use crate::wait;
 
 /// One case, which tests one fault after another. Each is repaired before the next.
 pub fn cases() -> Vec<TestCase> {
@@ -50,6 +51,15 @@ fn expect_healthy(context: &CaseContext<'_>, cluster: &TestCluster, arguments: &
         let healthy = finished.code() == 0 && finished.stdout.lines().any(|line| line.starts_with("healthy: "));
         ensure!(healthy, "{}", finished.output());
         Ok(finished)
+    })
+}
+
+/// Waits until doctor has a finding with each reason in `want`, and none with a reason in `absent`.
+pub fn expect_reasons(context: &CaseContext<'_>, cluster: &TestCluster, want: &[&str], absent: &[&str]) -> Result<()> {
+    context.eventually(&format!("doctor reports {want:?}, and not {absent:?}"), || {
+        let output = doctor(cluster, &["--all"])?.stdout;
+        let is_reported = |reason: &&str| output.lines().any(|line| line.ends_with(&format!("  {reason}")));
+        wait::holds(want.iter().all(is_reported) && !absent.iter().any(is_reported), || output.clone())
     })
 }
 

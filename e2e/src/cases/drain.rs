@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 
+use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
@@ -48,7 +49,9 @@ pub fn cases() -> Vec<TestCase> {
                 drain(context, cluster)?;
                 restore_broker(context, cluster)?;
                 rebalance(context, cluster)?;
-                unregister_running_broker(context, cluster)
+                unregister_running_broker(context, cluster)?;
+                // Kafka 3.9 does not list fenced brokers.
+                if release == "3.9.2" { Ok(()) } else { leave_registration(context, cluster) }
             });
         case.only_in_all()
     };
@@ -175,4 +178,13 @@ fn unregister_running_broker(context: &CaseContext<'_>, cluster: &mut TestCluste
     cluster.node_mut(POD)?.kafka.kill()?;
     cluster.start_kafka(POD)?;
     cluster.wait_for_all_brokers()
+}
+
+fn leave_registration(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    cluster.node_mut(POD)?.kafka.kill()?;
+    cluster.node_mut(POD)?.sidecar.kill()?;
+    cluster.edit_settings(|text| {
+        text.replace("replicas: 2", "replicas: 1").replace("membership: {", "membership: {brokers: manual, ")
+    })?;
+    expect_reasons(context, cluster, &["RemovedBrokerRegistered"], &[])
 }

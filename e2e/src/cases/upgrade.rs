@@ -3,8 +3,8 @@
 
 use anyhow::Result;
 use kraftlet::kafka::describe_cluster::EndpointType;
-use serde_json::json;
 
+use crate::cases::doctor::expect_reasons;
 use crate::cases::membership::replace_disk;
 use crate::cluster::TestCluster;
 use crate::cluster::files::FolderContent;
@@ -15,6 +15,11 @@ use crate::kraftlet_client::KraftletClient;
 use crate::{wait, workload};
 
 const RECORDS: u32 = 1_000;
+
+/// Reasons of doctor.
+const REMOVED: &str = "RemovedControllerRegistered";
+const UNFINALIZED: &str = "FeaturesNotFinalized";
+const MIGRATING: &str = "QuorumMigrationUnfinished";
 
 pub fn cases() -> Vec<TestCase> {
     let spec = ClusterSpec::new("4.3.1", NodeLayout::Combined);
@@ -59,11 +64,11 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     })?;
     cluster.bring_up()?;
     cluster.start_sidecars()?;
-    expect_reported_as_removed(context, cluster, &[1])?;
+    expect_reasons(context, cluster, &[REMOVED, UNFINALIZED], &[])?;
     // Kafka's own message. Its end depends on the feature.
     expect_report(context, cluster, "/v1/finalize-features", ". Controller 1 ")?;
     expect_report(context, cluster, "/v1/unblock-features", "removed controller 1 does not block an upgrade any more")?;
-    expect_reported_as_removed(context, cluster, &[])?;
+    expect_reasons(context, cluster, &[UNFINALIZED], &[REMOVED])?;
     if to == "3.9.2" {
         // This release cannot remove the registration.
         return expect_report(context, cluster, "/v1/finalize-features", "metadata.version is 3.9-IV0");
@@ -71,13 +76,6 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     expect_report(context, cluster, "/v1/finalize-features", "removed controller 1 is not registered any more")?;
     expect_registered(context, cluster, &[0])?;
     refuse_older_release(context, cluster)
-}
-
-fn expect_reported_as_removed(context: &CaseContext<'_>, cluster: &TestCluster, want: &[i32]) -> Result<()> {
-    context.eventually(&format!("the leader's agent reports the removed controllers {want:?}"), || {
-        let found = &cluster.node("demo-0")?.agent()?.status()?["removedControllers"];
-        wait::holds(*found == json!(want), || found.to_string())
-    })
 }
 
 fn expect_registered(context: &CaseContext<'_>, cluster: &TestCluster, want: &[i32]) -> Result<()> {
@@ -109,6 +107,7 @@ fn upgrade(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
 fn make_quorum_dynamic(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     cluster.client()?.round_trip(workload::TOPIC, RECORDS)?;
     expect_report(context, cluster, "/v1/dynamic-quorum", "the quorum is dynamic")?;
+    expect_reasons(context, cluster, &[MIGRATING], &[UNFINALIZED])?;
     // Its nodes were started with a static one.
     replace_disk(context, cluster)?;
     cluster.set_formed()?;
@@ -116,6 +115,7 @@ fn make_quorum_dynamic(context: &CaseContext<'_>, cluster: &mut TestCluster) -> 
     for pod in cluster.pods() {
         restart(context, cluster, &pod)?;
     }
+    expect_reasons(context, cluster, &[], &[MIGRATING])?;
     replace_disk(context, cluster)?;
     context.verify_that("all records are consumed", cluster.client()?.consume(workload::TOPIC, RECORDS)).map(drop)
 }

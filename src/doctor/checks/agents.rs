@@ -7,12 +7,12 @@ use std::time::SystemTime;
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
+use crate::doctor::checks::unfinished;
 use crate::error_chain::error_chain;
 use crate::health::client::io::AgentError;
 use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumState;
-use crate::quorum::voters::join_ids;
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
 use crate::reporting::text::{BoundedText, rfc3339};
@@ -68,7 +68,7 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         let found = agent.critical(Reason::LoopStuck, cause).with_evidence(error_chain(error));
         findings.push(found.with_next(NextCommand::Describe));
     }
-    findings.extend(unfinished_removal(&report.pod, snapshot).into_iter().chain(removed_controllers(snapshot)));
+    findings.extend(unfinished::evaluate(&report.pod, snapshot));
     let expired = snapshot.channels.iter().filter_map(|channel| {
         let not_after = channel.leaf?.not_after.filter(|not_after| *not_after <= now)?;
         Some(format!("{} since {:.0}", channel.name, rfc3339(not_after)))
@@ -79,21 +79,6 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         findings.push(found.with_evidence_lines(expired).with_next(NextCommand::Status));
     }
     findings
-}
-
-fn unfinished_removal(pod: &str, snapshot: &Snapshot) -> Option<DoctorFinding> {
-    let blockers = &snapshot.stop.as_ref().filter(|_| snapshot.is_being_removed())?.removal_blockers;
-    let next = if blockers.is_empty() { "scale its StatefulSet down" } else { "its pod must continue to run" };
-    let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "node")
-        .warning(Reason::NodeRemovalUnfinished, format!("the node is being removed from the cluster; {next}"));
-    Some(found.with_evidence_lines(blockers.iter().map(|one| &one.message)).with_next(NextCommand::Status))
-}
-
-fn removed_controllers(Snapshot { removed_controllers: node_ids, .. }: &Snapshot) -> Option<DoctorFinding> {
-    let cause = "removed controllers are still registered; they may block the next upgrade of Kafka";
-    let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
-    let found = quorum.warning(Reason::RemovedControllerRegistered, cause).with_next(NextCommand::Unblock);
-    (!node_ids.is_empty()).then(|| found.with_evidence(format_args!("node ids: {}", join_ids(node_ids))))
 }
 
 /// The finding about an agent without a status.
@@ -219,7 +204,8 @@ mod tests {
         let liveness = Err(AgentError::TimedOut { address: address() });
         let stuck = AgentReport { liveness, ..agent_report("demo-0", |_| ()) };
         check(&[stuck], &[], &[agent(DoctorSeverity::Critical, "LoopStuck")]);
-        let leader = agent_report("demo-0", |one| one.removed_controllers.push(NodeId::try_from(4).unwrap()));
+        let leader =
+            agent_report("demo-0", |one| one.unfinished.removed_controllers.push(NodeId::try_from(4).unwrap()));
         check(&[leader], &[], &[(DoctorSeverity::Warning, "RemovedControllerRegistered", "controller quorum")]);
         let drained = agent_report("demo-0", |one| one.stop.as_mut().unwrap().removal_blockers.clear());
         check(&[drained], &[], &[(DoctorSeverity::Warning, "NodeRemovalUnfinished", "demo-0: node")]);

@@ -69,6 +69,8 @@ pub enum NextCommand {
     Explain,
     /// Renews the node's certificates.
     Renew,
+    /// Shows which features can be finalized, or what blocks that.
+    Upgrade,
     /// Releases the registrations of removed controllers that have stopped.
     Unblock,
     /// Shows this machine's time.

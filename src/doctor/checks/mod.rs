@@ -6,6 +6,7 @@ pub mod report;
 pub mod next_command;
 pub mod properties;
 pub mod stores;
+pub mod unfinished;
 pub mod engine;
 pub mod disk;
 pub mod clock;

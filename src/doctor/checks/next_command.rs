@@ -23,7 +23,7 @@ pub struct ShellQuoted<'a>(pub &'a str);
 impl DoctorLocation {
     /// The command to run here. `pod` is the affected pod.
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
-        use NextCommand::{Date, Describe, Events, Explain, Renew, Restart, Status, Unblock};
+        use NextCommand::{Date, Describe, Events, Explain, Renew, Restart, Status, Unblock, Upgrade};
         let quoted = ShellQuoted(pod);
         match self {
             Self::Pod { pod: own, namespace } => {
@@ -35,6 +35,7 @@ impl DoctorLocation {
                     Renew if own == pod => "kraftlet renew".to_owned(),
                     Describe | Explain | Renew => format!("kubectl describe pod {quoted}{flag}"),
                     Events if namespace.is_some() => format!("kubectl events{flag}"),
+                    Upgrade => format!("kubectl kraftlet upgrade{flag}"),
                     Unblock => format!("kubectl kraftlet upgrade{flag} --unblock"),
                     Status | Restart | Events => "kraftlet status --all".to_owned(),
                 }
@@ -45,7 +46,7 @@ impl DoctorLocation {
                     format!("kraftlet explain --pod-name {quoted} --settings {}", ShellQuoted(settings))
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
-                Status | Restart | Events | Unblock => {
+                Status | Restart | Events | Upgrade | Unblock => {
                     format!("kraftlet status --all --settings {}", ShellQuoted(settings))
                 }
             },
@@ -53,6 +54,7 @@ impl DoctorLocation {
                 Date => "date --utc".to_owned(),
                 Status => format!("kubectl kraftlet status{flags} --cluster {cluster}"),
                 Restart => format!("kubectl kraftlet restart{flags} --cluster {cluster} --only-pending"),
+                Upgrade => format!("kubectl kraftlet upgrade{flags} --cluster {cluster}"),
                 Unblock => format!("kubectl kraftlet upgrade{flags} --cluster {cluster} --unblock"),
                 Events => format!("kubectl events{flags}"),
                 Describe => format!("kubectl describe pod {quoted}{flags}"),

@@ -1,0 +1,44 @@
+//! Names the changes of a cluster that were begun and are not finished. Kafka still serves, so each is a warning.
+
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::health::snapshot::{Snapshot, UnfinishedChanges};
+use crate::quorum::voters::join_ids;
+use crate::reason::Reason;
+
+/// The findings in the status of the agent of `pod`.
+pub fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
+    let UnfinishedChanges { removed_controllers, removed_brokers, feature_upgrade, quorum_migration } =
+        &snapshot.unfinished;
+    let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
+    let mut findings = Vec::from_iter(removal(pod, snapshot));
+    if !removed_controllers.is_empty() {
+        let cause = "removed controllers are still registered; they may block the next upgrade of Kafka";
+        let found = quorum.warning(Reason::RemovedControllerRegistered, cause).with_next(NextCommand::Unblock);
+        findings.push(found.with_evidence(format_args!("node ids: {}", join_ids(removed_controllers))));
+    }
+    if !removed_brokers.is_empty() {
+        let cause = "fenced brokers that are not in the settings are still registered; they may block the next upgrade \
+                     of Kafka; with membership: {brokers: auto} the agents remove them";
+        let found = CheckedObject::new(DoctorArea::Kafka, "brokers").warning(Reason::RemovedBrokerRegistered, cause);
+        findings.push(found.with_evidence(format_args!("node ids: {}", join_ids(removed_brokers))));
+    }
+    if *feature_upgrade {
+        let cause = "the upgrade of Kafka is not finalized; the cluster still has the features of an older release";
+        let found = CheckedObject::new(DoctorArea::Kafka, "features").warning(Reason::FeaturesNotFinalized, cause);
+        findings.push(found.with_next(NextCommand::Upgrade));
+    }
+    if *quorum_migration {
+        let cause = "the quorum is dynamic, but the settings have a static one; they need quorum: {type: dynamic} and \
+                     formed: true";
+        findings.push(quorum.warning(Reason::QuorumMigrationUnfinished, cause));
+    }
+    findings
+}
+
+fn removal(pod: &str, snapshot: &Snapshot) -> Option<DoctorFinding> {
+    let blockers = &snapshot.stop.as_ref().filter(|_| snapshot.is_being_removed())?.removal_blockers;
+    let next = if blockers.is_empty() { "scale its StatefulSet down" } else { "its pod must continue to run" };
+    let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "node")
+        .warning(Reason::NodeRemovalUnfinished, format!("the node is being removed from the cluster; {next}"));
+    Some(found.with_evidence_lines(blockers.iter().map(|one| &one.message)).with_next(NextCommand::Status))
+}
