@@ -1,4 +1,4 @@
-//! Adapts `manifests/examples` to a small machine: the local Kafka image, a small heap, and data in memory.
+//! Adapts `manifests/examples` to a small machine: the local Kafka image, a small heap, and temporary volumes.
 //! Everything that kraftlet reads is unchanged. The input must be the output of `kubectl kustomize`, because the
 //! replacements depend on its formatting.
 

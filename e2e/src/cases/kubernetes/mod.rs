@@ -16,12 +16,12 @@ mod signer;
 
 use anyhow::Result;
 
-use crate::harness::case::{CaseTag, KUBERNETES, RELEASE_BUILD, TestCase};
+use crate::harness::case::{CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::MemoryUse;
 use crate::kubernetes::kafka::KafkaPods;
 
-/// Six JVMs, and a control plane that is mostly idle. This is also the weight of the build of the release binary, so
-/// that the first case can start as soon as that build ends.
+/// Three JVMs and the control plane. This is also the weight of the build of the release binary, so that the first case
+/// can start as soon as that build ends.
 const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
@@ -48,7 +48,10 @@ pub fn cases() -> Vec<TestCase> {
 }
 
 fn case(name: &'static str, pods: &'static [&'static str], body: fn(&mut KafkaPods<'_>) -> Result<()>) -> TestCase {
-    TestCase::standalone(CaseTag::Kubernetes, format!("kubernetes/{name}"), WEIGHT, move |context| {
+    // All pods are in one cgroup, which gets one of two cores while another case is busy. Six new JVMs need more:
+    // their TLS handshakes time out, and the repetitions keep the controllers from responding.
+    let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
+    TestCase::standalone(CaseTag::Kubernetes, format!("kubernetes/{name}"), weight, move |context| {
         context.testbed.kubernetes.with(context, |cluster| {
             let mut kafka = KafkaPods::new(context, cluster, name, pods)?;
             if let Err(error) = body(&mut kafka).and_then(|()| verify_system_memory(&kafka)) {
