@@ -27,6 +27,7 @@ pub fn until<T>(condition: &str, mut observe: impl FnMut() -> Result<T>) -> Resu
 pub fn poll<T>(deadline: Duration, condition: &str, mut observe: impl FnMut() -> Result<Result<T>>) -> Result<T> {
     let started_at = Instant::now();
     loop {
+        let observed_at = Instant::now();
         let last = match observe()? {
             Ok(value) => return Ok(value),
             Err(observed) => observed,
@@ -34,7 +35,10 @@ pub fn poll<T>(deadline: Duration, condition: &str, mut observe: impl FnMut() ->
         if started_at.elapsed() > deadline {
             bail!("{condition}: not within {} s; last observed: {last:#}", deadline.as_secs());
         }
-        pause(if started_at.elapsed() < LONG_WAIT { POLL_INTERVAL } else { LONG_POLL_INTERVAL });
+        let shortest = if started_at.elapsed() < LONG_WAIT { POLL_INTERVAL } else { LONG_POLL_INTERVAL };
+        // An observation that starts a process takes the CPU from the nodes that it waits for, most of all while they
+        // are slow. So a slow observation is followed by a longer pause.
+        pause((3 * observed_at.elapsed()).clamp(shortest, LONG_POLL_INTERVAL));
     }
 }
 
