@@ -22,6 +22,7 @@ install_case_tools() {
     command -v "${BROWSERS[@]}" >/dev/null || missing+=("${BROWSERS[0]}" fonts-inter)
     [[ " $* " != *" --all "* ]] || command -v aarch64-linux-gnu-gcc >/dev/null \
         || missing+=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
+    [[ " $* " != *" --all "* ]] || command -v mkfs.ext4 >/dev/null || missing+=(e2fsprogs)
     ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
     # Installed here and not during a test, because apt cannot run twice at the same time.
     "$E2E_DIR/kubernetes/build.sh" packages

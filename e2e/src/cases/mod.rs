@@ -5,6 +5,7 @@ pub mod renewals;
 pub mod faulty_nodes;
 pub mod rolling_stop;
 pub mod empty_disk;
+pub mod failing_disk;
 pub mod membership;
 pub mod drain;
 pub mod upgrade;
@@ -50,6 +51,7 @@ pub fn all() -> Vec<TestCase> {
         doctor::cases(),
         engine::cases(),
         empty_disk::cases(),
+        failing_disk::cases(),
         reload::cases(),
         logins::cases(),
         certificates::cases(),
