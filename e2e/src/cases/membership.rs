@@ -1,5 +1,5 @@
 //! The members of a cluster follow the settings while clients produce and consume: after the loss of a disk, from three
-//! combined nodes to five, and back.
+//! combined nodes or dedicated controllers to five, and back.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,6 +17,7 @@ use crate::{wait, workload};
 
 /// The nodes that are added and removed again.
 const ADDED_PODS: [&str; 2] = ["demo-3", "demo-4"];
+const ADDED_CONTROLLERS: [&str; 2] = ["demo-controller-3", "demo-controller-4"];
 
 /// The topic with replicas on the added nodes.
 const TOPIC: &str = "moved";
@@ -24,7 +25,7 @@ const TOPIC: &str = "moved";
 const RECORDS: u32 = 1_000;
 
 pub fn cases() -> Vec<TestCase> {
-    [case("4.4.0"), case("3.9.2"), migration()].map(TestCase::only_in_all).into()
+    [case("4.4.0"), case("3.9.2"), dedicated(), migration()].map(TestCase::only_in_all).into()
 }
 
 fn case(release: &'static str) -> TestCase {
@@ -35,8 +36,21 @@ fn case(release: &'static str) -> TestCase {
         let mut loaded = ClusterUnderLoad::start(cluster)?;
         loaded.cluster.set_formed()?;
         replace_disk(context, &mut loaded.cluster)?;
-        add_controllers(context, &mut loaded)?;
+        add_controllers(context, &mut loaded, ADDED_PODS)?;
         remove_nodes(context, &mut loaded.cluster)?;
+        loaded.stop_workload_allowing_interruptions(context).map(drop)
+    })
+}
+
+fn dedicated() -> TestCase {
+    let spec = ClusterSpec::new("4.3.1", NodeLayout::Dedicated).quorum(QuorumType::Dynamic);
+    TestCase::standalone(CaseTag::Kafka, "kafka/membership/dedicated", spec.nodes() + 4, move |context| {
+        let mut loaded = ClusterUnderLoad::start(TestCluster::from_spec(context.testbed, &context.folder, &spec)?)?;
+        loaded.cluster.set_formed()?;
+        add_controllers(context, &mut loaded, ADDED_CONTROLLERS)?;
+        loaded.cluster.edit_settings(|text| text.replace("replicas: 5", "replicas: 3"))?;
+        stop_removed(context, &mut loaded.cluster, ADDED_CONTROLLERS)?;
+        replace_disk(context, &mut loaded.cluster)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
     })
 }
@@ -51,7 +65,7 @@ fn migration() -> TestCase {
         loaded.cluster.set_formed()?;
         loaded.cluster.edit_settings(|text| text + "quorum: {type: dynamic}\n")?;
         loaded.cluster.pods().iter().try_for_each(|pod| loaded.restart_pod(pod))?;
-        add_controllers(context, &mut loaded)?;
+        add_controllers(context, &mut loaded, ADDED_PODS)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
     })
 }
@@ -59,7 +73,7 @@ fn migration() -> TestCase {
 /// A follower of three is killed and loses its disk. Its new disk must get the vote of the old one.
 pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     let leader = cluster.pod_of(cluster.client()?.leader()?)?;
-    let pod = cluster.pods().into_iter().find(|pod| *pod != leader).context("there is no follower")?;
+    let pod = cluster.controllers()?.into_iter().find(|pod| *pod != leader).context("there is no follower")?;
     context.note(format_args!("replacing the disk of {pod}"));
     let node = cluster.node_mut(&pod)?;
     let lost = node.directory_id()?;
@@ -73,11 +87,12 @@ pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Res
 
 /// The agent beside the leader adds the voters. The leader is killed after the first one, so another agent must add the
 /// second.
-fn add_controllers(context: &CaseContext<'_>, loaded: &mut ClusterUnderLoad) -> Result<()> {
+fn add_controllers(context: &CaseContext<'_>, loaded: &mut ClusterUnderLoad, pods: [&str; 2]) -> Result<()> {
     let cluster = &mut loaded.cluster;
-    cluster.edit_settings(|text| text.replace("replicas: 3", "replicas: 5"))?;
-    cluster.add_pods(ADDED_PODS.map(str::to_owned).into());
-    ADDED_PODS.iter().try_for_each(|pod| cluster.start_pod(pod))?;
+    // The controllers are the first pool.
+    cluster.edit_settings(|text| text.replacen("replicas: 3", "replicas: 5", 1))?;
+    cluster.add_pods(pods.map(str::to_owned).into());
+    pods.iter().try_for_each(|pod| cluster.start_pod(pod))?;
     context.eventually("there are more than three voters", || {
         let voters = voters(cluster)?;
         wait::holds(voters.len() > 3, || format!("{voters:?}"))
@@ -110,14 +125,19 @@ fn remove_nodes(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
         let partitions = cluster.client()?.wait_in_sync(TOPIC)?;
         wait::holds(partitions == [["0", "1", "2"]; 3], || format!("{partitions:?}"))
     })?;
+    stop_removed(context, cluster, ADDED_PODS)?;
+    context.verify_that("all moved records are consumed", cluster.client()?.consume(TOPIC, RECORDS))?;
+    expect_unregistered(context, cluster)
+}
+
+/// Stops the pods when they have lost their votes.
+fn stop_removed(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: [&str; 2]) -> Result<()> {
     expect_voters(context, cluster, 3)?;
-    for pod in ADDED_PODS {
+    for pod in pods {
         cluster.stop_pod(pod)?;
         cluster.nodes.remove(pod);
     }
-    expect_voters(context, cluster, 3)?;
-    context.verify_that("all moved records are consumed", cluster.client()?.consume(TOPIC, RECORDS))?;
-    expect_unregistered(context, cluster)
+    expect_voters(context, cluster, 3)
 }
 
 /// The agents remove the registration of a broker two minutes after its stop. Kafka before 4.0 does not list stopped
@@ -139,14 +159,15 @@ fn expect_unregistered(context: &CaseContext<'_>, cluster: &TestCluster) -> Resu
     })
 }
 
-/// Waits until the voters are the first `count` nodes, each with the directory id of its disk, and nothing is left to
+/// Waits until the voters are the first `count` controllers, each with the directory id of its disk, and nothing is left to
 /// repair.
 fn expect_voters(context: &CaseContext<'_>, cluster: &TestCluster, count: usize) -> Result<()> {
     let mut disks = BTreeSet::new();
-    for node in cluster.nodes.values().take(count) {
+    for pod in cluster.controllers()?.iter().take(count) {
+        let node = cluster.node(pod)?;
         disks.insert((node.id()?.to_string(), node.directory_id()?));
     }
-    context.eventually(&format!("the voters are the first {count} nodes with their present disks"), || {
+    context.eventually(&format!("the voters are the first {count} controllers with their present disks"), || {
         let voters = voters(cluster)?;
         wait::holds(voters == disks, || format!("{voters:?}; want {disks:?}"))
     })?;
