@@ -11,7 +11,6 @@ use crate::cluster::settings::SmallLayout::Combined;
 use crate::cluster::settings::{LOCAL_CA, small_cluster};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::process::{ProcessOutput, run_command};
-use crate::wait;
 
 /// One case, which tests one fault after another. Each is repaired before the next.
 pub fn cases() -> Vec<TestCase> {
@@ -54,12 +53,20 @@ fn expect_healthy(context: &CaseContext<'_>, cluster: &TestCluster, arguments: &
     })
 }
 
-/// Waits until doctor has a finding with each reason in `want`, and none with a reason in `absent`.
-pub fn expect_reasons(context: &CaseContext<'_>, cluster: &TestCluster, want: &[&str], absent: &[&str]) -> Result<()> {
+/// Waits until doctor has a finding with each reason in `want`, and none with a reason in `absent`. Returns its output.
+pub fn expect_reasons(
+    context: &CaseContext<'_>,
+    cluster: &TestCluster,
+    want: &[&str],
+    absent: &[&str],
+) -> Result<String> {
     context.eventually(&format!("doctor reports {want:?}, and not {absent:?}"), || {
-        let output = doctor(cluster, &["--all"])?.stdout;
-        let is_reported = |reason: &&str| output.lines().any(|line| line.ends_with(&format!("  {reason}")));
-        wait::holds(want.iter().all(is_reported) && !absent.iter().any(is_reported), || output.clone())
+        let finished = doctor(cluster, &["--all"])?;
+        // Otherwise a reason may only be absent because its agent does not respond.
+        ensure!(absent.is_empty() || finished.code() == 0, "it exits with {}\n{}", finished.code(), finished.output());
+        let is_reported = |reason: &&str| finished.stdout.lines().any(|line| line.ends_with(&format!("  {reason}")));
+        ensure!(want.iter().all(is_reported) && !absent.iter().any(is_reported), "{}", finished.stdout);
+        Ok(finished.stdout)
     })
 }
 

@@ -186,5 +186,5 @@ fn leave_registration(context: &CaseContext<'_>, cluster: &mut TestCluster) -> R
     cluster.edit_settings(|text| {
         text.replace("replicas: 2", "replicas: 1").replace("membership: {", "membership: {brokers: manual, ")
     })?;
-    expect_reasons(context, cluster, &["RemovedBrokerRegistered"], &[])
+    expect_reasons(context, cluster, &["RemovedBrokerRegistered"], &[]).map(drop)
 }

@@ -64,7 +64,9 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     })?;
     cluster.bring_up()?;
     cluster.start_sidecars()?;
-    expect_reasons(context, cluster, &[REMOVED, UNFINALIZED], &[])?;
+    let findings = expect_reasons(context, cluster, &[REMOVED, UNFINALIZED], &[])?;
+    let has_only_removed = findings.lines().any(|line| line.ends_with("node ids: 1"));
+    context.verify_observed("doctor lists only controller 1", has_only_removed, findings)?;
     // Kafka's own message. Its end depends on the feature.
     expect_report(context, cluster, "/v1/finalize-features", ". Controller 1 ")?;
     expect_report(context, cluster, "/v1/unblock-features", "removed controller 1 does not block an upgrade any more")?;

@@ -48,8 +48,8 @@ pub fn cases() -> Vec<TestCase> {
 }
 
 fn case(name: &'static str, pods: &'static [&'static str], body: fn(&mut KafkaPods<'_>) -> Result<()>) -> TestCase {
-    // All pods are in one cgroup, which gets one of two cores while another case is busy. Six new JVMs need more:
-    // their TLS handshakes time out, and the repetitions keep the controllers from responding.
+    // All pods are in one cgroup, which gets one of two cores while another case is busy. Six JVMs that start at once
+    // need about 1.4. That is the likely cause of a run in which their controllers did not respond for 15 s.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::standalone(CaseTag::Kubernetes, format!("kubernetes/{name}"), weight, move |context| {
         context.testbed.kubernetes.with(context, |cluster| {
