@@ -8,6 +8,8 @@ E2E_DIR="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 REPO_DIR="$(dirname "$E2E_DIR")"
 # The cache for all runs and checkouts; see e2e/src/testbed/cache.rs.
 CACHE_DIR="${XDG_CACHE_HOME:-$HOME/.cache}/kraftlet"
+# The processor that the release is built for.
+MACHINE="${KRAFTLET_MACHINE:-$(uname -m)}"
 
 # Prints a progress message to standard error. Standard output is for results.
 log() {
@@ -108,13 +110,13 @@ build_fleet() {
 # release_build ARGUMENT...: runs `cargo rustc` with the options of the release, and sets RELEASE_FOLDER. It runs in the
 # checkout, where cargo finds the toolchain and .cargo/config.toml.
 release_build() {
-    local target=x86_64-unknown-linux-gnu flags="-C target-feature=+crt-static" glibc folder
-    [[ "$(uname -m)" == x86_64 ]] || target=aarch64-unknown-linux-gnu
+    local target="$MACHINE-unknown-linux-gnu" flags="-C target-feature=+crt-static" glibc folder
+    [[ "$MACHINE" == "$(uname -m)" ]] || flags+=" -C linker=$MACHINE-linux-gnu-gcc"
     glibc="$(getconf GNU_LIBC_VERSION)"
     if [[ "$(printf '%s\n' "glibc 2.36" "$glibc" | sort -V | head -n 1)" == "glibc 2.36" ]]; then
         flags+=" -C link-arg=-Wl,-z,pack-relative-relocs"
     fi
-    [[ "$target" != x86_64-* ]] || flags+=" -C link-arg=-Wl,--icf=all"
+    [[ "$MACHINE" != x86_64 ]] || flags+=" -C link-arg=-Wl,--icf=all"
     flags+="$(path_remap_flags)"
     folder="$(target_folder)"
     RELEASE_FOLDER="$folder/$target/release"
@@ -141,9 +143,9 @@ rust_sysroot() {
 
 # The processor architecture in the notation of container images.
 image_architecture() {
-    case "$(uname -m)" in
+    case "$MACHINE" in
         x86_64) printf amd64 ;;
         aarch64) printf arm64 ;;
-        *) die 2 "images are built only for x86_64 and aarch64; this machine is $(uname -m)" ;;
+        *) die 2 "images are built only for x86_64 and aarch64; found $MACHINE" ;;
     esac
 }

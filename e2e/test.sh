@@ -20,9 +20,12 @@ install_case_tools() {
     done
     # Succeeds if one of them is found.
     command -v "${BROWSERS[@]}" >/dev/null || missing+=("${BROWSERS[0]}" fonts-inter)
-    [[ " $* " != *" --all "* ]] || command -v aarch64-linux-gnu-gcc >/dev/null \
-        || missing+=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
-    [[ " $* " != *" --all "* ]] || command -v mkfs.ext4 >/dev/null || missing+=(e2fsprogs)
+    if [[ " $* " == *" --all "* ]]; then
+        command -v aarch64-linux-gnu-gcc >/dev/null || missing+=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
+        for tool in qemu-aarch64:qemu-user mkfs.ext4:e2fsprogs kcat:kcat pip3:python3-pip; do
+            command -v "${tool%:*}" >/dev/null || missing+=("${tool#*:}")
+        done
+    fi
     ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
     # Installed here and not during a test, because apt cannot run twice at the same time.
     "$E2E_DIR/kubernetes/build.sh" packages

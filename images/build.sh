@@ -8,12 +8,13 @@ MAX_BYTES=$((10 * 1000 * 1000))
 
 usage() {
     cat <<'TEXT'
-usage: images/build.sh OUT.tar [NAME:TAG]
+usage: images/build.sh OUT.tar [NAME:TAG [--push]]
 
 Writes an image archive for `ctr images import` or `docker load`, and the list of its components OUT.tar.sbom.json
 (CycloneDX). The image contains the release binary and the jar of the SSL engine. Both are built, unless the variables
 KRAFTLET and KRAFTLET_ENGINE_JAR have their paths. The default name is the one in manifests/install:
-docker.io/library/kraftlet with the version.
+docker.io/library/kraftlet with the version. --push uploads the image with crane. With KRAFTLET_MACHINE=aarch64 or
+x86_64, it is for that processor; this needs a cross compiler.
 TEXT
 }
 
@@ -21,7 +22,7 @@ TEXT
 # libraries, and excludes procedural macros, which are not linked.
 print_sbom() {
     cd "$REPO_DIR"
-    cargo tree --locked -p kraftlet --edges normal,no-proc-macro --target "$(uname -m)-unknown-linux-gnu" \
+    cargo tree --locked -p kraftlet --edges normal,no-proc-macro --target "$MACHINE-unknown-linux-gnu" \
         --prefix none --format '{p}|{l}' |
         python3 images/sbom.py "$(getconf GNU_LIBC_VERSION)|LGPL-2.1-or-later" \
             "libgcc $(gcc -dumpfullversion)|GPL-3.0-or-later WITH GCC-exception-3.1" \
@@ -44,6 +45,7 @@ main() {
         --help) usage && return 0 ;;
         "" | -*) usage >&2 && exit 64 ;;
     esac
+    [[ "${3---push}" == --push && "${2-}" != -* ]] || die 64 "want OUT.tar [NAME:TAG [--push]]; found $*"
     version="$(sed -n 's/^version = "\(.*\)"/\1/p' "$REPO_DIR/Cargo.toml" | head -n 1)"
     name="${2-docker.io/library/kraftlet:$version}"
     if [[ -z "${KRAFTLET-}" ]]; then
@@ -64,6 +66,7 @@ main() {
     (print_sbom) >"$out.sbom.json"
     check_sbom "$out.sbom.json"
     log "$name: ${first% *} bytes, ${first#* }"
+    [[ -z "${3-}" ]] || crane push "$out" "$name"
 }
 
 # Rejects a binary that contains paths of the build machine, because its build is not reproducible. /.cargo/registry/ matches

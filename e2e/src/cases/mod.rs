@@ -23,6 +23,7 @@ pub mod monitoring;
 pub mod attacks;
 pub mod page;
 pub mod scripts;
+pub mod release;
 pub mod kubernetes;
 pub mod benchmarks;
 pub mod drain_benchmark;
@@ -60,6 +61,7 @@ pub fn all() -> Vec<TestCase> {
         attacks::cases(),
         interruption::cases(),
         scripts::long_cases(),
+        release::cases(),
         benchmarks::cases(),
         drain_benchmark::cases(),
     ];

@@ -48,6 +48,12 @@ pub struct KubernetesNode {
     sysctls: String,
 }
 
+/// Where `e2e/kubernetes/build.sh` puts the programs of Kubernetes, and Helm.
+pub fn binaries_folder() -> Result<PathBuf> {
+    let print = "set -euo pipefail; . \"$1/lib.sh\"; printf '%s' \"$KUBERNETES_BIN\"";
+    Ok(output_of(Command::new("bash").args(["-c", print, "bash"]).arg(repository().join("e2e/kubernetes")))?.into())
+}
+
 impl KubernetesNode {
     /// Starts all processes, and waits until the node is ready and kube-proxy has set up the Services.
     pub fn start(context: &CaseContext<'_>) -> Result<Self> {
@@ -55,13 +61,11 @@ impl KubernetesNode {
         for name in ["log", "etc"] {
             fs::create_dir_all(folder.join(name))?;
         }
-        let print = "set -euo pipefail; . \"$1/lib.sh\"; printf '%s' \"$KUBERNETES_BIN\"";
-        let mut bash = Command::new("bash");
-        let binaries = output_of(bash.args(["-c", print, "bash"]).arg(repository().join("e2e/kubernetes")))?;
+        let binaries = binaries_folder()?;
         let namespace = run_name(&context.testbed.run_folder);
         let pki = certificates::create(&folder, API_IP, NODE_IP)?;
         let sysctls = output_of(Command::new("sysctl").args(SYSCTLS))?;
-        let mut node = Self { folder, binaries: binaries.into(), namespace, pki, processes: BTreeMap::new(), sysctls };
+        let mut node = Self { folder, binaries, namespace, pki, processes: BTreeMap::new(), sysctls };
         node.create_network()?;
         node.start_api()?;
         node.start_controllers()?;

@@ -1,0 +1,97 @@
+//! The steps of `images/release.py` against a registry on loopback, and a check of the workflows that call them.
+//!
+//! Signatures are made with a key. The workflow's signatures without a key and its provenance need GitHub.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::harness::case::{CaseContext, CaseTag, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
+use crate::kubernetes::node::binaries_folder;
+use crate::process::{ChildProcess, output_of};
+use crate::testbed::cache::hash_of;
+use crate::testbed::programs::retried;
+use crate::testbed::repository;
+
+const ACTIONLINT: &str = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12";
+
+/// Each command must succeed in the folder of the case. `$SOURCE` is the checkout.
+const STEPS: &[(&str, &str)] = &[
+    ("the workflows are valid", "cd $SOURCE && actionlint"),
+    ("both images are built", "$SOURCE/images/release.py build dist"),
+    ("images and chart are pushed", "$SOURCE/images/release.py push dist $REGISTRY/team"),
+    ("the files are described", "$SOURCE/images/release.py describe dist https://example.com/v"),
+    (
+        "images, chart and checksums are signed",
+        "cosign generate-key-pair && cosign signing-config create --out offline.json
+         $SOURCE/images/release.py sign dist --key cosign.key --signing-config offline.json",
+    ),
+    (
+        "the signatures are valid",
+        "xargs cosign verify --key cosign.pub --insecure-ignore-tlog < dist/references.txt
+         cosign verify-blob --key cosign.pub --insecure-ignore-tlog --bundle dist/SHA256SUMS.*.json dist/SHA256SUMS",
+    ),
+    ("the checksums are right", "cd dist && sha256sum --check SHA256SUMS"),
+    (
+        "install.yaml and the pushed chart have the pushed image",
+        "helm template oci://$REGISTRY/team/charts/kraftlet -n kraftlet-system > pulled.yaml
+         for file in pulled.yaml dist/install.yaml; do grep -F \"image: $(head -n 1 dist/references.txt)\" $file; done",
+    ),
+    (
+        "kraftlet init in the image for arm64 formats a disk",
+        "crane export --platform linux/arm64 $(head -n 1 dist/references.txt) - | tar -x
+         qemu-aarch64 kraftlet new-cluster --local arm64 --reload admin-api > cluster.yaml
+         POD_NAME=kafka-0 qemu-aarch64 kraftlet init --settings cluster.yaml
+         test -e arm64/pods/kafka-0/data/meta.properties",
+    ),
+    (
+        "the plugin for amd64 runs",
+        "tar -xf dist/kubectl-kraftlet-*-amd64.tar.gz && ./kubectl-kraftlet --help | grep 'kubectl kraftlet'",
+    ),
+    (
+        "images/build.sh pushes one image",
+        "$SOURCE/images/build.sh own.tar $REGISTRY/own:1 --push && crane validate --remote $REGISTRY/own:1",
+    ),
+];
+
+/// Only on request, because the build for arm64 and that of cosign take a quarter of an hour.
+pub fn cases() -> Vec<TestCase> {
+    let case = TestCase::standalone(CaseTag::Source, "source/release-steps", WHOLE_MACHINE, run);
+    vec![case.exclusive(RELEASE_BUILD).only_on_request()]
+}
+
+fn run(context: &CaseContext<'_>) -> Result<()> {
+    context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
+    context.run(Command::new("rustup").current_dir(repository()).args(["target", "add", "aarch64-unknown-linux-gnu"]))?;
+    let tools = install_tools(context)?;
+    let path = format!("{}:{}:{}", tools.display(), binaries_folder()?.display(), std::env::var("PATH")?);
+    let registry = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+    let mut serve = Command::new(tools.join("crane"));
+    serve.args(["registry", "serve", "--address", &registry]);
+    let _registry = ChildProcess::start("registry", &mut serve, &context.folder.join("registry.log"))?;
+    context.eventually("the registry responds", || {
+        output_of(Command::new(tools.join("crane")).args(["catalog", &registry]))
+    })?;
+    for (claim, commands) in STEPS {
+        let mut bash = Command::new("bash");
+        bash.args(["-e", "-o", "pipefail", "-c", commands]).current_dir(&context.folder).env("SOURCE", repository());
+        bash.envs([("PATH", path.as_str()), ("REGISTRY", &registry), ("COSIGN_PASSWORD", "")]);
+        context.verify_that(claim, context.run(&mut bash))?;
+    }
+    Ok(())
+}
+
+fn install_tools(context: &CaseContext<'_>) -> Result<PathBuf> {
+    let packages = fs::read_to_string(repository().join("images/release-tools.txt"))? + ACTIONLINT;
+    context.testbed.cache.entry(&format!("release-tools-{}", hash_of(&[packages.as_bytes()])), |folder| {
+        packages.lines().try_for_each(|package| {
+            let mut go = Command::new("go");
+            // Without optimisation, as Kubernetes is built.
+            go.args(["install", "-trimpath", "-gcflags=all=-N -l -dwarf=false", package]);
+            retried(|| context.run(go.env("GOBIN", folder).env("CGO_ENABLED", "0")))
+        })
+    })
+}
