@@ -94,7 +94,7 @@ run_maven() {
 # Builds the release binary and sets RELEASE_BINARY. The binary is static, so that it runs in an image without a libc.
 #
 # Linker options make the file and its resident memory smaller: packed relocations (RELR, which needs glibc 2.36),
-# images/layout.ld, and on x86-64, where Rust links with lld, identical code folding.
+# images/layout.ld, and identical code folding. The last two need Rust's lld, which is the default only on x86-64.
 build_release() {
     release_build --bin kraftlet -- -C link-arg=-Wl,--no-eh-frame-hdr -C link-arg=-Wl,-T,images/layout.ld || return
     # shellcheck disable=SC2034  # read by the scripts that source this file
@@ -116,8 +116,8 @@ release_build() {
     if [[ "$(printf '%s\n' "glibc 2.36" "$glibc" | sort -V | head -n 1)" == "glibc 2.36" ]]; then
         flags+=" -C link-arg=-Wl,-z,pack-relative-relocs"
     fi
-    [[ "$MACHINE" != x86_64 ]] || flags+=" -C link-arg=-Wl,--icf=all"
-    flags+="$(path_remap_flags)"
+    [[ "$MACHINE" == x86_64 ]] || flags+=" -C link-arg=-fuse-ld=lld -C link-arg=-B$(rust_sysroot)/lib/rustlib/$(uname -m)-unknown-linux-gnu/bin/gcc-ld"
+    flags+=" -C link-arg=-Wl,--icf=all$(path_remap_flags)"
     folder="$(target_folder)"
     RELEASE_FOLDER="$folder/$target/release"
     (cd "$REPO_DIR" && RUSTFLAGS="$flags" cargo rustc --quiet --locked --release --target "$target" --target-dir "$folder" "$@")

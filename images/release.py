@@ -75,7 +75,9 @@ def push(folder, repository):
         values.write_text(re.sub("(?m)^image: .*", f"image: {image}", values.read_text()))
         run("helm", "package", chart, "--destination", folder)
     package = folder / f"kraftlet-{VERSION}.tgz"
-    run("helm", "push", package, f"oci://{repository}/charts")
+    # crane and cosign use HTTP on loopback by themselves.
+    is_loopback = repository.startswith(("127.0.0.1:", "localhost:"))
+    run("helm", "push", package, f"oci://{repository}/charts", f"--plain-http={is_loopback}")
     # A separate file, because `kubectl delete -f install.yaml` must not delete the CAs with their namespace.
     shutil.copy(REPOSITORY / "manifests/namespaces.yaml", folder)
     objects = run("helm", "template", "kraftlet", package, "--namespace", "kraftlet-system")

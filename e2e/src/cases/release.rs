@@ -37,7 +37,7 @@ const STEPS: &[(&str, &str)] = &[
     ("the checksums are right", "cd dist && sha256sum --check SHA256SUMS"),
     (
         "install.yaml and the pushed chart have the pushed image",
-        "helm template oci://$REGISTRY/team/charts/kraftlet -n kraftlet-system > pulled.yaml
+        "helm template --plain-http oci://$REGISTRY/team/charts/kraftlet -n kraftlet-system > pulled.yaml
          for file in pulled.yaml dist/install.yaml; do grep -F \"image: $(head -n 1 dist/references.txt)\" $file; done",
     ),
     (
@@ -65,7 +65,11 @@ pub fn cases() -> Vec<TestCase> {
 
 fn run(context: &CaseContext<'_>) -> Result<()> {
     context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
-    context.run(Command::new("rustup").current_dir(repository()).args(["target", "add", "aarch64-unknown-linux-gnu"]))?;
+    context.run(Command::new("rustup").current_dir(repository()).args([
+        "target",
+        "add",
+        "aarch64-unknown-linux-gnu",
+    ]))?;
     let tools = install_tools(context)?;
     let path = format!("{}:{}:{}", tools.display(), binaries_folder()?.display(), std::env::var("PATH")?);
     let registry = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
