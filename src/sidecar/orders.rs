@@ -45,6 +45,8 @@ pub struct OrderProgress {
 pub struct OpenOrders {
     renewals: Vec<Rc<OrderProgress>>,
     anchor_removals: Vec<Rc<OrderProgress>>,
+    /// Whether the truststore had a CA that these orders remove.
+    has_found_old_ca: bool,
 }
 
 /// People give one order at a time, but orders accumulate while a renewal waits for peers.
@@ -175,9 +177,20 @@ impl OpenOrders {
             self.renewals.iter().for_each(|one| one.report(order_state, reason, &message));
             self.renewals.retain(|_| order_state == OrderState::Running);
         }
-        if executor.forgotten_anchors.borrow().is_none() {
-            let message = "the truststore has no CA left that the order removes";
-            self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Done, Reason::OldCaRemoved, message));
+        match &*executor.forgotten_anchors.borrow() {
+            Some(remaining) => self.has_found_old_ca |= !remaining.is_empty(),
+            None => self.end_anchor_removals(),
         }
+    }
+
+    fn end_anchor_removals(&mut self) {
+        let (reason, message) = if std::mem::take(&mut self.has_found_old_ca) {
+            (Reason::OldCaRemoved, "the old CA is no longer trusted")
+        } else {
+            let message = "no CA was removed, because the source names all of them; if it has changed in the last \
+                           ten minutes, renew the certificate and try again";
+            (Reason::TrustAnchorsCurrent, message)
+        };
+        self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Done, reason, message));
     }
 }
