@@ -92,7 +92,8 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     kafka_changes::manage(&mut kafka, cluster)?;
     kafka_changes::add_probe_and_hook(&mut kafka, &cluster.agent, grace);
     if agent_containers::needs_signer(cluster) && config.signer_ca.is_none() {
-        let message = "the settings have certificates from the signer, whose CA is unknown; install the signer first";
+        let message = "the settings have certificates from the signer, whose CA is unknown; install the signer first; \
+                       kraftlet inject needs --signer-ca";
         return Err(InjectionRefusal::new(Reason::SignerCaMissing, message));
     }
     let containers = agent_containers::init_and_sidecar(&kafka, cluster, own_mounts, &kafka_mounts, config)?;
