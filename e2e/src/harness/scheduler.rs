@@ -16,9 +16,17 @@ use crate::wait;
 pub struct MachineCapacity(pub u32);
 
 impl MachineCapacity {
+    /// To be called before any job starts: it measures the load of other programs.
     pub fn of_machine() -> Self {
-        let cores = thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        Self(u32::try_from(cores).unwrap_or(1).saturating_mul(8))
+        Self::of(thread::available_parallelism().map_or(1, std::num::NonZero::get), &load_samples())
+    }
+
+    /// A core that another program keeps busy counts half. [`has_spare_cpu`] is not enough for that: cases that wait
+    /// for minutes start together, and then all restart their nodes at the same time.
+    fn of(cores: usize, samples: &[(usize, usize)]) -> Self {
+        let full = cores * 8;
+        let taken = samples.iter().map(|(all, runnable)| full * runnable.min(all) / all.max(&1) / 2).min();
+        Self(u32::try_from(full - taken.unwrap_or_default()).unwrap_or(u32::MAX))
     }
 }
 
@@ -73,12 +81,17 @@ pub fn run(jobs: Vec<ScheduledJob<'_>>, capacity: MachineCapacity, mut has_spare
 /// The weights alone are not enough: cases need more CPU in some phases than in others, and other programs may use the
 /// machine too. With a core less, the full capacity made a Kafka node wait for seconds, and its agent reported that.
 pub fn has_spare_cpu() -> bool {
+    let (cores, runnable): (Vec<usize>, Vec<usize>) = load_samples().into_iter().unzip();
+    runnable.iter().sum::<usize>() <= MAX_RUNNABLE_PER_CORE * cores.iter().sum::<usize>()
+}
+
+/// The cores of the machine, and the threads that run or wait for one.
+fn load_samples() -> Vec<(usize, usize)> {
     let sample = |_| {
         wait::pause(SAMPLE_INTERVAL);
         cores_and_runnable(&fs::read_to_string("/proc/stat").unwrap_or_default())
     };
-    let (cores, runnable): (Vec<usize>, Vec<usize>) = (0..LOAD_SAMPLES).map(sample).unzip();
-    runnable.iter().sum::<usize>() <= MAX_RUNNABLE_PER_CORE * cores.iter().sum::<usize>()
+    (0..LOAD_SAMPLES).map(sample).collect()
 }
 
 /// From the text of `/proc/stat` (proc_stat(5)). The thread that has read it is not counted.
@@ -182,5 +195,13 @@ mod tests {
     #[test]
     fn exclusive_jobs_run_in_sequence() {
         check(&[1, 1, 1, 1], 4, Some("cargo"), 1);
+    }
+
+    #[test]
+    fn core_that_is_always_busy_counts_half() {
+        for (runnable, want) in [([0, 0], 16), ([0, 3], 16), ([1, 2], 12), ([9, 9], 8)] {
+            let samples = runnable.map(|threads| (2, threads));
+            assert_eq!(MachineCapacity::of(2, &samples), MachineCapacity(want), "{runnable:?}");
+        }
     }
 }
