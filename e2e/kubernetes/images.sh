@@ -38,12 +38,12 @@ fetch_tools() {
 
 build_kafka_image() {
     local out="$IMAGES/kafka-$KAFKA.tar" files tool
-    local sources=("$KUBERNETES_DIR/kafka-image" "$E2E_DIR/java" "$KAFKA_CLIENTS" "$REPO_DIR/images/archive.py")
+    local sources=("$KUBERNETES_DIR"/{images.sh,kafka-image} "$E2E_DIR/java" "$KAFKA_CLIENTS" "$REPO_DIR/images/archive.py")
     [[ ! -e "$out" || -n "$(find "${sources[@]}" -newer "$out")" ]] || return 0
     build_runtime
     fetch_tools
     mapfile -t files < <(libraries)
-    for tool in acls console-consumer console-producer topics; do
+    for tool in acls configs console-consumer console-producer topics; do
         files+=("$KUBERNETES_DIR/kafka-image/kafka-tool.sh=/opt/kafka/bin/kafka-$tool.sh")
     done
     python3 "$REPO_DIR/images/archive.py" "$out.new" "localhost/apache/kafka:$KAFKA" --architecture "$(image_architecture)" \
@@ -52,7 +52,7 @@ build_kafka_image() {
         "$CACHE_DIR/java-runtime=/opt/java" "$KAFKA_LIBS=/opt/kafka/libs" "$KAFKA_CLIENTS=/opt/tests" \
         "$TOOLS=/opt/kafka/tools" "$KUBERNETES_DIR/kafka-image/kafka-server-start.sh=/opt/kafka/bin/kafka-server-start.sh" \
         "$E2E_DIR/java/log4j2.properties=/opt/kafka/config/log4j2.properties" \
-        /bin/bash=/bin/bash /bin/busybox=/bin/busybox /bin/busybox=/bin/sh /bin/busybox=/bin/sed "${files[@]}" >/dev/null
+        /bin/bash=/bin/bash /bin/busybox=/bin/busybox /bin/busybox=/bin/sh /bin/busybox=/bin/sed /bin/busybox=/bin/rm "${files[@]}" >/dev/null
     mv "$out.new" "$out"
 }
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Starts the tool of Kafka that the script of the same name starts in Apache's image.
-declare -A CLASSES=([acls]=AclCommand [topics]=TopicCommand [console-producer]=ConsoleProducer
+declare -A CLASSES=([acls]=AclCommand [configs]=ConfigCommand [topics]=TopicCommand [console-producer]=ConsoleProducer
     [console-consumer]=consumer.ConsoleConsumer)
 tool="${0##*/kafka-}"
 exec "$JAVA_HOME/bin/java" -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 \
