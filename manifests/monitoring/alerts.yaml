@@ -1,4 +1,4 @@
-# Alerting rules for the metrics of kraftlet's agents. README.md describes how to apply them.
+# Alerting rules for the metrics of kraftlet's agents. docs/how-to/monitoring.md describes how to apply them.
 #
 # The scrape targets must have these labels: job="kraftlet", namespace, kafka_cluster, pod.
 # severity: critical needs a reaction at once; warning can wait until the next working day.

@@ -18,7 +18,7 @@ fn commands_print_what_the_readme_shows() {
 fn the_settings_table_matches_the_schema() {
     let schema = kraftlet::cluster::parse::schema();
     let want: BTreeSet<String> = schema["properties"].as_object().unwrap().keys().cloned().collect();
-    let settings = include_str!("../../manifests/settings.md");
+    let settings = include_str!("../../docs/reference/settings-overview.md");
     let table = settings.lines().skip_while(|line| !line.starts_with("| setting |")).skip(2);
     let cells = table.take_while(|line| line.starts_with('|')).filter_map(|line| line.split('|').nth(1));
     let mut found: BTreeSet<String> =

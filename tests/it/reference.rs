@@ -29,7 +29,7 @@ fn check_page(name: &str, text: &str) {
 #[test]
 fn settings_are_in_the_reference() {
     let schema = kraftlet::cluster::parse::schema();
-    let head = "# Settings\n\nEvery key of `cluster.yaml`. [An overview](../../manifests/settings.md) is shorter.\n\n\
+    let head = "# Settings\n\nEvery key of `cluster.yaml`. [An overview](settings-overview.md) is shorter.\n\n\
                 | key | value | default | meaning |\n|---|---|---|---|\n";
     check_page("settings", &(head.to_owned() + &setting_rows(&schema, &schema, "")));
 }
@@ -126,10 +126,8 @@ fn metrics_are_in_the_reference() {
 /// Checks the file and the heading of each link between the documents.
 #[test]
 fn links_between_documents_have_a_target() {
-    let listed =
-        Command::new("find").args(["docs", "manifests", "README.md", "CONTRIBUTING.md", "-name", "*.md"]).output();
     let mut checked = 0;
-    for file in String::from_utf8(listed.unwrap().stdout).unwrap().lines().map(Path::new) {
+    for file in files(&["docs", "manifests", "README.md", "CONTRIBUTING.md"], "*.md").iter().map(Path::new) {
         let text = fs::read_to_string(file).unwrap();
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
@@ -150,13 +148,56 @@ fn has_heading(file: &Path, anchor: &str) -> bool {
     headings.map(|(_, title)| title.replace(' ', "-").replace(is_omitted, "")).any(|one| one == anchor)
 }
 
+/// A static site has only the pages of this list, and no file outside of `docs`.
 #[test]
-fn annotations_are_in_the_table_of_the_manifests() {
-    let page = include_str!("../../manifests/README.md");
-    let first_cells: String = page.lines().filter_map(|line| line.strip_prefix("| ")?.split('|').next()).collect();
-    for annotation in annotations::OF_PODS {
-        assert!(first_cells.contains(&format!("`{annotation}`")), "{annotation}");
+fn every_page_is_in_the_table_of_contents() {
+    let contents = fs::read_to_string("docs/SUMMARY.md").unwrap();
+    for page in files(&["docs"], "*.md").iter().filter(|page| !page.ends_with("SUMMARY.md")) {
+        let path = page.strip_prefix("docs/").unwrap();
+        assert!(contents.contains(&format!("]({path})")), "docs/SUMMARY.md does not list {path}");
+        let outside = format!("]({}", "../".repeat(path.split('/').count()));
+        assert!(!fs::read_to_string(page).unwrap().contains(&outside), "{page} has a link that leaves docs");
     }
+}
+
+fn files(folders: &[&str], pattern: &str) -> Vec<String> {
+    let listed = Command::new("find").args(folders).args(["-name", pattern]).output().unwrap();
+    String::from_utf8(listed.stdout).unwrap().lines().map(str::to_owned).collect()
+}
+
+/// The string literals in the code of these folders that consist of `prefix` and a name, without those of tests.
+fn literals(folders: &[&str], prefix: &str) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for file in files(folders, "*.rs") {
+        let text = fs::read_to_string(file).unwrap();
+        let code = text.split("#[cfg(test)]").next().unwrap();
+        let names = code.split('"').filter_map(|part| part.strip_prefix(prefix));
+        let is_name = |name: &&str| name.chars().all(|char| char.is_ascii_alphanumeric() || "-/".contains(char));
+        found.extend(names.filter(is_name).map(|name| format!("{prefix}{name}")));
+    }
+    found
+}
+
+#[test]
+fn annotations_are_in_the_reference() {
+    let page = fs::read_to_string("docs/reference/annotations.md").unwrap();
+    // The API version, the name of the signer, and the authors of Events.
+    let others = ["v", "v1", "kafka-node", "signer", "sidecar"].map(|name| format!("kraftlet.dev/{name}"));
+    let names = &literals(&["src"], "kraftlet.dev/") - &BTreeSet::from(others);
+    assert!(annotations::OF_PODS.iter().all(|name| names.contains(*name)), "{names:?}");
+    for name in names.iter().filter(|name| !name.ends_with('/')) {
+        assert!(page.contains(&format!("`{name}`")), "docs/reference/annotations.md does not list {name}");
+    }
+}
+
+#[test]
+fn http_paths_are_in_the_reference() {
+    let page = fs::read_to_string("docs/reference/http.md").unwrap().replace("<number>", "");
+    let servers = ["src/health", "src/network", "src/webhook/io.rs", "src/signer/server.rs"];
+    let paths = &literals(&servers, "/") | &literals(&["src/certificates/signer_api.rs"], "/");
+    let listed = page.split('`').filter_map(|part| part.strip_prefix("GET ").or(part.strip_prefix("POST ")));
+    let paths: BTreeSet<&str> = paths.iter().map(String::as_str).filter(|path| !path.starts_with("/proc/")).collect();
+    assert_eq!(listed.collect::<BTreeSet<_>>(), paths);
 }
 
 #[test]

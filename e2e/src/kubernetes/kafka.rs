@@ -139,7 +139,7 @@ impl<'a> KafkaPods<'a> {
         self.run_plugin(arguments)?.require_success(&format!("kubectl kraftlet {}", arguments.join(" ")))
     }
 
-    /// From now on, runs `kubectl kraftlet` with exactly the permissions that manifests/README.md lists.
+    /// From now on, runs `kubectl kraftlet` with exactly the permissions that docs/install.md lists.
     pub fn restrict_permissions(&mut self) -> Result<()> {
         self.kubectl(&["create", "serviceaccount", "on-call"])?;
         self.apply(include_str!("../../kubernetes/on-call.yaml"))?;
