@@ -14,6 +14,20 @@ fn commands_print_what_the_readme_shows() {
         .case("README.md");
 }
 
+/// `kubernetes/guides` and `kubernetes/upgrade-chart` of e2e run the commands of the guides.
+#[test]
+fn every_guide_with_commands_is_run() {
+    let case = include_str!("../../e2e/src/cases/kubernetes/guides.rs");
+    let guides = fs::read_dir("docs/how-to").unwrap().map(|entry| entry.unwrap().path().display().to_string());
+    let mut not_run = 0;
+    for file in guides.chain(["docs/getting-started.md".to_owned()]) {
+        let page = fs::read_to_string(&file).unwrap();
+        assert!(!page.contains("```") || case.contains(&format!("{}\"", &file["docs/".len()..])), "{file}");
+        not_run += page.matches("<!-- not run by the test: ").count();
+    }
+    assert_eq!(not_run, 1, "blocks that are not run");
+}
+
 #[test]
 fn the_settings_table_matches_the_schema() {
     let schema = kraftlet::cluster::parse::schema();

@@ -19,7 +19,7 @@ use crate::wait;
 
 const NODE_NAME: &str = "node1";
 /// On a bridge without ports, inside the network namespace.
-const NODE_IP: &str = "172.30.0.2";
+pub const NODE_IP: &str = "172.30.0.2";
 const SERVICE_CIDR: &str = "10.96.0.0/16";
 const API_IP: &str = "10.96.0.1";
 const DNS_IP: &str = "10.96.0.10";

@@ -52,24 +52,25 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Creates PersistentVolumes with folders of this machine, one for the volume claim of each pod.
 pub(super) fn create_volumes(kafka: &KafkaPods<'_>) -> Result<()> {
-    for pod in &kafka.pods {
-        let path = kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod);
-        fs::create_dir_all(&path)?;
-        let node = json!([{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node1"]}]);
-        let volume = json!({
-            "apiVersion": "v1", "kind": "PersistentVolume",
-            "metadata": {"name": format!("{}-{pod}", kafka.namespace)},
-            "spec": {
-                "capacity": {"storage": "10Gi"}, "accessModes": ["ReadWriteOnce"],
-                "persistentVolumeReclaimPolicy": "Retain",
-                "claimRef": {"namespace": kafka.namespace, "name": format!("data-{pod}")},
-                "local": {"path": path},
-                "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": node}]}},
-            },
-        });
-        kafka.apply(&volume.to_string())?;
-    }
-    Ok(())
+    kafka.pods.iter().try_for_each(|pod| create_volume(kafka, pod))
+}
+
+pub(super) fn create_volume(kafka: &KafkaPods<'_>, pod: &str) -> Result<()> {
+    let path = kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod);
+    fs::create_dir_all(&path)?;
+    let node = json!([{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node1"]}]);
+    let volume = json!({
+        "apiVersion": "v1", "kind": "PersistentVolume",
+        "metadata": {"name": format!("{}-{pod}", kafka.namespace)},
+        "spec": {
+            "capacity": {"storage": "10Gi"}, "accessModes": ["ReadWriteOnce"],
+            "persistentVolumeReclaimPolicy": "Retain",
+            "claimRef": {"namespace": kafka.namespace, "name": format!("data-{pod}")},
+            "local": {"path": path},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": node}]}},
+        },
+    });
+    kafka.apply(&volume.to_string())
 }
 
 fn status_page(kafka: &KafkaPods<'_>) -> Result<()> {

@@ -7,8 +7,9 @@ mod autoscaling;
 mod cert_manager;
 mod chart;
 mod combined;
-mod getting_started;
+mod guides;
 mod overload;
+mod page_reader;
 mod pod_certificates;
 mod power_failure;
 mod scale;
@@ -31,7 +32,8 @@ pub fn cases() -> Vec<TestCase> {
     vec![
         case("signer", signer::PODS, signer::run),
         case("chart", &[], chart::run).only_in_all(),
-        case("getting-started", COMBINED_PODS, getting_started::run).only_in_all(),
+        case("upgrade-chart", COMBINED_PODS, guides::upgrade_chart).only_in_all(),
+        case("guides", COMBINED_PODS, guides::run).only_in_all(),
         case("combined", COMBINED_PODS, combined::run).only_in_all(),
         case("scale", COMBINED_PODS, scale::run).only_in_all(),
         case("three-rounds", COMBINED_PODS, scale::three_rounds).only_on_request(),

@@ -1,0 +1,84 @@
+//! Follows docs/getting-started.md and the guides in docs/how-to.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::cases::kubernetes::combined::{create_volume, create_volumes};
+use crate::cases::kubernetes::page_reader::PageReader;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
+use crate::process::output_of;
+use crate::testbed::programs::retried;
+use crate::testbed::repository;
+
+const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.2";
+
+/// The guides use the cluster of "Getting started", so they come before its last step.
+pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let page = fs::read_to_string(repository().join("docs/getting-started.md"))?;
+    let (start, removal) = page.split_once("## 6. Remove everything").context("the page has no step 6")?;
+    create_volumes(kafka)?;
+    create_volume(kafka, "audit-0")?;
+    let reader = PageReader::new(kafka)?;
+    symlink(python_client(kafka)?, reader.folder.join("python"))?;
+    reader.follow_text(start)?;
+    reader.follow("how-to/external-access.md")?;
+    reader.follow("how-to/librdkafka.md")?;
+    reader.follow("how-to/back-up-ca.md")?;
+    reader.run("kcat -F shop/client.conf -C -t orders -e\n", "first order")?;
+    let forget = "kubectl exec events-0 -c kraftlet -- kraftlet forget-old-trust --certificate node\n";
+    reader.run(forget, "TrustAnchorsCurrent: no CA was removed")?;
+    reader.follow("how-to/own-ca.md")?;
+    reader.follow("how-to/scram-users.md")?;
+    lose_two_disks(kafka, &reader)?;
+    reader.follow("how-to/lost-quorum.md")?;
+    reader.follow("how-to/own-statefulset.md")?;
+    reader.run("kubectl delete -f audit.yaml; kubectl delete pod audit-0 --grace-period=1 --ignore-not-found\n", "")?;
+    reader.follow_text(removal)?;
+    // The page ends with the removal of webhook and signer, which the next cases need.
+    kafka.cluster.install(kafka.context)
+}
+
+/// From the chart before its last change to the present one and back, then a removal and a new installation. The
+/// clients trust only the first CA. Both charts have the binary under test, under two tags.
+pub(super) fn upgrade_chart(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    let previous = "git -C manifests/.. archive $(git -C manifests log -1 --format=%H -- chart)~ manifests/chart";
+    reader.run(&format!("mkdir previous; {previous} | tar -x -C previous\n"), "")?;
+    let install = "-n kraftlet-system --set image=registry.example.com/kraftlet:0.1.0 --take-ownership --wait\n";
+    reader.run(&format!("helm install kraftlet previous/manifests/chart {install}"), "")?;
+    create_volumes(kafka)?;
+    kafka.apply(&with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?))?;
+    kafka.expect_healthy()?;
+    kafka.start_clients_of_signer()?;
+    reader.follow("how-to/upgrade-kraftlet.md")?;
+    reader.follow("how-to/uninstall.md")?;
+    kafka.cluster.install(kafka.context)?;
+    // The new signer must become the leader first.
+    kafka.context.eventually("the new signer renews all leaves", || kafka.renew_all())?;
+    kafka.expect_healthy()?;
+    kafka.stop_clients()
+}
+
+fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
+    kafka.context.testbed.cache.entry(CONFLUENT_KAFKA, |folder| {
+        let mut pip = Command::new("pip3");
+        pip.args(["install", "--quiet", CONFLUENT_KAFKA, "--target"]).arg(folder);
+        retried(|| output_of(&mut pip)).map(drop)
+    })
+}
+
+/// Without the StatefulSet, neither pod is created again while the other one still runs.
+fn lose_two_disks(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    reader.edit_settings("formed: true\n")?;
+    kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
+    kafka.kubectl(&["delete", "pods", "events-1", "events-2", "--grace-period=1"])?;
+    for pod in ["events-1", "events-2"] {
+        fs::remove_dir_all(kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod).join("log"))?;
+    }
+    reader.run("kubectl apply -f manifests/examples/combined/kafka.yaml\n", "")
+}

@@ -1,0 +1,115 @@
+//! Follows a page of the documentation as its reader does.
+//!
+//! | block | what happens |
+//! |---|---|
+//! | `sh` | The commands must succeed. If the paragraph before them has "Repeat", they may fail for some time |
+//! | `text` | The commands before it must print these lines in this order. `...` stands for any text |
+//! | `yaml` | Its keys replace those in the settings of the cluster `events` |
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, bail, ensure};
+use regex::Regex;
+use serde_json::json;
+
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::node::NODE_IP;
+use crate::process::{output_of, run_command};
+use crate::testbed::repository;
+
+/// The comment directly before a block that needs the reader's machine. `tests/it/readme.rs` counts them.
+const NOT_RUN: &str = "<!-- not run by the test: ";
+
+/// The images of the test cluster, and their names in the pages.
+const IMAGES: [(&str, &str); 4] = [
+    ("localhost/kraftlet:test", "docker.io/library/kraftlet:0.1.0"),
+    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.1.0"),
+    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.1.1"),
+    ("localhost/apache/kafka:4.4.0", "docker.io/apache/kafka:4.4.0"),
+];
+
+/// Only ends commands that hang. The waits of one block last at most fifteen minutes.
+const TIMEOUT: &str = "20m";
+
+pub(super) struct PageReader<'a> {
+    kafka: &'a KafkaPods<'a>,
+    /// The working directory, with the reader's programs and files.
+    pub(super) folder: PathBuf,
+}
+
+impl<'a> PageReader<'a> {
+    /// Provides what the reader has: images, kraftlet, a kubeconfig with a namespace, and a DNS name for the node.
+    pub(super) fn new(kafka: &'a KafkaPods<'a>) -> Result<Self> {
+        let (node, folder) = (&kafka.cluster.node, kafka.context.folder.join("reader"));
+        for (image, name) in IMAGES {
+            output_of(&mut node.ctr(&["images", "tag", "--force", image, name]))?;
+        }
+        fs::create_dir(&folder)?;
+        symlink(repository().join("manifests"), folder.join("manifests"))?;
+        for name in ["kraftlet", "kubectl-kraftlet"] {
+            symlink(&kafka.cluster.kraftlet, folder.join(name))?;
+        }
+        fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n{NODE_IP} kafka.example.com\n"))?;
+        fs::copy(node.kubeconfig("admin"), folder.join("kubeconfig"))?;
+        let reader = Self { kafka, folder };
+        reader.run(&format!("kubectl config set-context --current --namespace={}", kafka.namespace), "")?;
+        Ok(reader)
+    }
+
+    /// `page` is a path below `docs`.
+    pub(super) fn follow(&self, page: &str) -> Result<()> {
+        self.follow_text(&fs::read_to_string(repository().join("docs").join(page))?).context(page.to_owned())
+    }
+
+    pub(super) fn follow_text(&self, text: &str) -> Result<()> {
+        let namespace = &self.kafka.namespace;
+        let text = text
+            .replace("default.events", &format!("{namespace}.events"))
+            .replace(".default.svc", &format!(".{namespace}.svc"));
+        // Text and blocks alternate.
+        let parts: Vec<&str> = text.split("```").collect();
+        let mut blocks = parts.as_chunks::<2>().0.iter().peekable();
+        while let Some([before, block]) = blocks.next() {
+            let want = blocks.next_if(|[_, next]| next.starts_with("text\n")).and_then(|[_, next]| next.get(5..));
+            let (want, paragraph) = (want.unwrap_or_default(), before.trim_end().rsplit("\n\n").next().unwrap_or(""));
+            match block.split_once('\n') {
+                _ if paragraph.starts_with(NOT_RUN) => {}
+                Some(("sh", commands)) if paragraph.contains("Repeat") => {
+                    self.kafka.context.eventually(paragraph, || self.run(commands, want))?;
+                }
+                Some(("sh", commands)) => self.run(commands, want)?,
+                Some(("yaml", keys)) => self.edit_settings(keys)?,
+                _ => bail!("want a block of sh, of its output, or of yaml; found {block}"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs commands, and checks that they print the lines of `want`.
+    pub(super) fn run(&self, commands: &str, want: &str) -> Result<()> {
+        let (node, path) = (&self.kafka.cluster.node, std::env::var("PATH").unwrap_or_default());
+        let mut bash = node.in_network("unshare".as_ref());
+        let script = format!("mount --bind hosts /etc/hosts\n{commands}");
+        bash.args(["--mount", "timeout", TIMEOUT, "bash", "-e", "-c", &script]).current_dir(&self.folder);
+        bash.env("PATH", format!("{}:{}:{path}", self.folder.display(), node.binaries.display()));
+        bash.env("KUBECONFIG", self.folder.join("kubeconfig")).env("PYTHONPATH", self.folder.join("python"));
+        let finished = run_command(&mut bash)?;
+        self.kafka.context.note(format_args!("{commands}{}", finished.output()));
+        let output = finished.require_success(commands)?.output();
+        let lines = regex::escape(want.trim_end()).replace(r"\.\.\.", ".*").replace('\n', r"(.|\n)*");
+        let is_printed = Regex::new(&format!(r"\b{lines}"))?.is_match(&output);
+        ensure!(want.is_empty() || is_printed, "want these lines:\n{want}found:\n{output}");
+        Ok(())
+    }
+
+    /// `keys` has one key of the top level.
+    pub(super) fn edit_settings(&self, keys: &str) -> Result<()> {
+        let (key, _) = keys.split_once(':').context("the block has no key")?;
+        let settings = self.kafka.field("configmap", "events", r"{.data.cluster\.yaml}")?;
+        let others = Regex::new(&format!(r"(?m)^{key}:.*\n([- ].*\n)*"))?.replace(&settings, "");
+        let patch = json!({"data": {"cluster.yaml": format!("{others}{keys}")}});
+        self.kafka.kubectl(&["patch", "configmap", "events", "-p", &patch.to_string()]).map(drop)
+    }
+}
