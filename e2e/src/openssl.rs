@@ -150,6 +150,12 @@ impl OpensslPki {
         Ok(request)
     }
 
+    /// A request with only a new key, as a PodCertificateRequest has it: DER in base64.
+    pub fn stub_request(&self, name: &str) -> Result<String> {
+        let pem = fs::read_to_string(self.request(name, "", None)?)?;
+        Ok(pem.lines().filter(|line| !line.starts_with('-')).collect())
+    }
+
     pub fn create_key(&self, path: &Path) -> Result<()> {
         let arguments: &[&str] = match self.keys {
             KeyFormat::RsaPkcs1 => &["genrsa", "-traditional", "-out"],

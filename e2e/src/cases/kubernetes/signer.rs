@@ -2,7 +2,6 @@
 //! only to the pod that it is for, and the nodes must continue to run while the signer is unavailable.
 
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
@@ -148,9 +147,7 @@ fn forged_pod_certificate_requests(kafka: &KafkaPods<'_>) -> Result<()> {
 }
 
 fn create_pod_certificate_request(kafka: &KafkaPods<'_>, name: &str, pod_uid: &str, account: &str) -> Result<()> {
-    let request = kafka.pki.request(name, "", None)?;
-    let encode = format!("openssl req -in '{}' -outform der | base64 -w0", request.display());
-    let request = output_of(Command::new("sh").args(["-c", &encode]))?;
+    let request = kafka.pki.stub_request(name)?;
     let account_uid = kafka.field("serviceaccount", "default", "{.metadata.uid}")?;
     let node_uid = kafka.field("node", "node1", "{.metadata.uid}")?;
     kafka.apply(&format!(
