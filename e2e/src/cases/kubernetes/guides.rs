@@ -34,8 +34,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run(forget, "TrustAnchorsCurrent: no CA was removed")?;
     reader.follow("how-to/own-ca.md")?;
     reader.follow("how-to/scram-users.md")?;
-    lose_two_disks(kafka, &reader)?;
-    reader.follow("how-to/lost-quorum.md")?;
+    recover_quorum(kafka, &reader)?;
     reader.follow("how-to/own-statefulset.md")?;
     reader.run("kubectl delete -f audit.yaml; kubectl delete pod audit-0 --grace-period=1 --ignore-not-found\n", "")?;
     reader.follow_text(removal)?;
@@ -72,13 +71,18 @@ fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
     })
 }
 
-/// Without the StatefulSet, neither pod is created again while the other one still runs.
-fn lose_two_disks(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+/// Empties two disks, and follows the guide.
+fn recover_quorum(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let log_dir = |pod: &str| kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod).join("log");
     reader.edit_settings("formed: true\n")?;
+    // Without the StatefulSet, neither pod is created again while the other one still runs.
     kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
     kafka.kubectl(&["delete", "pods", "events-1", "events-2", "--grace-period=1"])?;
-    for pod in ["events-1", "events-2"] {
-        fs::remove_dir_all(kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod).join("log"))?;
-    }
-    reader.run("kubectl apply -f manifests/examples/combined/kafka.yaml\n", "")
+    fs::remove_dir_all(log_dir("events-1"))?;
+    fs::remove_dir_all(log_dir("events-2"))?;
+    reader.run("kubectl apply -f manifests/examples/combined/kafka.yaml\n", "")?;
+    let state = fs::read_to_string(log_dir("events-0").join("__cluster_metadata-0/quorum-state"))?;
+    let first = if state.contains("\"leaderId\":1") { "events-2" } else { "events-1" };
+    let page = fs::read_to_string(repository().join("docs/how-to/lost-quorum.md"))?;
+    reader.follow_text(&page.replace("events-1", first))
 }
