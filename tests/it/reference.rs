@@ -181,12 +181,13 @@ fn literals(folders: &[&str], prefix: &str) -> BTreeSet<String> {
 #[test]
 fn annotations_are_in_the_reference() {
     let page = fs::read_to_string("docs/reference/annotations.md").unwrap();
+    let first_cells: String = page.lines().filter_map(|line| line.strip_prefix("| ")?.split('|').next()).collect();
     // The API version, the name of the signer, and the authors of Events.
     let others = ["v", "v1", "kafka-node", "signer", "sidecar"].map(|name| format!("kraftlet.dev/{name}"));
     let names = &literals(&["src"], "kraftlet.dev/") - &BTreeSet::from(others);
     assert!(annotations::OF_PODS.iter().all(|name| names.contains(*name)), "{names:?}");
     for name in names.iter().filter(|name| !name.ends_with('/')) {
-        assert!(page.contains(&format!("`{name}`")), "docs/reference/annotations.md does not list {name}");
+        assert!(first_cells.contains(&format!("`{name}`")), "docs/reference/annotations.md has no row for {name}");
     }
 }
 
