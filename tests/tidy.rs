@@ -12,7 +12,7 @@ use syn::visit::{self, Visit};
 use syn::{ItemMod, ItemUse, UseTree};
 
 /// The programs, which may read the clock, start tasks and print. Their decisions are made in other, pure modules.
-const PROGRAMS: [&str; 9] = [
+const PROGRAMS: [&str; 10] = [
     "src/program/",
     "src/init/",
     "src/sidecar/",
@@ -20,6 +20,7 @@ const PROGRAMS: [&str; 9] = [
     "src/signer/mod.rs",
     "src/signer/server.rs",
     "src/signer/pod_certificates.rs",
+    "src/signer/ca_maintenance.rs",
     "src/cli/",
     "src/main.rs",
 ];

@@ -202,10 +202,9 @@ impl ApiClient {
         self.request_object::<IgnoredAny>(path, request).await.map(drop)
     }
 
-    /// Watches objects from `resource_version` on. `fields` is a field selector or empty.
-    pub async fn watch(&self, path: &ResourcePath, fields: &str, resource_version: &str) -> ApiResult<WatchStream> {
-        let params = WatchParams::default().fields(fields).timeout(WATCH_SECONDS);
-        let request = kube::core::Request::new(path.as_str()).watch(&params, resource_version);
+    /// Watches the selected objects from the resource version `since` on.
+    pub async fn watch(&self, path: &ResourcePath, selection: WatchParams, since: &str) -> ApiResult<WatchStream> {
+        let request = kube::core::Request::new(path.as_str()).watch(&selection.timeout(WATCH_SECONDS), since);
         let request = request.map_err(ApiError::unreachable)?;
         let (_, body) = with_timeout(self.response_timeout, self.send(path, request)).await?;
         Ok(WatchStream::new(body))

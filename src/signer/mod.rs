@@ -22,6 +22,7 @@ pub mod metrics;
 pub mod io;
 pub mod server;
 pub mod pod_certificates;
+pub mod ca_maintenance;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use rustls::ServerConfig;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::source::SIGNER_NAME;
@@ -49,7 +50,7 @@ use crate::program::{block_on_server, https_server, log};
 use crate::reason::Reason;
 use crate::signer::ca_replacement::CaReplacementSchedule;
 use crate::signer::ca_store::io::CaStore;
-use crate::signer::election::io::{Leadership, LeaseCandidate};
+use crate::signer::election::io::LeaseCandidate;
 use crate::signer::io::{SignerRateLimits, SigningService};
 
 /// Issue certificates to the pods of all clusters; runs in the cluster, with two replicas.
@@ -155,7 +156,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
             () = stop => {}
             () = candidate.run() => {}
             () = renew_serving_certificate(&ca_store, &service_names, first, serving) => {}
-            () = maintain_cas(&ca_store, leadership, schedule) => {}
+            () = ca_maintenance::run(&ca_store, leadership, schedule) => {}
             () = pod_certificates::serve(service) => {}
             () = events_io::write_events(api, reporter, queued_events) => {}
         }
@@ -194,26 +195,6 @@ async fn renew_serving_certificate(
                 let (reason, causes) = (refusal.reason(), error_chain(&refusal));
                 tracing::warn!(reason = reason.name(), "the signer's serving certificate is not renewed: {causes}");
             }
-        }
-    }
-}
-
-/// Maintains the CAs while this replica is the leader, from the moment it is elected.
-async fn maintain_cas(ca_store: &CaStore, mut leadership: Leadership, schedule: CaReplacementSchedule) {
-    let interval = CA_CHECK_INTERVAL.min(schedule.trusted_first / 8).max(RETRY_INTERVAL);
-    let mut logged = LoggedReasons::default();
-    loop {
-        leadership.wait_until(true).await;
-        ca_store.clear_cache();
-        while leadership.is_leader() {
-            let result = ca_store.maintain_all().await;
-            match &result {
-                Ok(()) => logged.clear(),
-                Err(refusal) => logged.warn("cannot check the CAs", refusal.reason(), refusal),
-            }
-            let pause = if result.is_ok() { interval } else { RETRY_INTERVAL };
-            // Ends early if this replica is no longer the leader.
-            let _ = timeout(pause, leadership.wait_until(false)).await;
         }
     }
 }

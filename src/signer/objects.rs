@@ -147,6 +147,13 @@ pub fn relevant_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
     Ok(metadata)
 }
 
+impl SecretKeys {
+    /// `None` if the Secret has no certificate yet, or a name that the signer does not use.
+    pub fn ca_owner(&self) -> Option<CaOwner> {
+        CaOwner::from_secret_name(&self.metadata.name).filter(|_| self.data.contains_key("tls.crt"))
+    }
+}
+
 impl PodStatus {
     pub fn addresses(&self) -> Vec<IpAddr> {
         self.pod_ips.iter().map(|one| &one.ip).chain([&self.pod_ip]).filter_map(|ip| ip.parse().ok()).collect()

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::core::WatchEvent;
-use kube::core::params::ListParams;
+use kube::core::params::{ListParams, WatchParams};
 use tokio::task;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -96,7 +96,7 @@ async fn list_and_watch(service: &Arc<SigningService>, queue: &mut PodCertificat
     queue.end_list();
     let end = Instant::now() + LIST_INTERVAL;
     while service.is_leader() && Instant::now() < end {
-        let mut watch = api.watch(&place, &fields, &version).await?;
+        let mut watch = api.watch(&place, WatchParams::default().fields(&fields), &version).await?;
         let reopen_at = Instant::now() + WATCH_TIMEOUT;
         while service.is_leader() && Instant::now() < reopen_at.min(end) {
             queue.start_attempts(service);

@@ -460,7 +460,8 @@ fn next_ca_is_published_before_it_signs() {
 
 #[test]
 fn user_provided_ca_and_its_successor_are_published() {
-    let bench = SignerTestBench::start(&["--trust-first", "1m"]);
+    // The next check of all CAs is in ten minutes, so only the watch notices the changes.
+    let bench = SignerTestBench::start(&[]);
     let (first, next) = (create_user_ca("first"), create_user_ca("next"));
     let put = |trust: &str| {
         let data = [("tls.crt", first.0.as_str()), ("tls.key", first.1.as_str()), ("ca.crt", trust)];

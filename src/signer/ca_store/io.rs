@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
+use kube::core::params::{ListParams, WatchParams};
 use rustls::server::WebPkiClientVerifier;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -20,6 +21,7 @@ use crate::inject::annotations;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
+use crate::kubernetes::response::io::WatchStream;
 use crate::lock::lock;
 use crate::pki::hostname::Host;
 use crate::pki::io::{generate_key, random_serial};
@@ -131,8 +133,8 @@ impl CaStore {
         if let Some(found) = cached() {
             return Ok(found);
         }
-        let (secret, mut issuer) =
-            if is_of_cluster { self.apply_due_steps(owner).await? } else { self.read_or_create(owner).await? };
+        let found = self.read_or_create(owner).await?;
+        let (secret, mut issuer) = if is_of_cluster { self.apply_due_steps(owner, found).await? } else { found };
         if let Some(until) = unrecorded_end(&issuer) {
             (_, issuer) = self.replace(&ca_secret::with_time(secret, LEAVES_UNTIL, until)).await?;
         }
@@ -140,29 +142,40 @@ impl CaStore {
     }
 
     /// Performs the steps that are due for all CAs, and publishes the trust anchors of all of them, also of
-    /// user-provided CAs. Only the leader may call this.
-    pub async fn maintain_all(&self) -> Result<(), SignerRefusal> {
-        for secret in self.list_ca_secrets().await? {
-            let owner = CaOwner::from_secret_name(&secret.metadata.name);
-            let Some(owner) = owner.filter(|_| secret.data.contains_key("tls.crt")) else { continue };
-            let _lock = self.lock_owner(&owner).await;
-            // A user may have deleted the published objects.
-            lock(&self.cache).remove(&owner);
-            match self.apply_due_steps(&owner).await {
-                Ok((_, issuer)) => drop(self.insert_cached(&owner, issuer)),
-                Err(refusal) if refusal.is_not_found() => {
-                    tracing::debug!("CA {owner} is kept, but its namespace no longer exists");
-                }
-                Err(refusal) => {
-                    tracing::warn!(
-                        reason = refusal.reason().name(),
-                        "cannot maintain CA {owner}: {}",
-                        error_chain(&refusal)
-                    );
-                }
+    /// user-provided CAs. Only the leader may call this. Returns the resource version of the list of Secrets.
+    pub async fn maintain_all(&self) -> Result<String, SignerRefusal> {
+        let (secrets, version) = self.list_ca_secrets().await?;
+        for owner in secrets.iter().filter_map(SecretKeys::ca_owner) {
+            self.maintain(&owner).await;
+        }
+        Ok(version)
+    }
+
+    /// The same for one CA, unless its Secret has been deleted. Errors are logged.
+    pub async fn maintain(&self, owner: &CaOwner) {
+        let _lock = self.lock_owner(owner).await;
+        // A user may have deleted the published objects.
+        lock(&self.cache).remove(owner);
+        let apply = async {
+            let found = parse(self.api.get(&self.secret_path(&owner.to_string())?).await)?;
+            self.apply_due_steps(owner, found).await
+        };
+        match apply.await {
+            Ok((_, issuer)) => drop(self.insert_cached(owner, issuer)),
+            Err(refusal) if refusal.is_not_found() => {
+                tracing::debug!("CA {owner} is not published, because its namespace or its Secret no longer exists");
+            }
+            Err(refusal) => {
+                let (reason, causes) = (refusal.reason(), error_chain(&refusal));
+                tracing::warn!(reason = reason.name(), "cannot maintain CA {owner}: {causes}");
             }
         }
-        Ok(())
+    }
+
+    /// Watches the Secrets with the CAs from the resource version `since` on.
+    pub async fn watch_ca_secrets(&self, since: &str) -> ApiResult<WatchStream> {
+        let path = ApiResource::SECRETS.in_namespace(&self.namespace)?;
+        self.api.watch(&path, WatchParams::default().labels(&ca_selector()), since).await
     }
 
     /// Forgets what was published: another replica may have been the leader since.
@@ -170,10 +183,12 @@ impl CaStore {
         lock(&self.cache).clear();
     }
 
-    async fn list_ca_secrets(&self) -> Result<Vec<SecretKeys>, SignerRefusal> {
-        let labels = format!("{}={}", ca_secret::COMPONENT, ca_secret::COMPONENT_CA);
+    /// Also returns the resource version of the list.
+    async fn list_ca_secrets(&self) -> Result<(Vec<SecretKeys>, String), SignerRefusal> {
         let path = ApiResource::SECRETS.in_namespace(&self.namespace).map_err(SignerRefusal::api_error(CA_SECRET))?;
-        self.api.list(&path, &labels).await.map_err(SignerRefusal::api_error("the Secrets with the CAs"))
+        let (selection, mut secrets) = (ListParams::default().labels(&ca_selector()), Vec::new());
+        let version = self.api.for_each(&path, selection, &mut |secret| secrets.push(secret)).await;
+        Ok((secrets, version.map_err(SignerRefusal::api_error("the Secrets with the CAs"))?))
     }
 
     async fn lock_owner(&self, owner: &CaOwner) -> OwnedMutexGuard<()> {
@@ -188,8 +203,11 @@ impl CaStore {
     }
 
     /// Performs every step that is due, publishes the trust anchors, and returns the resulting Secret.
-    async fn apply_due_steps(&self, owner: &CaOwner) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
-        let (mut secret, mut issuer) = self.read_or_create(owner).await?;
+    async fn apply_due_steps(
+        &self,
+        owner: &CaOwner,
+        (mut secret, mut issuer): (CaSecret, IssuingCa),
+    ) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
         for _ in 0..MAX_STEPS {
             let Some(state) = issuer.replacement_state else { break };
             let now = SystemTime::now();
@@ -262,7 +280,8 @@ impl CaStore {
         self.check_full_namespaces(owner)?;
         let CaOwner::Cluster { namespace, .. } = owner else { return Ok(()) };
         let is_of = |one: &&SecretKeys| one.metadata.name.split('.').next() == Some(namespace.as_str());
-        if self.list_ca_secrets().await?.iter().filter(is_of).count() >= MAX_CAS_PER_NAMESPACE {
+        let (secrets, _) = self.list_ca_secrets().await?;
+        if secrets.iter().filter(is_of).count() >= MAX_CAS_PER_NAMESPACE {
             lock(&self.full_namespaces).insert(namespace.clone(), Instant::now());
         }
         self.check_full_namespaces(owner)
@@ -372,6 +391,10 @@ impl CaStore {
         known.insert(owner.clone(), (Arc::clone(&ca), Instant::now()));
         ca
     }
+}
+
+fn ca_selector() -> String {
+    format!("{}={}", ca_secret::COMPONENT, ca_secret::COMPONENT_CA)
 }
 
 fn parse(response: ApiResult<CaSecret>) -> Result<(CaSecret, IssuingCa), SignerRefusal> {

@@ -7,7 +7,7 @@ use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout_at};
 
 use crate::inject::annotations::SIGNER_LEASE;
 use crate::kubernetes::error::ApiResult;
@@ -51,8 +51,12 @@ impl Leadership {
     /// Waits until this replica is the leader, or until it no longer is.
     pub async fn wait_until(&mut self, is_leader: bool) {
         while self.is_leader() != is_leader {
-            // The candidate lives as long as the process.
-            let _ = self.0.changed().await;
+            let until = *self.0.borrow();
+            // The candidate lives as long as the process. It sends nothing if it cannot renew the Lease.
+            match until.filter(|_| !is_leader) {
+                Some(until) => drop(timeout_at(until.into(), self.0.changed()).await),
+                None => drop(self.0.changed().await),
+            }
         }
     }
 
