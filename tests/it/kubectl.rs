@@ -330,6 +330,22 @@ fn restart_evicts_one_pod_after_the_other() {
 }
 
 #[test]
+fn pods_are_selected_as_in_kubectl() {
+    let proxied = cluster();
+    for (line, code, want) in [
+        ("restart --dry-run pod/events-0", 0, "events-0: can stop now\n"),
+        ("restart --dry-run sts/events events-1", 0, "events-1: can stop now\nevents-0: can stop now\n"),
+        ("restart --dry-run sts/logs", 64, "error: cluster events has no statefulset/logs; it has the pods events-0, "),
+        ("restart --dry-run events-0 -l role=broker", 64, "error: the argument '[POD]...' cannot be used with"),
+        ("restart --dry-run --selector=", 64, "error: invalid value '' for '--selector <LABELS>': want labels"),
+        ("renew --all events-0", 64, "error: the argument '--all' cannot be used with"),
+    ] {
+        let (found, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
+        assert!(found == code && format!("{printed}{failed}").starts_with(want), "{line}: {printed}{failed}");
+    }
+}
+
+#[test]
 fn outdated_template_is_pending_only_with_on_delete() {
     let not_processed = "Kubernetes has not processed the last change of StatefulSet events yet\n";
     for (strategy, observed_generation, want) in [
@@ -404,7 +420,7 @@ fn drain_changes_only_the_settings() {
 fn rebalance_repeats_its_order_until_the_end() {
     for (flag, state, reason, code, want) in [
         ("--dry-run", "Done", "BrokerRebalancing", 0, "events-0: text\nevents-1: text\n"),
-        ("--pod=events-1", "Done", "BrokerRebalanced", 0, "events-1: text\nevents-1: elected\n"),
+        ("pod/events-1", "Done", "BrokerRebalanced", 0, "events-1: text\nevents-1: elected\n"),
         ("--timeout=1s", "Done", "BrokerRebalancing", 1, "rebalancing events-0: text\n"),
         ("--timeout=1s", "Refused", "RebalanceBlocked", 2, ""),
     ] {
@@ -510,14 +526,14 @@ fn signer_policy_is_read_from_the_published_config_map() {
 fn explain_renders_the_properties_of_a_pod() {
     let proxied = cluster();
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
-    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "explain events-1");
     assert_eq!((code, failed.as_str()), (0, ""), "{printed}");
     assert!(
         printed.starts_with("events-1: node 1, ") && printed.contains("Kafka was started with these lines."),
         "{printed}"
     );
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": "kind: KafkaCluster\n"}}));
-    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1").0, 64);
+    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain events-1").0, 64);
 }
 
 #[test]

@@ -233,7 +233,7 @@ impl<'a> KafkaPods<'a> {
     /// kubelet updates mounted Secrets with a delay. `reloadable_only` as in [`Self::presented_leaf`].
     pub fn expect_leaf_after_renew(&self, pod: &str, leaf: &str, reloadable_only: bool) -> Result<()> {
         self.context.eventually(&format!("{pod} presents the leaf {leaf} after kubectl kraftlet renew"), || {
-            let renewed = self.run_plugin(&["renew", "--pod", pod])?;
+            let renewed = self.run_plugin(&["renew", pod])?;
             let presented = self.presented_leaf(pod, reloadable_only)?;
             wait::holds(presented == leaf, || format!("it presents {presented}: {}", renewed.output()))
         })

@@ -13,6 +13,7 @@ use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
 use crate::cluster::pool::Pool;
 use crate::membership::pool_size::REQUEST_LIFETIME;
+use crate::operations::object_name::ObjectName;
 use crate::pod::name::PodName;
 use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
@@ -33,7 +34,7 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
 pub struct KubectlDrainArgs {
     /// The last pods of one StatefulSet
     #[arg(value_name = "POD", required = true)]
-    pods: Vec<String>,
+    pods: Vec<ObjectName>,
     /// How long to wait for the drain
     #[arg(long, value_name = "TIME", default_value = "6h", value_parser = parse_timeout)]
     timeout: Duration,

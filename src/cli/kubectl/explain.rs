@@ -17,6 +17,7 @@ use crate::cluster::settings::StoreType;
 use crate::init::explain;
 use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
+use crate::operations::object_name::ObjectName;
 use crate::pod::metadata;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
@@ -26,8 +27,8 @@ use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  kubectl kraftlet explain --namespace prod --pod events-0
-  kubectl kraftlet explain --namespace prod --pod events-0 --output json | jq '.changes'
+  kubectl kraftlet explain --namespace prod events-0
+  kubectl kraftlet explain --namespace prod events-0 --output json | jq '.changes'
 
 To see the plan for the log directories, run the command in the pod:
   kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet explain
@@ -36,8 +37,8 @@ Required permissions: list pods; get configmaps; get and create pods/portforward
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; \
 64 wrong settings or usage.")]
 pub struct KubectlExplainArgs {
-    /// The pod
-    #[arg(long, value_name = "POD")]
+    /// The pod, as NAME or pod/NAME
+    #[arg(value_name = "POD", value_parser = ObjectName::parse_pod)]
     pod: String,
     /// Output format
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
@@ -59,7 +60,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlExplainArgs) -> Result<String, C
 }
 
 async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesView, CommandError> {
-    let pod = session.pod_named(pod)?;
+    let pod = session.pod_named(&ObjectName::Pod(pod.to_owned()))?;
     let cluster = SettingsConfigMap::read(session, pod).await?.cluster;
     let (environment, mut unknown) = pod.environment(session.api.namespace());
     let facts = metadata::parse(&environment, "", &BTreeMap::new()).map_err(CommandError::invalid_input)?;

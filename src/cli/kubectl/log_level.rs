@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster};
 use crate::cli::orders;
 use crate::health::log_level::LogLevel;
@@ -10,26 +11,25 @@ use crate::program::command_error::CommandError;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  kubectl kraftlet log-level debug --namespace prod --pod events-1
+  kubectl kraftlet log-level debug --namespace prod events-1
   kubectl kraftlet log-level info --namespace prod
 
-The level applies until the agent restarts.
+Without a pod, all agents of the cluster get the level. It applies until the agent restarts.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlLogLevelArgs {
     /// The least important messages in the log
     #[arg(value_enum)]
     level: LogLevel,
-    /// The pod; can be repeated; default: all pods of the cluster
-    #[arg(long = "pod", value_name = "POD")]
-    pods: Vec<String>,
+    #[command(flatten)]
+    selection: PodSelectionArgs,
     #[command(flatten)]
     orders: OrdersPortArgs,
 }
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlLogLevelArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
-        let pods = session.pods_named(&args.pods)?;
+        let pods = args.selection.select(&session).await?;
         let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders.port)).collect();
         orders::send_to_each(&agents, &OrderKind::SetLogLevel(args.level), Some(RESPONSE_TIMEOUT), true).await
     })

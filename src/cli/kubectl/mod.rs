@@ -6,6 +6,7 @@
 pub mod kubectl_process;
 pub mod proxy;
 pub mod session;
+pub mod pod_selection;
 pub mod settings;
 pub mod progress;
 pub mod all_clusters;

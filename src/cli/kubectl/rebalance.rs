@@ -10,6 +10,7 @@ use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::cli::agents::SelectedAgent;
+use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
@@ -22,9 +23,9 @@ use crate::reason::Reason;
 #[command(after_help = "Examples:
   kubectl kraftlet rebalance --namespace prod --dry-run      # print what would be moved
   kubectl kraftlet rebalance --namespace prod                # all brokers
-  kubectl kraftlet rebalance --namespace prod --pod events-3
+  kubectl kraftlet rebalance --namespace prod events-3
 
-Each broker takes replicas from fuller ones until it has its share of every topic, and then becomes the \
+Each selected broker, by default each one, takes replicas from fuller ones until it has its share of every topic, and then becomes the \
 leader of those that it should lead. A partition keeps its \
 number of replicas and of racks. membership.throttleBytesPerSecond in the settings limits the speed. \
 After Ctrl-C, only the moves in progress are completed. Run the command again to continue.
@@ -32,9 +33,8 @@ After Ctrl-C, only the moves in progress are completed. Run the command again to
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlRebalanceArgs {
-    /// Move replicas only to this pod; can be repeated
-    #[arg(long = "pod", value_name = "POD")]
-    pods: Vec<String>,
+    #[command(flatten)]
+    selection: PodSelectionArgs,
     /// Only print how many replicas each broker would get
     #[arg(long)]
     dry_run: bool,
@@ -55,11 +55,11 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), Com
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let operation = format!("cannot rebalance the brokers of {}", session.cluster);
         let progress = CommandProgress::new(operation, args.timeout, Reason::RebalanceTimedOut);
-        let pods = session.pods_named(&args.pods)?;
+        let pods = args.selection.select(&session).await?;
         progress.bar.set_length(pods.len() as u64);
-        for pod in pods {
-            // The agent of a named pod explains why it has no broker.
-            if !args.pods.is_empty() || is_broker(&session, pod).await? {
+        for pod in &pods {
+            // The agent of a single pod explains why it has no broker.
+            if pods.len() == 1 || is_broker(&session, pod).await? {
                 let agent = session.orders_port(pod, args.orders.port);
                 if args.dry_run {
                     progress.print(&format!(

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
+use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
 use crate::cli::orders::parse_timeout;
@@ -14,16 +15,17 @@ use crate::reporting::text::BoundedText;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   kubectl kraftlet renew --namespace prod --all
-  kubectl kraftlet renew --namespace prod --pod events-1 --wait
+  kubectl kraftlet renew --namespace prod events-1 --wait
+  kubectl kraftlet renew --namespace prod -l role=broker
 
 Pods renew one after the other: the next one starts when the previous one is verified. After a failure, \
 the remaining pods are skipped, unless --keep-going is set.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+#[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all"]))]
 pub struct KubectlRenewArgs {
-    /// The pod; can be repeated
-    #[arg(long = "pod", value_name = "POD", required_unless_present = "all", conflicts_with = "all")]
-    pods: Vec<String>,
+    #[command(flatten)]
+    selection: PodSelectionArgs,
     /// All pods of the cluster
     #[arg(long)]
     all: bool,
@@ -45,9 +47,9 @@ pub struct KubectlRenewArgs {
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
     let order = OrderKind::Renew { certificate: args.certificate.as_ref().map(BoundedText::new) };
-    let waits = args.wait || args.all || args.pods.len() > 1;
     with_cluster(cluster, CommandAccess::Change, async |session| {
-        let pods = session.pods_named(&args.pods)?;
+        let pods = args.selection.select(&session).await?;
+        let waits = args.wait || args.all || pods.len() > 1;
         let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders.port)).collect();
         orders::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
     })

@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
+use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
 use crate::cli::kubectl::rebalance::elect_leaders;
 use crate::cli::kubectl::session::{
@@ -36,10 +37,11 @@ use crate::reporting::text::pluralize;
 #[command(after_help = "Examples:
   kubectl kraftlet restart --namespace prod                  # all pods
   kubectl kraftlet restart --namespace prod --only-pending   # changed settings, a new image
-  kubectl kraftlet restart --namespace prod --pod events-1
+  kubectl kraftlet restart --namespace prod events-1
+  kubectl kraftlet restart --namespace prod statefulset/events-broker
   kubectl kraftlet restart --namespace prod --dry-run        # print the order of the pods
 
-Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
+Without a pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
 other pods are ready and its agent reports that the node can stop safely. The next pod follows when the \
 new one is ready and reports a healthy quorum. After Ctrl-C, the command prints how to continue. \
 A changed ConfigMap reaches the pods within about two minutes. Before that, --only-pending finds nothing.
@@ -48,9 +50,8 @@ Required permissions: list pods; get and create pods/portforward; create pods/ev
 statefulsets.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlRestartArgs {
-    /// Restart only this pod; can be repeated
-    #[arg(long = "pod", value_name = "POD")]
-    pods: Vec<String>,
+    #[command(flatten)]
+    selection: PodSelectionArgs,
     /// Restart only pods that need it for new settings, a new certificate, or a changed StatefulSet with OnDelete
     #[arg(long)]
     only_pending: bool,
@@ -112,7 +113,7 @@ impl RollingRestart<'_> {
         if self.args.dry_run {
             return self.print_order(remaining).await;
         }
-        self.prepare_resume_command();
+        self.prepare_resume_command(&remaining);
         let (begun, all) = (Instant::now(), remaining.len());
         self.progress.bar.set_length(all as u64);
         while !remaining.is_empty() {
@@ -167,7 +168,7 @@ impl RollingRestart<'_> {
     /// The names of the pods to restart, and a line for each pod that is skipped.
     async fn remaining(&self) -> Result<(BTreeSet<String>, Vec<String>), CommandError> {
         let (mut remaining, mut skipped) = (BTreeSet::new(), Vec::new());
-        for pod in self.session.pods_named(&self.args.pods)? {
+        for pod in self.args.selection.select(&self.session).await? {
             let name = pod.name().to_owned();
             match pod.created_at().filter(|created| self.args.created_until.is_some_and(|until| *created > until)) {
                 Some(created) => skipped.push(format!("{name}: already restarted at {created}")),
@@ -216,9 +217,12 @@ impl RollingRestart<'_> {
 
     /// Prepares the command to continue after an interruption. The API server sets creation times, so the restart
     /// begins at the creation time of the youngest pod, and not at the time of this machine's clock.
-    fn prepare_resume_command(&mut self) {
+    fn prepare_resume_command(&mut self, remaining: &BTreeSet<String>) {
         let mut command = format!("kubectl kraftlet restart{} --cluster {}", self.session.flags, self.session.cluster);
-        command.extend(self.args.pods.iter().map(|pod| format!(" --pod {pod}")));
+        // With names, because labels such as controller-revision-hash change during a restart.
+        if !self.args.selection.is_empty() {
+            command.extend(remaining.iter().map(|pod| format!(" {pod}")));
+        }
         let KubectlRestartArgs { only_pending, parallel_racks, no_elections, .. } = *self.args;
         let flags = [
             (only_pending, " --only-pending"),

@@ -21,6 +21,7 @@ use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
+use crate::operations::object_name::ObjectName;
 use crate::operations::pods::ClusterPod;
 use crate::operations::scaling;
 use crate::operations::scaling::{ScalePlan, ScaleRefusal};
@@ -44,7 +45,7 @@ statefulsets/scale.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlScaleArgs {
     /// The StatefulSet; needed if the cluster has several
-    #[arg(value_name = "STATEFULSET")]
+    #[arg(value_name = "STATEFULSET", value_parser = ObjectName::parse_stateful_set)]
     stateful_set: Option<String>,
     /// The new number of pods
     #[arg(long, value_name = "COUNT")]
@@ -92,7 +93,7 @@ const IF_NEVER_RUN: &str =
 pub fn run(cluster: &ClusterArgs, args: &KubectlScaleArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let settings = read_settings(&session).await?;
-        let name = args.stateful_set.as_deref().map(|name| name.rsplit_once('/').map_or(name, |(_kind, name)| name));
+        let name = args.stateful_set.as_deref();
         PoolScaling::plan(session, settings, name, args.replicas, args.timeout)?.run(args).await
     })
 }

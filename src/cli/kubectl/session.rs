@@ -23,6 +23,7 @@ use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::ApiResource;
+use crate::operations::object_name::ObjectName;
 use crate::operations::pod_owner::PodOwner;
 use crate::operations::pods;
 use crate::operations::pods::ClusterPod;
@@ -173,20 +174,21 @@ impl ClusterSession {
         self.api.get(&ApiResource::CONFIG_MAPS.named(self.api.namespace(), name)?).await
     }
 
-    pub fn pod_named(&self, name: &str) -> Result<&ClusterPod, CommandError> {
-        self.pods.iter().find(|pod| pod.name() == name).ok_or_else(|| {
+    /// The pod with this name, or the first one of this StatefulSet.
+    pub fn pod_named(&self, name: &ObjectName) -> Result<&ClusterPod, CommandError> {
+        self.pods.iter().find(|pod| name.includes(pod.name())).ok_or_else(|| {
             let existing = Vec::from_iter(self.pods.iter().map(ClusterPod::name)).join(", ");
-            let message = format!("cluster {} has no pod {name}; it has {existing}", self.cluster);
+            let message = format!("cluster {} has no {name}; it has the pods {existing}", self.cluster);
             CommandError::new(Exit::Usage, Reason::PodNotFound, message)
         })
     }
 
-    /// The pods with these names; without names, all pods.
-    pub fn pods_named(&self, names: &[String]) -> Result<Vec<&ClusterPod>, CommandError> {
+    /// The pods with these names, and those of these StatefulSets; without names, all pods.
+    pub fn pods_named(&self, names: &[ObjectName]) -> Result<Vec<&ClusterPod>, CommandError> {
         for name in names {
             self.pod_named(name)?;
         }
-        let is_named = |pod: &&ClusterPod| names.is_empty() || names.iter().any(|name| name == pod.name());
+        let is_named = |pod: &&ClusterPod| names.is_empty() || names.iter().any(|name| name.includes(pod.name()));
         Ok(self.pods.iter().filter(is_named).collect())
     }
 

@@ -58,8 +58,8 @@ impl DoctorLocation {
                 Unblock => format!("kubectl kraftlet upgrade{flags} --cluster {cluster} --unblock"),
                 Events => format!("kubectl events{flags}"),
                 Describe => format!("kubectl describe pod {quoted}{flags}"),
-                Explain => format!("kubectl kraftlet explain{flags} --cluster {cluster} --pod {quoted}"),
-                Renew => format!("kubectl kraftlet renew{flags} --cluster {cluster} --pod {quoted} --wait"),
+                Explain => format!("kubectl kraftlet explain{flags} --cluster {cluster} {quoted}"),
+                Renew => format!("kubectl kraftlet renew{flags} --cluster {cluster} {quoted} --wait"),
             },
         }
     }
@@ -110,13 +110,13 @@ mod tests {
                 &cluster,
                 NextCommand::Renew,
                 "events-1",
-                "kubectl kraftlet renew --namespace prod --cluster events --pod events-1 --wait",
+                "kubectl kraftlet renew --namespace prod --cluster events events-1 --wait",
             ),
             (
                 &cluster,
                 NextCommand::Explain,
                 "events-1",
-                "kubectl kraftlet explain --namespace prod --cluster events --pod events-1",
+                "kubectl kraftlet explain --namespace prod --cluster events events-1",
             ),
         ] {
             let want = want.replace("FILE", r"'/it'\''s here/cluster.yaml'");

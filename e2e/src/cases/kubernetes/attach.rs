@@ -52,7 +52,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.stop_clients()?;
 
     let before = kafka.uid("events-2")?;
-    kafka.expect_plugin_succeeds(&["restart", "--pod", "events-2"])?;
+    kafka.expect_plugin_succeeds(&["restart", "events-2"])?;
     kafka.context.verify("events-2 is a new pod", kafka.uid("events-2")? != before)?;
 
     drop(controller);

@@ -60,7 +60,7 @@ pub(super) fn certificate_requests(kafka: &mut KafkaPods<'_>) -> Result<()> {
 /// No controller approves requests during this step.
 fn denied_and_pending_requests(kafka: &KafkaPods<'_>) -> Result<()> {
     let before = kafka.presented_leaves()?;
-    let mut renew = kafka.plugin(&["renew", "--pod", "events-0", "--wait"]);
+    let mut renew = kafka.plugin(&["renew", "events-0", "--wait"]);
     let renewal = ChildProcess::start("kubectl kraftlet renew", &mut renew, &kafka.context.folder.join("denied.log"))?;
     let status = kafka.context.eventually("kubectl kraftlet renew ends after its request is denied", || {
         deny_all(kafka)?;
@@ -69,7 +69,7 @@ fn denied_and_pending_requests(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.context.verify("kubectl kraftlet renew fails because its request is denied", !status.success())?;
     kafka.expect_renewal_reason("events-0", "CertificateRequestDenied")?;
     kafka.expect_event("events-0", "CertificateRequestDenied")?;
-    let pending = kafka.run_plugin(&["renew", "--pod", "events-1", "--wait"])?;
+    let pending = kafka.run_plugin(&["renew", "events-1", "--wait"])?;
     kafka.context.verify("kubectl kraftlet renew fails while its request is pending", !pending.status.success())?;
     kafka.expect_renewal_reason("events-1", "CertificateRequestPending")?;
     let presented = kafka.presented_leaves()?;

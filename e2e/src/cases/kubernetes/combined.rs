@@ -35,7 +35,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.expect_plugin_succeeds(&["status"])?;
     kafka.expect_plugin_succeeds(&["doctor"])?;
     kafka.kubectl(&["exec", "events-0", "-c", "kraftlet", "--", "kraftlet", "status"])?;
-    let explained = kafka.expect_plugin_succeeds(&["explain", "--pod", "events-0"])?.output();
+    let explained = kafka.expect_plugin_succeeds(&["explain", "events-0"])?.output();
     let has_line = explained.lines().any(|line| line.contains("log.dirs") && line.contains("/var/lib/kafka/data"));
     kafka.context.verify_observed("kubectl kraftlet explain prints log.dirs", has_line, explained)?;
     status_page(kafka)?;
@@ -99,7 +99,7 @@ fn renewals(kafka: &KafkaPods<'_>) -> Result<()> {
         for pod in &kafka.pods {
             let anchors = kafka.status_at(pod, "/certificates/0/trust/anchors")?;
             if anchors.as_array().is_none_or(|anchors| anchors.len() != 2) {
-                let renewed = kafka.run_plugin(&["renew", "--pod", pod])?.output();
+                let renewed = kafka.run_plugin(&["renew", pod])?.output();
                 bail!("{pod} trusts {anchors}: {renewed}");
             }
         }

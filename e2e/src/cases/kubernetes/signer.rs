@@ -55,7 +55,10 @@ fn log_level(kafka: &KafkaPods<'_>) -> Result<()> {
         Ok(kafka.kubectl(&["logs", BROKER, "-c", "kraftlet"])?.contains("DEBUG DescribeQuorum to "))
     };
     kafka.context.verify("an agent does not log its requests by default", !logs_requests()?)?;
-    kafka.expect_plugin_succeeds(&["log-level", "debug", "--pod", BROKER])?;
+    let selector = format!("statefulset.kubernetes.io/pod-name={BROKER}");
+    let ordered = kafka.expect_plugin_succeeds(&["log-level", "debug", "-l", &selector])?.output();
+    let is_selected = PODS.iter().all(|pod| ordered.contains(pod) == (*pod == BROKER));
+    kafka.context.verify_observed("a label selects one pod", is_selected, &ordered)?;
     wait::until("the agent logs its requests", || wait::holds(logs_requests()?, || "no such line".to_owned()))?;
     kafka.expect_plugin_succeeds(&["log-level", "info"]).map(drop)
 }

@@ -1,0 +1,48 @@
+//! The arguments that select some pods of a cluster, as in kubectl: by name, or by label.
+
+use clap::Args;
+
+use crate::cli::kubectl::session::{ClusterSession, CommandAccess};
+use crate::kubernetes::resource::ApiResource;
+use crate::operations::object_name::ObjectName;
+use crate::operations::pods::ClusterPod;
+use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
+
+#[derive(Debug, Args)]
+#[group(multiple = false)]
+pub struct PodSelectionArgs {
+    /// The pods, each as NAME or pod/NAME; statefulset/NAME selects all its pods
+    #[arg(value_name = "POD")]
+    names: Vec<ObjectName>,
+    /// The pods with these labels, for example role=broker
+    #[arg(short = 'l', long, value_name = "LABELS", value_parser = parse_selector)]
+    selector: Option<String>,
+}
+
+impl PodSelectionArgs {
+    pub fn is_empty(&self) -> bool {
+        self.names.is_empty() && self.selector.is_none()
+    }
+
+    /// The selected pods in the order of the cluster, or all pods if no argument selects any. It is an error if a name
+    /// or the selector matches no pod of the cluster.
+    pub async fn select<'a>(&self, session: &'a ClusterSession) -> Result<Vec<&'a ClusterPod>, CommandError> {
+        let Some(selector) = &self.selector else { return session.pods_named(&self.names) };
+        let failure = |error| CommandAccess::Change.api_failure(&format!("cannot list pods with {selector:?}"), &error);
+        let path = ApiResource::PODS.in_namespace(session.api.namespace()).map_err(failure)?;
+        let labelled: Vec<ClusterPod> = session.api.list(&path, selector).await.map_err(failure)?;
+        let is_labelled = |pod: &&ClusterPod| labelled.iter().any(|one| one.name() == pod.name());
+        let pods: Vec<_> = session.pods.iter().filter(is_labelled).collect();
+        if pods.is_empty() {
+            let message = format!("cluster {} has no pod with the labels {selector:?}", session.cluster);
+            return Err(CommandError::new(Exit::Usage, Reason::PodNotFound, message));
+        }
+        Ok(pods)
+    }
+}
+
+/// For the API server, an empty selector matches all pods.
+fn parse_selector(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("want labels such as role=broker") } else { Ok(text.to_owned()) }
+}
