@@ -20,7 +20,7 @@ use kraftlet::pki::io::{generate_key, random_serial};
 use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::private_key::PrivateKey;
 use kraftlet::pki::sign::CertificateAuthority;
-use kraftlet::pki::stores::certificate_pem;
+use kraftlet::pki::stores::{StorePassword, certificate_pem, read_keystore_pkcs12, read_truststore_pkcs12};
 use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
 use kraftlet::reason::Reason;
 use kraftlet::reporting::condition::HealthCondition;
@@ -565,6 +565,10 @@ fn client_gets_a_certificate_and_its_configuration() {
     assert!(!leaf.allows(ExtendedKeyUsage::ServerAuth));
     assert!(PrivateKey::from_pem(file("tls.key").as_bytes()).unwrap().matches(&leaf));
     assert_eq!(file("ca.crt"), trust);
+    let password = StorePassword::new(file("store.password").into()).unwrap();
+    let (key, stored) = read_keystore_pkcs12(secret.data["keystore.p12"].expose(), &password).unwrap();
+    assert!(key.matches(&leaf) && stored == [leaf]);
+    assert_eq!(read_truststore_pkcs12(secret.data["truststore.p12"].expose(), &password).unwrap(), anchors);
     let found = properties::parse(file("client.properties").as_bytes()).unwrap();
     let servers = ["events-0", "events-1"].map(|pod| format!("{pod}.events.prod.svc.cluster.local:9092"));
     let want = [

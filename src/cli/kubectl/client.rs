@@ -20,10 +20,13 @@ use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::client_access::{access_note, bootstrap_servers, certificate_listener};
 use crate::pki::certificate::Certificate;
-use crate::pki::io::{generate_key, random_serial};
+use crate::pki::io::{generate_key, random_hex, random_serial};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
+use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::{CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, public_key_info};
+use crate::pki::stores::StorePassword;
+use crate::pki::{chain, stores};
 use crate::pod::name::is_dns_name;
 use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
@@ -38,6 +41,7 @@ use crate::signer::refusal::SignerRefusal;
 
 The Secret events-client-shop then has the client's key and certificate (tls.key, tls.crt), the trusted \
 CAs (ca.crt), and client.properties: the whole configuration of a Java client, with the same certificates. \
+For programs that need PKCS12, it also has keystore.p12, truststore.p12 and their store.password. \
 Run the command again before the certificate expires.
 
 Required permissions: list pods; get configmaps; get the Secret of the CA (<namespace>.<cluster> in the \
@@ -54,6 +58,9 @@ pub struct KubectlClientArgs {
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse_secret)]
     ca_secret: Option<(String, String)>,
 }
+
+/// A key of the Secret, and its value.
+type SecretFile = (&'static str, Zeroizing<Vec<u8>>);
 
 /// The signer's `--ca-namespace` in manifests/chart/objects/signer.yaml.
 const CA_NAMESPACE: &str = "kraftlet-ca";
@@ -116,6 +123,7 @@ async fn issue(
     let trust = published.unwrap_or_else(|| issuer.anchors_pem());
     let (key, leaf) = sign(&issuer.ca, args)
         .map_err(|refusal| CommandError::from_error(Exit::ActionRequired, refusal.reason(), &refusal))?;
+    let stores = pkcs12_files(&key, &leaf, &issuer, &trust).map_err(|error| CommandError::from_reported(&error))?;
     let (key, chain) = (key.to_pem(), issuer.chain_pem(&leaf));
     let mut client = Zeroizing::new(String::new());
     // With the certificates inline (KIP-651), the file does not depend on where it is mounted.
@@ -137,12 +145,30 @@ async fn issue(
          namespace: {namespace:?}\ndata:\n",
         args.name
     ));
-    for (file, text) in [("tls.crt", &chain), ("tls.key", &key), ("ca.crt", &trust), ("client.properties", &client)] {
-        let value = Zeroizing::new(BASE64_STANDARD.encode(text));
+    let texts = [("tls.crt", &chain), ("tls.key", &key), ("ca.crt", &trust), ("client.properties", &client)];
+    let texts = texts.into_iter().map(|(file, text)| (file, text.as_bytes()));
+    for (file, content) in texts.chain(stores.iter().map(|(file, bytes)| (*file, bytes.as_slice()))) {
+        let value = Zeroizing::new(BASE64_STANDARD.encode(content));
         manifest.extend(["  ", file, ": ", value.as_str(), "\n"]);
     }
     let access = access_note(&settings, listener, &args.name, server);
     Ok((manifest, format!("The certificate expires at {}. {access}", date(leaf.not_after()))))
+}
+
+/// Keystore, truststore and their random password.
+fn pkcs12_files(
+    key: &PrivateKey,
+    leaf: &Certificate,
+    issuer: &IssuingCa,
+    trust_pem: &str,
+) -> Result<[SecretFile; 3], ReportedError> {
+    let random = random_hex().map_err(|error| ReportedError::new(error.reason(), error.to_string()))?;
+    let password = StorePassword::new(Zeroizing::new(random))?;
+    let keystore = stores::keystore_pkcs12(key, std::iter::once(leaf).chain(&issuer.intermediates), &password)?;
+    let truststore = stores::truststore_pkcs12(&chain::parse_pem(trust_pem.as_bytes())?, &password)?;
+    let files =
+        [("keystore.p12", keystore), ("truststore.p12", truststore), ("store.password", password.expose().into())];
+    Ok(files.map(|(name, content)| (name, Zeroizing::new(content))))
 }
 
 /// Reads the CA of the cluster, or the one that the person has named.
