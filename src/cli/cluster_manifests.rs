@@ -2,8 +2,18 @@
 
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::{Pool, ProcessRoles};
-use crate::inject::annotations::SETTINGS_KEY;
+use crate::inject::annotations::{SECRETS, SETTINGS_KEY};
 use crate::inject::yaml::write;
+
+/// What the pods need to get their certificates.
+#[derive(Debug, PartialEq, Eq)]
+pub enum PodPermission {
+    None,
+    /// To mount this Secret.
+    Secret(String),
+    /// To create CertificateRequests of cert-manager.
+    CertificateRequests,
+}
 
 const ON_DELETE: &str = "
   # Changes are applied by `kubectl kraftlet restart --only-pending`. A rolling update may stop two controllers at once.
@@ -17,8 +27,9 @@ pub fn config_map(cluster: &Cluster, settings: &str) -> String {
 }
 
 /// The headless Service, and a StatefulSet and a PodDisruptionBudget for each pool. `storage` is the size of each disk.
-pub fn workloads(cluster: &Cluster, storage: &str) -> String {
+pub fn workloads(cluster: &Cluster, storage: &str, permission: &PodPermission) -> String {
     let name = scalar(&cluster.name);
+    let port = cluster.listeners.iter().find(|listener| listener.is_for_clients()).map_or(0, |listener| listener.port);
     let service = format!(
         "---
 apiVersion: v1
@@ -31,19 +42,60 @@ spec:
   publishNotReadyAddresses: true
   selector: {{app: {name}}}
   ports:
-  - {{name: client, port: 9092}}
+  - {{name: client, port: {port}}}
 "
     );
-    cluster.pools.iter().fold(service, |text, pool| text + &pool_workloads(cluster, pool, storage))
+    let account =
+        if *permission == PodPermission::CertificateRequests { cert_manager_account(cluster) } else { String::new() };
+    let pools = cluster.pools.iter().map(|pool| pool_workloads(cluster, pool, storage, permission));
+    [account, service].into_iter().chain(pools).collect()
 }
 
-fn pool_workloads(cluster: &Cluster, pool: &Pool, storage: &str) -> String {
+fn cert_manager_account(cluster: &Cluster) -> String {
+    let (name, role) = (scalar(&cluster.name), format!("{}-certificates", cluster.name));
+    format!(
+        "---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {name}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {role}
+rules:
+- apiGroups: [cert-manager.io]
+  resources: [certificaterequests]
+  verbs: [create, get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {role}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {role}
+subjects:
+- kind: ServiceAccount
+  name: {name}
+"
+    )
+}
+
+fn pool_workloads(cluster: &Cluster, pool: &Pool, storage: &str, permission: &PodPermission) -> String {
     let (name, release) = (scalar(&cluster.name), cluster.kafka_version);
     let (stateful_set, replicas, storage) = (scalar(&pool.stateful_set), pool.ordinals().len(), scalar(storage));
     let labels = match pool.roles {
         ProcessRoles::Broker => format!("{{app: {name}, role: broker}}"),
         ProcessRoles::Controller => format!("{{app: {name}, role: controller}}"),
         ProcessRoles::Combined => format!("{{app: {name}}}"),
+    };
+    let (annotation, account_field) = match permission {
+        PodPermission::None => Default::default(),
+        PodPermission::Secret(secret) => (format!("\n        {SECRETS}: {secret}"), String::new()),
+        PodPermission::CertificateRequests => (String::new(), format!("\n      serviceAccountName: {name}")),
     };
     let update_strategy = if pool.roles.is_controller() { ON_DELETE } else { "" };
     format!(
@@ -63,9 +115,9 @@ spec:
       labels: {labels}
       annotations:
         kraftlet.dev/inject: "true"
-        kraftlet.dev/cluster: {name}
+        kraftlet.dev/cluster: {name}{annotation}
     spec:
-      automountServiceAccountToken: false
+      automountServiceAccountToken: false{account_field}
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

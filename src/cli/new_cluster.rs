@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 use crate::cli::cluster_manifests;
+use crate::cli::cluster_manifests::PodPermission;
 use crate::cluster::parse;
 use crate::kafka::io as kafka_io;
 use crate::kafka::uuid::ClusterId;
@@ -16,6 +17,7 @@ use crate::reason::Reason;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   kraftlet new-cluster --name events --storage 100Gi -o all | kubectl apply -f -
+  kraftlet new-cluster --source cert-manager --listeners mtls,scram -o all > kafka.yaml
   kraftlet new-cluster > cluster.yaml
   kraftlet new-cluster --name events --mode dedicated --quorum dynamic > cluster.yaml
   kraftlet new-cluster --local /tmp/kafka --replicas 1 > cluster.yaml   # everything on this machine
@@ -48,10 +50,16 @@ pub struct NewClusterArgs {
     /// How Kafka loads a new certificate while it runs
     #[arg(long, value_enum, default_value_t = NewClusterReload::Engine)]
     reload: NewClusterReload,
-    /// What to print. In manifests, the certificates come from the signer
+    /// The source of the nodes' certificates; by default the signer in manifests, and a mounted folder in settings
+    #[arg(long, value_enum, conflicts_with = "local")]
+    source: Option<NewClusterSource>,
+    /// The listeners for clients, separated by commas
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "mtls")]
+    listeners: Vec<NewClusterListener>,
+    /// What to print
     #[arg(short, long, value_enum, default_value_t = NewClusterOutput::Settings, conflicts_with = "local")]
     output: NewClusterOutput,
-    /// The size of each node's disk, with --output all
+    /// The size of each node's disk, with --output statefulset or all
     #[arg(long, default_value = "10Gi", value_name = "QUANTITY")]
     storage: String,
 }
@@ -62,8 +70,30 @@ enum NewClusterOutput {
     Settings,
     /// The ConfigMap with that file
     Configmap,
-    /// The ConfigMap, the headless Service, the StatefulSets and their PodDisruptionBudgets
+    /// The StatefulSets, their headless Service and PodDisruptionBudgets, and the permissions of their pods
+    Statefulset,
+    /// All these objects
     All,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum NewClusterSource {
+    /// kraftlet's signer
+    Signer,
+    /// kraftlet's signer, through the kubelet (Kubernetes 1.37)
+    PodCertificate,
+    /// Your Issuer of cert-manager that has the name of the cluster
+    CertManager,
+    /// Your Secret <NAME>-node-tls, with one certificate for all nodes
+    Secret,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum NewClusterListener {
+    /// Port 9092, for clients with a certificate
+    Mtls,
+    /// Port 9095, for clients with a password (SCRAM-SHA-512 over TLS)
+    Scram,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -118,6 +148,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
     }
     text.push_str("pools:\n");
     text.push_str(&args.pools());
+    text.push_str(&args.listeners());
     if args.reload == NewClusterReload::AdminApi {
         text.push_str("reload: adminApi\n");
     }
@@ -128,17 +159,35 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
         let folder: PathBuf = folder.components().collect();
         text.push_str(&args.on_this_machine(&folder.display().to_string(), &loopback_range(&cluster_id)));
     }
-    if args.output != NewClusterOutput::Settings {
-        text.push_str("certificates:\n  node:\n    source:\n      signer: {}\n    lifetime: 30d\n");
-    }
+    let source = args.source.or((args.output != NewClusterOutput::Settings).then_some(NewClusterSource::Signer));
+    text.extend(source.map(|source| source.certificates(&args.name)));
     let cluster = parse::parse("<new cluster>", text.as_bytes())
         .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
     let config_map = cluster_manifests::config_map(&cluster, &text);
+    let permission = match source {
+        Some(NewClusterSource::Secret) => PodPermission::Secret(secret_name(&args.name)),
+        Some(NewClusterSource::CertManager) => PodPermission::CertificateRequests,
+        Some(NewClusterSource::Signer | NewClusterSource::PodCertificate) | None => PodPermission::None,
+    };
+    let workloads = cluster_manifests::workloads(&cluster, &args.storage, &permission);
     Ok(match args.output {
         NewClusterOutput::Settings => text,
         NewClusterOutput::Configmap => config_map,
-        NewClusterOutput::All => config_map + &cluster_manifests::workloads(&cluster, &args.storage),
+        NewClusterOutput::Statefulset => workloads,
+        NewClusterOutput::All => config_map + &workloads,
     })
+}
+
+impl NewClusterSource {
+    fn certificates(self, name: &str) -> String {
+        let (source, lifetime) = match self {
+            Self::Signer => ("signer: {}".to_owned(), "    lifetime: 30d\n"),
+            Self::PodCertificate => ("podCertificate: {}".to_owned(), "    lifetime: 1d # 1h to 90d\n"),
+            Self::CertManager => (format!("certManager:\n        issuer: {{name: {name}}}"), "    lifetime: 30d\n"),
+            Self::Secret => (format!("secret: {{name: {}}}", secret_name(name)), ""),
+        };
+        format!("certificates:\n  node:\n    source:\n      {source}\n{lifetime}")
+    }
 }
 
 impl NewClusterArgs {
@@ -165,6 +214,22 @@ impl NewClusterArgs {
         }
     }
 
+    /// Empty for the default listeners.
+    fn listeners(&self) -> String {
+        if self.listeners == [NewClusterListener::Mtls] {
+            return String::new();
+        }
+        let for_clients = self.listeners.iter().map(|listener| match listener {
+            NewClusterListener::Mtls => "- {name: CLIENT, port: 9092, for: [clients]}\n",
+            NewClusterListener::Scram => {
+                "- {name: LOGIN, port: 9095, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}\n"
+            }
+        });
+        let for_nodes = "listeners:\n- {name: CONTROLLER, port: 9093, for: [controllers]}\n\
+                         - {name: INTERNAL, port: 9091, for: [brokers]}\n";
+        std::iter::once(for_nodes).chain(for_clients).collect()
+    }
+
     fn on_this_machine(&self, folder: &str, range: &str) -> String {
         let lifetime = self.lifetime.as_ref().map(|lifetime| format!("    lifetime: {}\n", quoted(lifetime)));
         let lifetime = lifetime.unwrap_or_default();
@@ -180,6 +245,10 @@ impl NewClusterArgs {
             path("ca"),
         )
     }
+}
+
+fn secret_name(cluster: &str) -> String {
+    format!("{cluster}-node-tls")
 }
 
 /// The first three numbers of the nodes' IP addresses. They are derived from the random cluster id, so two clusters

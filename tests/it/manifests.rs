@@ -95,11 +95,34 @@ fn new_cluster_prints_the_objects_of_the_examples() {
         objects.sort();
         objects
     };
-    for mode in ["combined", "dedicated"] {
-        let read = |file: &str| fs::read_to_string(format!("manifests/examples/{mode}/{file}")).unwrap();
-        let example = format!("{}---\n{}", read("settings.yaml"), read("kafka.yaml"));
-        assert_eq!(sorted_objects(&new_cluster(&["--mode", mode, "-o", "all"])), sorted_objects(&example), "{mode}");
+    let read = |file: &str| fs::read_to_string(format!("manifests/examples/{file}.yaml")).unwrap();
+    let (combined, token) = (read("combined/kafka"), "automountServiceAccountToken: false");
+    // As the patch in its kustomization.yaml.
+    let with_account = combined.replace(token, &format!("{token}\n      serviceAccountName: events"));
+    for (flag, files) in [
+        ("--mode=combined", [read("combined/settings"), combined.clone()].to_vec()),
+        ("--mode=dedicated", [read("dedicated/settings"), read("dedicated/kafka")].to_vec()),
+        ("--source=pod-certificate", [read("pod-certificates/settings"), combined.clone()].to_vec()),
+        ("--source=cert-manager", [read("cert-manager/settings"), read("cert-manager/rbac"), with_account].to_vec()),
+    ] {
+        assert_eq!(sorted_objects(&new_cluster(&[flag, "-o", "all"])), sorted_objects(&files.join("---\n")), "{flag}");
     }
+    assert_eq!(sorted_objects(&new_cluster(&["-o", "statefulset"])), sorted_objects(&combined));
+}
+
+#[test]
+fn manifests_of_the_other_sources_are_injected() {
+    for source in ["pod-certificate", "cert-manager", "secret"] {
+        let mut inject = assert_cmd::Command::new(env!("CARGO_BIN_EXE_kraftlet"));
+        inject.args(["inject", "-f", "-", "-n", "prod"]).write_stdin(new_cluster(&["--source", source, "-o", "all"]));
+        assert!(String::from_utf8_lossy(&inject.assert().success().get_output().stdout).contains("kraftlet-init"));
+    }
+}
+
+#[test]
+fn new_cluster_has_the_listeners_of_the_scram_guide() {
+    let listeners = include_str!("../../docs/how-to/scram-users.md").split("```").nth(1).unwrap();
+    assert!(new_cluster(&["--listeners", "mtls,scram"]).contains(listeners.strip_prefix("yaml").unwrap()));
 }
 
 #[test]

@@ -454,8 +454,9 @@ fn output_of_new_cluster_matches_the_schema() {
     let cluster = LocalCluster::new(&[]);
     let schema: serde_json::Value = serde_json::from_slice(&cluster.run(&["schema"], &[]).stdout).unwrap();
     let validator = jsonschema::validator_for(&schema).unwrap();
-    let argument_lists: [&[&str]; 5] = [
+    let argument_lists: [&[&str]; 6] = [
         &[],
+        &["--source", "secret", "--listeners", "scram"],
         &["--mode", "dedicated"],
         &["--quorum", "dynamic", "--replicas", "5"],
         &["--mode", "dedicated", "--quorum", "dynamic", "--local", "/tmp/x"],
