@@ -1,6 +1,6 @@
-//! Tests that the alerts and the dashboard use only existing metrics and commands.
+//! Tests that the alerts and the dashboards use only existing metrics and commands.
 //!
-//! The queries of the dashboard are written to a folder. The case `source/alerts-and-dashboard` of e2e checks them with
+//! The queries of the dashboards are written to a folder. The case `source/alerts-and-dashboard` of e2e checks them with
 //! promtool.
 
 use std::collections::BTreeSet;
@@ -25,8 +25,8 @@ fn yaml(name: &str) -> Json {
     serde_saphyr::from_str(&manifest(name)).unwrap()
 }
 
-fn dashboard() -> Json {
-    serde_json::from_str(&manifest("dashboard.json")).unwrap()
+fn dashboards() -> [Json; 2] {
+    ["cluster-dashboard.json", "fleet-dashboard.json"].map(|name| serde_json::from_str(&manifest(name)).unwrap())
 }
 
 /// The values of these keys, at any depth.
@@ -65,9 +65,9 @@ fn alerts_and_dashboard_use_existing_metrics() {
     let output = all_metrics();
     let there: BTreeSet<&str> =
         output.lines().filter_map(|line| line.split(['{', ' ']).next()).filter(|name| *name != "#").collect();
-    let (alerts, dashboard) = (yaml("alerts.yaml"), dashboard());
+    let (alerts, dashboards) = (yaml("alerts.yaml"), json!(dashboards()));
     let mut queries = values(&alerts, &["expr"]);
-    queries.extend(values(&dashboard, &["expr", "definition", "query"]));
+    queries.extend(values(&dashboards, &["expr", "definition", "query"]));
     let named: BTreeSet<&str> = queries.iter().flat_map(|query| metrics_of(query)).collect();
     assert!(named.len() > 20, "{named:?}");
     let unknown: Vec<_> = named.difference(&there).collect();
@@ -128,8 +128,8 @@ fn target_labels_have_a_limited_length() {
 
 #[test]
 fn dashboard_queries_are_written_for_promtool() {
-    let dashboard = dashboard();
-    let rules: Vec<Json> = values(&dashboard["panels"], &["expr"])
+    let dashboards = json!(dashboards());
+    let rules: Vec<Json> = values(&dashboards, &["expr"])
         .iter()
         .enumerate()
         .map(|(index, query)| json!({"record": format!("panel:{index}"), "expr": query.replace("$__rate_interval", "5m")}))
@@ -144,15 +144,16 @@ fn dashboard_queries_are_written_for_promtool() {
 
 #[test]
 fn dashboard_panels_do_not_overlap() {
-    let dashboard = dashboard();
-    let mut taken = BTreeSet::new();
-    let mut ids = BTreeSet::new();
-    for panel in dashboard["panels"].as_array().unwrap() {
-        let place = |name: &str| panel["gridPos"][name].as_u64().unwrap();
-        assert!(place("x") + place("w") <= 24 && ids.insert(panel["id"].as_u64()), "{}", panel["title"]);
-        for x in place("x")..place("x") + place("w") {
-            for y in place("y")..place("y") + place("h") {
-                assert!(taken.insert((x, y)), "{} at {x}, {y}", panel["title"]);
+    for dashboard in dashboards() {
+        let mut taken = BTreeSet::new();
+        let mut ids = BTreeSet::new();
+        for panel in dashboard["panels"].as_array().unwrap() {
+            let place = |name: &str| panel["gridPos"][name].as_u64().unwrap();
+            assert!(place("x") + place("w") <= 24 && ids.insert(panel["id"].as_u64()), "{}", panel["title"]);
+            for x in place("x")..place("x") + place("w") {
+                for y in place("y")..place("y") + place("h") {
+                    assert!(taken.insert((x, y)), "{} at {x}, {y}", panel["title"]);
+                }
             }
         }
     }
