@@ -68,6 +68,8 @@ pub struct UnfinishedChanges {
     pub feature_upgrade: bool,
     /// Whether the quorum is dynamic, and the settings still have a static one.
     pub quorum_migration: bool,
+    /// Whether this agent was ordered to rebalance its broker, and has not found the share complete since.
+    pub rebalance: bool,
 }
 
 impl UnfinishedChanges {

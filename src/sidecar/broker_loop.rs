@@ -109,20 +109,30 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
             _ => drain = BrokerDrain::default(),
         }
         context.publisher.set_conditions("brokers", conditions);
-        let in_settings = &controllers.node_config.brokers;
-        let removed = match endpoint.filter(|_| wanted.is_none() && in_settings.first() == Some(&own_id)) {
-            Some(endpoint) => find_fenced(endpoint, in_settings).await.unwrap_or_default(),
-            None => Vec::new(),
-        };
-        context.publisher.update(|snapshot| snapshot.unfinished.removed_brokers = removed);
+        publish_unfinished(&context, endpoint).await;
         let next_at = Instant::now() + interval;
         while let Ok(order) = timeout_at(next_at.into(), orders.recv()).await {
             // The channel is closed only while the sidecar ends.
             let Some(order) = order else { return pending().await };
             heartbeat.record(Instant::now());
-            rebalance(&mut mover, endpoint, order).await;
+            rebalance(&context.publisher, &mut mover, endpoint, order).await;
         }
     }
+}
+
+/// If the agents do not remove brokers, that of the first broker in the settings reports those that are left.
+async fn publish_unfinished(context: &SidecarContext, own: Option<&Endpoint>) {
+    let controllers = context.controllers();
+    let in_settings = &controllers.node_config.brokers;
+    let reports = controllers.wanted_brokers().is_none() && in_settings.first() == Some(&context.channels.node_id);
+    let removed = match own.filter(|_| reports) {
+        Some(own) => find_fenced(own, in_settings).await.unwrap_or_default(),
+        None => Vec::new(),
+    };
+    context.publisher.update(|snapshot| {
+        snapshot.unfinished.removed_brokers = removed;
+        snapshot.unfinished.rebalance &= !controllers.is_draining();
+    });
 }
 
 /// Whether the broker is optional, serves, and is not about to stop.
@@ -134,6 +144,7 @@ fn may_take_replicas(context: &SidecarContext) -> bool {
 }
 
 async fn rebalance(
+    publisher: &SnapshotPublisher,
     mover: &mut ReplicaMover,
     own: Option<&Endpoint>,
     RebalanceOrder { step, progress }: RebalanceOrder,
@@ -142,6 +153,9 @@ async fn rebalance(
         Some(own) => mover.rebalance(own, step).await,
         None => (OrderState::Failed, Reason::RebalanceBlocked, "the agent has no certificate yet".to_owned()),
     };
+    if reason == Reason::BrokerRebalanced || (reason == Reason::BrokerRebalancing && step == RebalanceStep::Move) {
+        publisher.update(|snapshot| snapshot.unfinished.rebalance = reason == Reason::BrokerRebalancing);
+    }
     progress.report(state, reason, &message);
 }
 

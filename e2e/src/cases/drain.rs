@@ -151,8 +151,10 @@ fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
         keys.iter().any(|key| key.contains("throttled")),
         keys.join(", "),
     )?;
+    expect_reasons(context, cluster, &["BrokerRebalancing"], &[])?;
     cluster.edit_settings(|text| text.replace(&throttle(1), &throttle(100 * BYTES_PER_SECOND)))?;
     expect("/v1/rebalance", "has its share")?;
+    expect_reasons(context, cluster, &[], &["BrokerRebalancing"])?;
     let count = count()?;
     context.verify_observed("the broker has half of the replicas", count == 15, count)?;
     expect_dynamic_keys(context, cluster, POD, &[])?;
@@ -180,11 +182,12 @@ fn unregister_running_broker(context: &CaseContext<'_>, cluster: &mut TestCluste
     cluster.wait_for_all_brokers()
 }
 
+/// The broker stops before its drain.
 fn leave_registration(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     cluster.node_mut(POD)?.kafka.kill()?;
     cluster.node_mut(POD)?.sidecar.kill()?;
-    cluster.edit_settings(|text| {
-        text.replace("replicas: 2", "replicas: 1").replace("membership: {", "membership: {brokers: manual, ")
-    })?;
+    cluster.edit_settings(|text| text.replace("replicas: 2", "replicas: 1"))?;
+    expect_reasons(context, cluster, &["StoppedBrokerHasReplicas"], &[])?;
+    cluster.edit_settings(|text| text.replace("membership: {", "membership: {brokers: manual, "))?;
     expect_reasons(context, cluster, &["RemovedBrokerRegistered"], &[]).map(drop)
 }

@@ -73,6 +73,8 @@ pub enum NextCommand {
     Upgrade,
     /// Releases the registrations of removed controllers that have stopped.
     Unblock,
+    /// Gives the node's broker its share of the replicas.
+    Rebalance,
     /// Shows this machine's time.
     Date,
 }

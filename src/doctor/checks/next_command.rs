@@ -23,7 +23,7 @@ pub struct ShellQuoted<'a>(pub &'a str);
 impl DoctorLocation {
     /// The command to run here. `pod` is the affected pod.
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
-        use NextCommand::{Date, Describe, Events, Explain, Renew, Restart, Status, Unblock, Upgrade};
+        use NextCommand::{Date, Describe, Events, Explain, Rebalance, Renew, Restart, Status, Unblock, Upgrade};
         let quoted = ShellQuoted(pod);
         match self {
             Self::Pod { pod: own, namespace } => {
@@ -37,6 +37,7 @@ impl DoctorLocation {
                     Events if namespace.is_some() => format!("kubectl events{flag}"),
                     Upgrade => format!("kubectl kraftlet upgrade{flag}"),
                     Unblock => format!("kubectl kraftlet upgrade{flag} --unblock"),
+                    Rebalance => format!("kubectl kraftlet rebalance{flag} {quoted}"),
                     Status | Restart | Events => "kraftlet status --all".to_owned(),
                 }
             }
@@ -46,7 +47,7 @@ impl DoctorLocation {
                     format!("kraftlet explain --pod-name {quoted} --settings {}", ShellQuoted(settings))
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
-                Status | Restart | Events | Upgrade | Unblock => {
+                Status | Restart | Events | Upgrade | Unblock | Rebalance => {
                     format!("kraftlet status --all --settings {}", ShellQuoted(settings))
                 }
             },
@@ -56,6 +57,7 @@ impl DoctorLocation {
                 Restart => format!("kubectl kraftlet restart{flags} --cluster {cluster} --only-pending"),
                 Upgrade => format!("kubectl kraftlet upgrade{flags} --cluster {cluster}"),
                 Unblock => format!("kubectl kraftlet upgrade{flags} --cluster {cluster} --unblock"),
+                Rebalance => format!("kubectl kraftlet rebalance{flags} --cluster {cluster} {quoted}"),
                 Events => format!("kubectl events{flags}"),
                 Describe => format!("kubectl describe pod {quoted}{flags}"),
                 Explain => format!("kubectl kraftlet explain{flags} --cluster {cluster} {quoted}"),

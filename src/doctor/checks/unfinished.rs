@@ -7,7 +7,7 @@ use crate::reason::Reason;
 
 /// The findings in the status of the agent of `pod`.
 pub fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
-    let UnfinishedChanges { removed_controllers, removed_brokers, feature_upgrade, quorum_migration } =
+    let UnfinishedChanges { removed_controllers, removed_brokers, feature_upgrade, quorum_migration, rebalance } =
         &snapshot.unfinished;
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
     let mut findings = Vec::from_iter(removal(pod, snapshot));
@@ -31,6 +31,11 @@ pub fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
         let cause = "the quorum is dynamic, but the settings have a static one; they need quorum: {type: dynamic} and \
                      formed: true";
         findings.push(quorum.warning(Reason::QuorumMigrationUnfinished, cause));
+    }
+    if *rebalance {
+        let cause = "a rebalance of the broker is in progress, or was interrupted";
+        let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "broker").warning(Reason::BrokerRebalancing, cause);
+        findings.push(found.with_next(NextCommand::Rebalance));
     }
     findings
 }
