@@ -344,6 +344,9 @@ impl QuorumSimulation {
             *replica == (leader, node.disk) || row.is_some_and(|row| self.now - row.really_caught_up_at <= 2 * SECOND)
         };
         let (before, after) = (node.voters(), changed(node.voters(), change));
+        let is_committed = leadership.high_watermark.is_some_and(|end| node.log[end - 1].voters == before);
+        let is_sent = self.requests.iter().any(|(at, to, _)| *to == leader && *at > self.now);
+        assert!(is_committed && !is_sent, "another change is in flight\n{}", self.describe());
         let (index, disk) = replica_of(change);
         if after[index] == 0 {
             let is_wanted = self.nodes[index].was_always_wanted
