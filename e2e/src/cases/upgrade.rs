@@ -1,8 +1,13 @@
 //! An upgrade of Kafka, node by node, and the finalization of its features. Then the static quorum becomes dynamic.
 //! And upgrades that a removed controller blocks.
 
-use anyhow::Result;
+use std::fs;
+
+use anyhow::{Context, Error, Result};
+use kraftlet::cluster::parse;
+use kraftlet::inject::annotations::IMAGE_RELEASE_VARIABLE;
 use kraftlet::kafka::describe_cluster::EndpointType;
+use kraftlet::kafka::node_id::NodeId;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cases::membership::replace_disk;
@@ -43,7 +48,7 @@ pub fn cases() -> Vec<TestCase> {
 /// A second controller registers with the old release and is removed. Kafka must reject the upgrade until `--unblock`.
 fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result<()> {
     // Kafka 3.7 has only a static quorum, which shrinks when its controllers restart.
-    let quorum = if from == "3.7.2" { String::new() } else { dynamic_quorum_settings(context, 0..1)? };
+    let quorum = if from == "3.7.2" { String::new() } else { dynamic_quorum_settings(context, 0..2)? };
     let settings = format!(
         "{quorum}membership: {{controllers: manual}}
 {LOCAL_CA}"
@@ -52,6 +57,9 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     cluster.bring_up()?;
     cluster.set_formed()?;
     expect_registered(context, cluster, &[0, 1])?;
+    if !quorum.is_empty() {
+        remove_second_voter(context, cluster)?;
+    }
     // In the order of their names, so the broker is first. It cannot stop without a quorum.
     for pod in cluster.pods() {
         cluster.node_mut(&pod)?.kafka.stop()?;
@@ -59,6 +67,7 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     cluster.nodes.remove("demo-1");
     cluster.release = context.testbed.release(to)?;
     cluster.edit_settings(|text| {
+        let text: String = text.split_inclusive('\n').filter(|line| !line.contains("{nodeId: 1,")).collect();
         text.replace("replicas: 2", "replicas: 1")
             .replace(&format!("kafkaVersion: {from}"), &format!("kafkaVersion: {to}"))
     })?;
@@ -77,7 +86,24 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     }
     expect_report(context, cluster, "/v1/finalize-features", "removed controller 1 is not registered any more")?;
     expect_registered(context, cluster, &[0])?;
+    expect_report(context, cluster, "/v1/check-features", "metadata.version is 4.4-IV2")?;
     refuse_older_release(context, cluster)
+}
+
+/// As a person does it with `kafka-metadata-quorum.sh remove-controller`.
+fn remove_second_voter(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    let broker = cluster.first_broker()?;
+    let (client, address) = (KraftletClient::read(&broker.store_folder())?, broker.listener_at(9091)?);
+    let cluster_id = parse::parse("cluster.yaml", &fs::read(cluster.settings_file())?)?.cluster_id;
+    let voters = || Ok::<_, Error>(client.query(&address, async |one| one.describe_quorum().await)?.voters);
+    let (node_id, first) = (NodeId::try_from(1)?, voters()?);
+    let voter = first.iter().find(|voter| voter.replica_id == node_id);
+    let disk = voter.and_then(|voter| voter.directory_id).context("controller 1 is no voter")?;
+    context.eventually("controller 1 has lost its vote", || {
+        // The request is rejected after an election, and if it is repeated.
+        let result = client.query(&address, async |one| one.remove_raft_voter(&cluster_id, node_id, disk).await);
+        wait::holds(voters()?.len() == 1, || format!("{result:?}"))
+    })
 }
 
 fn expect_registered(context: &CaseContext<'_>, cluster: &TestCluster, want: &[i32]) -> Result<()> {
@@ -135,19 +161,23 @@ fn expect_report(context: &CaseContext<'_>, cluster: &TestCluster, path: &str, w
     cluster.first_broker()?.agent()?.expect_order_result(context, path, want)
 }
 
-/// The new level is on the disk of every node.
+/// The new level is on the disk of every node. The webhook passes the release of an older image in a variable.
 fn refuse_older_release(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
-    cluster.edit_settings(|text| text.replace("kafkaVersion: 4.4.0", "kafkaVersion: 4.3.1"))?;
-    let settings = cluster.settings_file();
+    let (settings, older) = (cluster.settings_file(), context.folder.join("older.yaml"));
+    fs::write(&older, fs::read_to_string(&settings)?.replace("kafkaVersion: 4.4.0", "kafkaVersion: 4.3.1"))?;
     for pod in cluster.pods() {
         let node = cluster.node_mut(&pod)?;
         node.kafka.kill()?;
         node.sidecar.stop()?;
         let disk = [node.data_folder()];
         let before = FolderContent::read(&disk)?;
-        let finished = cluster.try_init(&pod, &settings, &[])?;
-        let is_refused = finished.code() == 2 && finished.output().contains("[MetadataVersionTooNew]");
-        context.verify_observed(&format!("init of {pod} refuses 4.3.1"), is_refused, finished.output())?;
+        for (what, finished) in [
+            ("an image", cluster.try_init(&pod, &settings, &[(IMAGE_RELEASE_VARIABLE, "4.3")])?),
+            ("settings", cluster.try_init(&pod, &older, &[])?),
+        ] {
+            let is_refused = finished.code() == 2 && finished.output().contains("[MetadataVersionTooNew]");
+            context.verify_observed(&format!("init of {pod} refuses {what} of 4.3"), is_refused, finished.output())?;
+        }
         context.verify(&format!("the disk of {pod} is unchanged"), FolderContent::read(&disk)? == before)?;
     }
     Ok(())
