@@ -3,10 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::time::Instant;
 
 use anyhow::{Context, Result};
 use kraftlet::kafka::describe_cluster::EndpointType;
 
+use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, QuorumType};
 use crate::cluster_under_load::ClusterUnderLoad;
@@ -23,6 +25,9 @@ const ADDED_CONTROLLERS: [&str; 2] = ["demo-controller-3", "demo-controller-4"];
 const TOPIC: &str = "moved";
 
 const RECORDS: u32 = 1_000;
+
+/// With this line in the settings, a change of the voters remains half-way until doctor has named it.
+const MANUAL: &str = "membership: {controllers: manual}\n";
 
 pub fn cases() -> Vec<TestCase> {
     [case("4.4.0"), case("3.9.2"), dedicated(), migration()].map(TestCase::only_in_all).into()
@@ -49,13 +54,20 @@ fn dedicated() -> TestCase {
         loaded.cluster.set_formed()?;
         add_controllers(context, &mut loaded, ADDED_CONTROLLERS)?;
         loaded.cluster.edit_settings(|text| text.replace("replicas: 5", "replicas: 3"))?;
+        // The second removal follows some seconds after the first.
+        let voters = context.eventually("a voter is removed", || {
+            let count = voters(&loaded.cluster)?.len();
+            wait::holds(count < 5, || count.to_string()).map(|()| count)
+        })?;
+        context.report(&format!("on the way down, the leader is killed at {voters} voters\n"));
+        kill_leader(context, &mut loaded)?;
         stop_removed(context, &mut loaded.cluster, ADDED_CONTROLLERS)?;
         replace_disk(context, &mut loaded.cluster)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
     })
 }
 
-/// A static quorum becomes dynamic, and then grows.
+/// A static quorum becomes dynamic, and then grows and shrinks.
 fn migration() -> TestCase {
     let spec = ClusterSpec::new("4.3.1", NodeLayout::Combined);
     TestCase::standalone(CaseTag::Kafka, "kafka/membership/from-static", spec.nodes() + 4, move |context| {
@@ -66,6 +78,7 @@ fn migration() -> TestCase {
         loaded.cluster.edit_settings(|text| text + "quorum: {type: dynamic}\n")?;
         loaded.cluster.pods().iter().try_for_each(|pod| loaded.restart_pod(pod))?;
         add_controllers(context, &mut loaded, ADDED_PODS)?;
+        remove_nodes(context, &mut loaded.cluster)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
     })
 }
@@ -75,6 +88,7 @@ pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Res
     let leader = cluster.pod_of(cluster.client()?.leader()?)?;
     let pod = cluster.controllers()?.into_iter().find(|pod| *pod != leader).context("there is no follower")?;
     context.note(format_args!("replacing the disk of {pod}"));
+    cluster.edit_settings(|text| text + MANUAL)?;
     let node = cluster.node_mut(&pod)?;
     let lost = node.directory_id()?;
     node.kafka.kill()?;
@@ -82,28 +96,41 @@ pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Res
     fs::remove_dir_all(node.data_folder())?;
     cluster.start_pod(&pod)?;
     context.verify("the new disk has another directory id", cluster.node(&pod)?.directory_id()? != lost)?;
+    expect_reasons(context, cluster, &["ControllerDirectoryIdMismatch"], &[])?;
+    cluster.edit_settings(|text| text.replace(MANUAL, ""))?;
     expect_voters(context, cluster, 3)
 }
 
 /// The agent beside the leader adds the voters. The leader is killed after the first one, so another agent must add the
 /// second.
-fn add_controllers(context: &CaseContext<'_>, loaded: &mut ClusterUnderLoad, pods: [&str; 2]) -> Result<()> {
-    let cluster = &mut loaded.cluster;
+fn add_controllers(context: &CaseContext<'_>, loaded: &mut ClusterUnderLoad, [first, second]: [&str; 2]) -> Result<()> {
+    let (cluster, started_at) = (&mut loaded.cluster, Instant::now());
     // The controllers are the first pool.
-    cluster.edit_settings(|text| text.replacen("replicas: 3", "replicas: 5", 1))?;
-    cluster.add_pods(pods.map(str::to_owned).into());
-    pods.iter().try_for_each(|pod| cluster.start_pod(pod))?;
-    context.eventually("there are more than three voters", || {
+    cluster.edit_settings(|text| text.replacen("replicas: 3", "replicas: 5", 1) + MANUAL)?;
+    cluster.add_pods(vec![first.to_owned()]);
+    cluster.start_pod(first)?;
+    expect_reasons(context, cluster, &["ControllerNotVoter"], &[])?;
+    cluster.edit_settings(|text| text.replace(MANUAL, ""))?;
+    context.eventually("there are four voters", || {
         let voters = voters(cluster)?;
-        wait::holds(voters.len() > 3, || format!("{voters:?}"))
+        wait::holds(voters.len() == 4, || format!("{voters:?}"))
     })?;
+    kill_leader(context, loaded)?;
+    loaded.cluster.add_pods(vec![second.to_owned()]);
+    loaded.cluster.start_pod(second)?;
+    expect_voters(context, &loaded.cluster, 5)?;
+    context.report(&format!("from 3 to 5 voters in {} s\n", started_at.elapsed().as_secs()));
+    Ok(())
+}
+
+/// Starts it again when another node leads.
+fn kill_leader(context: &CaseContext<'_>, loaded: &mut ClusterUnderLoad) -> Result<()> {
     let leader = loaded.leader()?;
     context.note(format_args!("killing the quorum leader, {leader}"));
     let before = loaded.workload.events()?.len();
     loaded.cluster.node_mut(&leader)?.kafka.kill()?;
     loaded.workload.wait_for(before, "leader")?;
-    loaded.cluster.start_kafka(&leader)?;
-    expect_voters(context, &loaded.cluster, 5)
+    loaded.cluster.start_kafka(&leader)
 }
 
 /// After a change of the settings, the agents move the replicas at once, and remove running voters only after two
@@ -115,6 +142,7 @@ fn remove_nodes(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
     let partitions = cluster.client()?.wait_in_sync(TOPIC)?;
     let nodes: BTreeSet<&String> = partitions.iter().flatten().collect();
     context.verify_observed("all five nodes have replicas", nodes.len() == 5, format_args!("{partitions:?}"))?;
+    let started_at = Instant::now();
     cluster.edit_settings(|text| text.replace("replicas: 5", "replicas: 3"))?;
     // New agents have never had the five nodes in their settings.
     for pod in &cluster.pods()[..3] {
@@ -126,6 +154,7 @@ fn remove_nodes(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
         wait::holds(partitions == [["0", "1", "2"]; 3], || format!("{partitions:?}"))
     })?;
     stop_removed(context, cluster, ADDED_PODS)?;
+    context.report(&format!("from 5 to 3 nodes in {} s\n", started_at.elapsed().as_secs()));
     context.verify_that("all moved records are consumed", cluster.client()?.consume(TOPIC, RECORDS))?;
     expect_unregistered(context, cluster)
 }
@@ -141,21 +170,25 @@ fn stop_removed(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: [&st
 }
 
 /// The agents remove the registration of a broker two minutes after its stop. Kafka before 4.0 does not list stopped
-/// brokers, so there the registrations remain, and those of the controllers are only replaced.
+/// brokers, so there the registrations remain. Before 4.4, those of the controllers are only replaced.
 fn expect_unregistered(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
-    if cluster.release.version == "3.9.2" {
-        let leader = cluster.node(&cluster.pod_of(cluster.client()?.leader()?)?)?;
-        return context.eventually("the stopped controllers are released", || {
-            leader.sidecar.check_logged(0, &["removed controller 4 does not block an upgrade any more"])
-        });
-    }
-    let node = cluster.first_broker()?;
+    let (node, release) = (cluster.first_broker()?, cluster.release.version.as_str());
     let client = KraftletClient::read(&node.store_folder())?;
-    [(9091, EndpointType::Brokers), (9093, EndpointType::Controllers)].into_iter().try_for_each(|(port, nodes)| {
+    let expect_three = |port, nodes| {
         context.eventually(&format!("the stopped nodes are not among the registered {nodes:?} any more"), || {
             let found = client.registered(&node.listener_at(port)?, nodes)?;
             wait::holds(found == BTreeSet::from([0, 1, 2]), || format!("{found:?}"))
         })
+    };
+    if release != "3.9.2" {
+        expect_three(9091, EndpointType::Brokers)?;
+    }
+    if release == "4.4.0" {
+        return expect_three(9093, EndpointType::Controllers);
+    }
+    let leader = cluster.node(&cluster.pod_of(cluster.client()?.leader()?)?)?;
+    context.eventually("the stopped controllers are released", || {
+        leader.sidecar.check_logged(0, &["removed controller 4 does not block an upgrade any more"])
     })
 }
 
