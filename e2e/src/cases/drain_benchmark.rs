@@ -3,6 +3,7 @@
 //! For comparison, the partitions first move to that broker with Kafka's own tool and the same throttle.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
@@ -14,6 +15,7 @@ use serde_json::json;
 use crate::bench::BenchmarkFigure;
 use crate::cases::drain::throttle;
 use crate::cluster::TestCluster;
+use crate::cluster::files::walk;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kraftlet_client::KraftletClient;
@@ -28,6 +30,24 @@ const BYTES_PER_SECOND: u32 = 20_000_000;
 
 /// `kafka-reassign-partitions.sh`.
 const REASSIGN_TOOL: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
+
+const MIB: f64 = 1_048_576.0;
+
+/// What the agent has reported at one time, and the records on the disk of the target.
+struct ProgressSample {
+    at: Instant,
+    replicas: i32,
+    mib: f64,
+    minutes: Option<f64>,
+    arrived_bytes: f64,
+}
+
+impl ProgressSample {
+    /// In percent of all bytes. The agent counts a replica with all its bytes until its move has ended.
+    fn size_error(&self) -> f64 {
+        100.0 * (self.mib * MIB + self.arrived_bytes - BYTES).abs() / BYTES
+    }
+}
 
 pub fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Bench, "bench/drain", WHOLE_MACHINE, run).only_on_request()]
@@ -44,29 +64,30 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     cluster.edit_settings(|text| text.replace("replicas: 2", "replicas: 1") + &throttle(BYTES_PER_SECOND))?;
     let started_at = Instant::now();
     cluster.start_sidecars()?;
-    let (_, mib, _) = wait_for_progress(context, cluster, PARTITIONS)?;
-    let (left, _, minutes) = wait_for_progress(context, cluster, PARTITIONS * 6 / 10)?;
+    let first = wait_for_progress(context, cluster, PARTITIONS)?;
+    // By now, Kafka has used up the burst that its throttle allows.
+    let early = wait_for_progress(context, cluster, PARTITIONS * 8 / 10)?;
+    let middle = wait_for_progress(context, cluster, PARTITIONS * 4 / 10)?;
     let (first_peak_kb, interrupted_at) = (resident_kb(cluster.node(POD)?.sidecar.pid()?, "VmHWM")?, Instant::now());
     cluster.node_mut(POD)?.sidecar.kill()?;
     cluster.start_sidecar(POD)?;
     context.eventually("the broker is drained", || cluster.node(POD)?.sidecar.check_logged(0, &["BrokerDrained"]))?;
-    let (seconds, rest_s) = (started_at.elapsed().as_secs_f64(), interrupted_at.elapsed().as_secs());
+    let (seconds, rest_s) = (started_at.elapsed().as_secs_f64(), interrupted_at.elapsed().as_secs_f64());
     let peak_kb = resident_kb(cluster.node(POD)?.sidecar.pid()?, "VmHWM")?.max(first_peak_kb);
 
+    let (mib, left, minutes) = (first.mib, middle.replicas, middle.minutes.context("no time is reported")?);
     context.report(&format!("drain {seconds:.0} s, Kafka's tool {tool_s:.0} s; {mib} MiB were reported at first\n"));
-    context.report(&format!("with {left} replicas left, {minutes} min were reported, and {rest_s} s were needed\n"));
-    context.verify_observed(
-        "the reported size is right",
-        (f64::from(mib) * 1_048_576.0 / BYTES - 1.0).abs() < 0.01,
-        mib,
-    )?;
+    context.report(&format!("with {left} replicas left, {minutes} min were reported, and {rest_s:.0} s were needed\n"));
+    let percent = |bytes: f64, seconds: f64| 100.0 * bytes / seconds / f64::from(BYTES_PER_SECOND);
+    let steady = percent(middle.arrived_bytes - early.arrived_bytes, (middle.at - early.at).as_secs_f64());
+    let size_error = [&first, &early, &middle].map(ProgressSample::size_error).into_iter().fold(0.0, f64::max);
+    context.verify_observed("the first size is right", (mib * MIB / BYTES - 1.0).abs() < 0.01, mib)?;
     let figures = [
-        BenchmarkFigure::at_most(
-            "rate, % of the throttle",
-            100.0 * BYTES / seconds / f64::from(BYTES_PER_SECOND),
-            100.0,
-            110.0,
-        ),
+        BenchmarkFigure::at_most("rate of the whole drain, % of the throttle", percent(BYTES, seconds), 100.0, 110.0),
+        BenchmarkFigure::at_most("steady rate, % above or below the throttle", (steady - 100.0).abs(), 10.0, 30.0),
+        BenchmarkFigure::at_most("error of the reported size, % of all", size_error, 10.0, 15.0),
+        // It is rounded up to minutes.
+        BenchmarkFigure::at_most("error of the reported time, s", (60.0 * minutes - rest_s).abs(), 60.0, 90.0),
         BenchmarkFigure::at_most("time, times that of Kafka's tool", seconds / tool_s, 1.25, 3.0),
         BenchmarkFigure::at_most("sidecar, peak memory, KB", peak_kb, 10_000.0, 12_000.0),
     ];
@@ -111,14 +132,18 @@ fn move_with_tool(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<f6
     Ok(seconds)
 }
 
-/// Waits until the agent reports at most so many replicas. Returns them, their MiB, and the minutes if it has them.
-fn wait_for_progress(context: &CaseContext<'_>, cluster: &TestCluster, most: i32) -> Result<(i32, u32, String)> {
+/// Waits until the agent reports at most so many replicas.
+fn wait_for_progress(context: &CaseContext<'_>, cluster: &TestCluster, most: i32) -> Result<ProgressSample> {
     let pattern = Regex::new(r"(\d+) replicas with (\d+) MiB left to move(?:, for about (\d+) min)?")?;
     context.eventually(&format!("at most {most} replicas are left"), || {
         let conditions = cluster.node(POD)?.agent()?.status()?["conditions"].to_string();
         let found = pattern.captures(&conditions).with_context(|| conditions.clone())?;
-        let (left, minutes): (i32, _) = (found[1].parse()?, found.get(3).map_or("no", |one| one.as_str()));
-        wait::holds(left <= most, || conditions.clone())?;
-        Ok((left, found[2].parse()?, minutes.to_owned()))
+        let (replicas, minutes) = (found[1].parse()?, found.get(3).map(|one| one.as_str().parse()).transpose()?);
+        wait::holds(replicas <= most, || conditions.clone())?;
+        let files = walk(&[cluster.first_broker()?.data_folder()])?;
+        let is_segment =
+            |path: &Path| path.extension() == Some("log".as_ref()) && !path.to_string_lossy().contains("-delete");
+        let arrived_bytes = files.iter().filter(|(path, _)| is_segment(path)).map(|(_, file)| file.len() as f64).sum();
+        Ok(ProgressSample { at: Instant::now(), replicas, mib: found[2].parse()?, minutes, arrived_bytes })
     })
 }
