@@ -43,7 +43,7 @@ build_kafka_image() {
     build_runtime
     fetch_tools
     mapfile -t files < <(libraries)
-    for tool in acls configs console-consumer console-producer topics; do
+    for tool in acls cluster configs console-consumer console-producer get-offsets topics; do
         files+=("$KUBERNETES_DIR/kafka-image/kafka-tool.sh=/opt/kafka/bin/kafka-$tool.sh")
     done
     python3 "$REPO_DIR/images/archive.py" "$out.new" "localhost/apache/kafka:$KAFKA" --architecture "$(image_architecture)" \

@@ -139,6 +139,14 @@ impl<'a> KafkaPods<'a> {
         self.run_plugin(arguments)?.require_success(&format!("kubectl kraftlet {}", arguments.join(" ")))
     }
 
+    /// Waits until `kubectl kraftlet doctor` reports these reasons.
+    pub fn expect_findings(&self, reasons: &[&str]) -> Result<()> {
+        self.context.eventually(&format!("doctor reports {reasons:?}"), || {
+            let printed = self.run_plugin(&["doctor"])?.output();
+            wait::holds(reasons.iter().all(|reason| printed.contains(reason)), || printed)
+        })
+    }
+
     /// From now on, runs `kubectl kraftlet` with exactly the permissions that docs/install.md lists.
     pub fn restrict_permissions(&mut self) -> Result<()> {
         self.kubectl(&["create", "serviceaccount", "on-call"])?;

@@ -16,14 +16,7 @@ pub(super) const PODS: &[&str] = &["events-controller-0", "events-broker-0", "ev
 const OPTIONAL_PODS: [&str; 2] = ["events-broker-3", "events-broker-4"];
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    kafka.brokers = "events-broker";
-    let example = with_anonymous_clients(&kafka.example("dedicated", KafkaVolumes::EmptyDir)?);
-    let one_controller = |document: &str| match document {
-        _ if document.contains("kind: ConfigMap") => document.replacen("replicas: 3", "replicas: 1", 1),
-        _ if document.contains("name: events-controller") => document.replace("replicas: 3", "replicas: 1"),
-        _ => document.to_owned(),
-    };
-    let example = example.split("---\n").map(one_controller).collect::<Vec<_>>().join("---\n");
+    let example = example_with_one_controller(kafka)?;
     let example = example.replace("roles: [broker]\n", "roles: [broker]\n      maxReplicas: 5\n");
     kafka.apply(&with_setting(&example, "membership: {scaleDown: auto}"))?;
     kafka.expect_healthy()?;
@@ -44,12 +37,25 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.stop_clients()
 }
 
+/// The example `dedicated` with [`PODS`].
+pub(super) fn example_with_one_controller(kafka: &mut KafkaPods<'_>) -> Result<String> {
+    kafka.brokers = "events-broker";
+    let example = with_anonymous_clients(&kafka.example("dedicated", KafkaVolumes::EmptyDir)?);
+    let one_controller = |document: &str| match document {
+        _ if document.contains("kind: ConfigMap") => document.replacen("replicas: 3", "replicas: 1", 1),
+        _ if document.contains("name: events-controller") => document.replace("replicas: 3", "replicas: 1"),
+        _ => document.to_owned(),
+    };
+    Ok(example.split("---\n").map(one_controller).collect::<Vec<_>>().join("---\n"))
+}
+
 /// All pods are in one zone, and there is no topic yet.
 fn restart_rack(kafka: &KafkaPods<'_>) -> Result<()> {
     let template = json!({"metadata": {"annotations": {"changed": "true"}}});
     let change = json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}, "template": template}});
     kafka.kubectl(&["patch", "statefulset", "events-broker", "-p", &change.to_string()])?;
     kafka.kubectl(&["patch", "pdb", "events-broker", "--type=merge", r#"-p={"spec": {"maxUnavailable": 3}}"#])?;
+    kafka.expect_findings(&["PodTemplateOutdated"])?;
     expect_restart_order(kafka, "brokers without a common partition restart together", 2)?;
     let printed = kafka.expect_plugin_succeeds(&["restart", "--only-pending", "--parallel-racks"])?.stdout;
     let before_first_ready = printed.split(": ready again").next().unwrap_or_default();

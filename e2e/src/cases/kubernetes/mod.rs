@@ -7,6 +7,7 @@ mod autoscaling;
 mod cert_manager;
 mod chart;
 mod combined;
+mod drain;
 mod fleet;
 mod guides;
 mod overload;
@@ -39,6 +40,8 @@ pub fn cases() -> Vec<TestCase> {
         case("scale", COMBINED_PODS, scale::run).only_in_all(),
         case("three-rounds", COMBINED_PODS, scale::three_rounds).only_on_request(),
         case("autoscaling", autoscaling::PODS, autoscaling::run).only_in_all(),
+        // Without the JVM of the clients, it is no heavier than the cases with three pods.
+        TestCase { weight: WEIGHT, ..case("drain", autoscaling::PODS, drain::run) }.only_in_all(),
         case("power-failure", COMBINED_PODS, power_failure::run).only_in_all(),
         case("admission", COMBINED_PODS, admission::run).only_in_all(),
         case("adopt", COMBINED_PODS, adopt::run).only_in_all(),

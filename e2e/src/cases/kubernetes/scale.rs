@@ -44,14 +44,11 @@ fn first_round(kafka: &mut KafkaPods<'_>) -> Result<String> {
 
     scale(kafka, 5, &["--rebalance"], Instant::now())?;
     expect_replicas_on(kafka, &ADDED_PODS)?;
-    expect_refused(kafka, "its pool in the settings has 5")?;
+    expect_refused(kafka, "events", 3, &["its pool in the settings has 5"])?;
     // The votes are removed two minutes after this change.
     kafka.apply(&settings)?;
-    expect_refused(kafka, "controller 3 is a voter")?;
-    kafka.context.eventually("the doctor names the unfinished removal", || {
-        let printed = kafka.run_plugin(&["doctor"])?.output();
-        wait::holds(printed.contains("NodeRemovalUnfinished"), || printed)
-    })?;
+    expect_refused(kafka, "events", 3, &["controller 3 is a voter"])?;
+    kafka.expect_findings(&["NodeRemovalUnfinished"])?;
     scale(kafka, 3, &[], Instant::now())?;
     kafka.expect_no_restarts(true)?;
     Ok(settings)
@@ -133,13 +130,14 @@ fn scale(kafka: &mut KafkaPods<'_>, replicas: usize, flags: &[&str], started_at:
 
 /// With the subresource `scale`, which autoscalers write too, and with the StatefulSet itself. The dry run lets the
 /// wait repeat a request, because the webhook keeps settings for a second.
-fn expect_refused(kafka: &KafkaPods<'_>, message: &str) -> Result<()> {
-    let patch =
-        ["patch", "statefulset", "events", "--dry-run=server", "--type=merge", r#"-p={"spec": {"replicas": 3}}"#];
+pub(super) fn expect_refused(kafka: &KafkaPods<'_>, name: &str, replicas: u32, want: &[&str]) -> Result<()> {
+    let change = format!(r#"-p={{"spec": {{"replicas": {replicas}}}}}"#);
+    let patch = ["patch", "statefulset", name, "--dry-run=server", "--type=merge", &change];
     for flags in [&["--subresource=scale"][..], &[]] {
-        kafka.context.eventually(&format!("three replicas are refused with {message:?} {flags:?}"), || {
+        kafka.context.eventually(&format!("{replicas} replicas are refused with {want:?} {flags:?}"), || {
             let finished = kafka.kubectl_with(&[&patch, flags].concat(), "")?;
-            wait::holds(!finished.status.success() && finished.output().contains(message), || finished.output())
+            let has_texts = want.iter().all(|text| finished.output().contains(text));
+            wait::holds(!finished.status.success() && has_texts, || finished.output())
         })?;
     }
     Ok(())
