@@ -55,6 +55,8 @@ async fn run(folder: &Path) -> Result<u8> {
     let program = std::env::current_exe()?;
     let mut command = Command::new(program);
     command.args(std::env::args_os().skip(1)).env(RUN_FOLDER, folder).process_group(0);
+    // A killed process cannot remove its temporary files.
+    command.env("TMPDIR", folder);
     let mut run = command.spawn().context("cannot start the run")?;
     let pid = Pid::from_raw(run.id().cast_signed());
     let mut ended = tokio::task::spawn_blocking(move || run.wait());
