@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
 # Builds the images for the pods of the test cluster: kraftlet's release image (with the binary KRAFTLET), pause, and Kafka
-# with the file layout of Apache's image (from the jars in KAFKA_LIBS and the test clients in KAFKA_CLIENTS).
+# with the file layout of Apache's image (the version KAFKA, from the jars in KAFKA_LIBS and the test clients in KAFKA_CLIENTS).
 set -euo pipefail
 # shellcheck source=lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-KAFKA=4.4.0
-TOOLS="$CACHE_DIR/kafka-$KAFKA-tools"
+TOOLS="$CACHE_DIR/kafka-${KAFKA:?}-tools"
 
 # A Java runtime with only the modules that Kafka needs, a fifth of the size of the JDK.
 build_runtime() {

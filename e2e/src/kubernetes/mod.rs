@@ -24,8 +24,8 @@ use crate::testbed::repository;
 /// The namespace of webhook and signer.
 pub const SYSTEM_NAMESPACE: &str = "kraftlet-system";
 
-/// The version of Kafka in the image for pods.
-const KAFKA_VERSION: &str = "4.4.0";
+/// The version of Kafka in the examples. Every cluster has its image.
+pub const KAFKA_VERSION: &str = "4.4.0";
 
 /// The resident memory of a pod of webhook or signer.
 #[derive(Debug, Clone)]
@@ -46,17 +46,19 @@ pub struct KubernetesCluster {
 impl KubernetesCluster {
     /// Builds binaries and images, starts the cluster and installs kraftlet.
     pub fn start(context: &CaseContext<'_>) -> Result<Self> {
-        let scripts = repository().join("e2e/kubernetes");
-        context.run(&mut Command::new(scripts.join("build.sh")))?;
+        context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
         let kraftlet = crate::bench::build_release_binary(&[])?;
-        let kafka = context.testbed.release(KAFKA_VERSION)?;
-        let mut images = Command::new(scripts.join("images.sh"));
-        images.env("KAFKA_LIBS", &kafka.libs).env("KAFKA_CLIENTS", &kafka.classes);
-        context.run(images.env("KRAFTLET", &kraftlet))?;
+        build_images(context, &kraftlet, KAFKA_VERSION)?;
         let node = KubernetesNode::start(context)?;
         let cluster = Self { node, kraftlet };
         cluster.install(context)?;
         Ok(cluster)
+    }
+
+    /// Adds the image `localhost/apache/kafka` with the tag `version`.
+    pub fn add_kafka_image(&self, context: &CaseContext<'_>, version: &str) -> Result<()> {
+        build_images(context, &self.kraftlet, version)?;
+        self.node.import_images(context)
     }
 
     /// Applies manifests/install and waits until its Deployments are available.
@@ -151,6 +153,13 @@ impl SharedKubernetes {
         *slot = Some(cluster);
         Ok(())
     }
+}
+
+fn build_images(context: &CaseContext<'_>, kraftlet: &Path, kafka_version: &str) -> Result<()> {
+    let kafka = context.testbed.release(kafka_version)?;
+    let mut images = Command::new(repository().join("e2e/kubernetes/images.sh"));
+    images.env("KAFKA", kafka_version).env("KAFKA_LIBS", &kafka.libs).env("KAFKA_CLIENTS", &kafka.classes);
+    context.run(images.env("KRAFTLET", kraftlet))
 }
 
 fn write_file(folder: &Path, name: &str, text: &str) -> Result<PathBuf> {

@@ -236,6 +236,11 @@ impl KubernetesNode {
         let config = write_file(&etc, "containerd.toml", &template.replace('@', &folder))?;
         self.start_process("containerd", &format!("--config {} --log-level warn", config.display()))?;
         self.wait_for("containerd responds", self.ctr(&["version"]))?;
+        self.import_images(context)
+    }
+
+    /// Imports all images that `e2e/kubernetes/images.sh` has built.
+    pub fn import_images(&self, context: &CaseContext<'_>) -> Result<()> {
         for image in fs::read_dir(context.testbed.cache.folder("images"))? {
             let image = image?.path();
             if image.extension().is_some_and(|extension| extension == "tar") {

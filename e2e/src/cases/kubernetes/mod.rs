@@ -38,7 +38,9 @@ pub fn cases() -> Vec<TestCase> {
         case("guides", COMBINED_PODS, guides::run).only_in_all(),
         case("combined", COMBINED_PODS, combined::run).only_in_all(),
         case("scale", COMBINED_PODS, scale::run).only_in_all(),
-        case("three-rounds", COMBINED_PODS, scale::three_rounds).only_on_request(),
+        case("three-rounds-4-4", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.4.0")).only_on_request(),
+        case("three-rounds-4-3", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.3.1")).only_on_request(),
+        case("three-rounds-3-9", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "3.9.2")).only_on_request(),
         case("autoscaling", autoscaling::PODS, autoscaling::run).only_in_all(),
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case("drain", autoscaling::PODS, drain::run) }.only_in_all(),

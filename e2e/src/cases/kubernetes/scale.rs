@@ -6,6 +6,7 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 
 use crate::cluster::settings::dynamic_quorum_settings;
+use crate::kubernetes::KAFKA_VERSION;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document, with_anonymous_clients, with_setting};
 use crate::process::output_of;
@@ -17,22 +18,24 @@ type Fault = fn(&KafkaPods<'_>) -> Result<()>;
 const ADDED_PODS: [&str; 2] = ["events-3", "events-4"];
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    first_round(kafka)?;
+    first_round(kafka, KAFKA_VERSION)?;
     kafka.stop_clients()
 }
 
 /// Two more rounds with `kubectl scale`. In each, the leader is killed and a disk is lost.
-pub(super) fn three_rounds(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let settings = first_round(kafka)?;
+pub(super) fn three_rounds(kafka: &mut KafkaPods<'_>, release: &str) -> Result<()> {
+    kafka.cluster.add_kafka_image(kafka.context, release)?;
+    let settings = first_round(kafka, release)?;
     round_with_faults(kafka, &settings, kill_leader, destroy_disk)?;
     round_with_faults(kafka, &settings, destroy_disk, kill_leader)?;
     kafka.stop_clients()
 }
 
 /// Starts the cluster and its clients, and scales with `kubectl kraftlet scale`. Returns the ConfigMap.
-fn first_round(kafka: &mut KafkaPods<'_>) -> Result<String> {
+fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<String> {
     let quorum = dynamic_quorum_settings(kafka.context, 0..3)?.trim_end().replace('\n', "\n    ");
-    let example = with_anonymous_clients(&with_setting(&kafka.example("combined", KafkaVolumes::EmptyDir)?, &quorum));
+    let example = kafka.example("combined", KafkaVolumes::EmptyDir)?.replace(KAFKA_VERSION, release);
+    let example = with_anonymous_clients(&with_setting(&example, &quorum));
     kafka.apply(&example)?;
     kafka.expect_healthy()?;
     let refused = kafka.run_plugin(&["scale", "--replicas", "5"])?;
