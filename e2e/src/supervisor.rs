@@ -15,7 +15,7 @@ use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
-use tokio::signal::unix::SignalKind;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{process, wait};
 
@@ -30,10 +30,13 @@ pub fn run_folder() -> Option<PathBuf> {
 /// Starts this program again to execute the run, cleans up afterwards, and returns the exit code of the run. With
 /// `keep`, the folder of a failed run is not removed.
 pub fn supervise(keep: bool) -> Result<u8> {
-    let folder = tempfile::Builder::new().prefix("kraftlet-e2e.").tempdir()?.keep();
     prctl::set_child_subreaper(true).context("cannot become a subreaper")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let code = runtime.block_on(run(&folder));
+    let _entered = runtime.enter();
+    // Signals are caught before there is anything to clean up.
+    let interruption = catch_signals()?;
+    let folder = tempfile::Builder::new().prefix("kraftlet-e2e.").tempdir()?.keep();
+    let code = runtime.block_on(run(&folder, interruption));
     kill_descendants();
     release_mounts(&folder);
     release_kernel_objects(&run_name(&folder));
@@ -51,7 +54,21 @@ pub fn run_name(folder: &Path) -> String {
     name.replace('.', "-").to_lowercase()
 }
 
-async fn run(folder: &Path) -> Result<u8> {
+/// The future completes when a signal to end has arrived since this call.
+fn catch_signals() -> Result<impl Future<Output = ()>> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+            _ = hangup.recv() => {}
+        }
+    })
+}
+
+async fn run(folder: &Path, interruption: impl Future<Output = ()>) -> Result<u8> {
     let program = std::env::current_exe()?;
     let mut command = Command::new(program);
     command.args(std::env::args_os().skip(1)).env(RUN_FOLDER, folder).process_group(0);
@@ -60,18 +77,13 @@ async fn run(folder: &Path) -> Result<u8> {
     let mut run = command.spawn().context("cannot start the run")?;
     let pid = Pid::from_raw(run.id().cast_signed());
     let mut ended = tokio::task::spawn_blocking(move || run.wait());
-    let mut interrupt = tokio::signal::unix::signal(SignalKind::interrupt())?;
-    let mut terminate = tokio::signal::unix::signal(SignalKind::terminate())?;
-    let mut hangup = tokio::signal::unix::signal(SignalKind::hangup())?;
     tokio::select! {
         status = &mut ended => {
             let status = status??;
             let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
             return Ok(u8::try_from(code).unwrap_or(1));
         }
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
-        _ = hangup.recv() => {}
+        () = interruption => {}
     }
     eprintln!("interrupted; stopping all processes of the run ...");
     let _ = kill(pid, Signal::SIGKILL);

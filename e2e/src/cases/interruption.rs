@@ -17,8 +17,9 @@ use crate::supervisor::RUN_FOLDER;
 use crate::wait;
 
 /// The arguments of a run, the number of interruptions, and the latest time of an interruption in milliseconds. The
-/// first run has a mount and two Kafka clusters, the second a Kubernetes cluster.
-const RUNS: [(&[&str], u64, u64); 2] = [
+/// first run is only starting, the second has a mount and two Kafka clusters, the third a Kubernetes cluster.
+const RUNS: [(&[&str], u64, u64); 3] = [
+    (&["--only", "renewal-faults"], 100, 200),
     (&["--only", "renewal-faults", "--only", "formation/4.4.0"], 16, 15_000),
     (&["--only", "kubernetes/signer"], 4, 60_000),
 ];
