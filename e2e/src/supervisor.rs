@@ -5,6 +5,7 @@
 //! them. Then it removes the run's mounts, network namespaces, cgroups and folder.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -72,8 +73,11 @@ async fn run(folder: &Path, interruption: impl Future<Output = ()>) -> Result<u8
     let program = std::env::current_exe()?;
     let mut command = Command::new(program);
     command.args(std::env::args_os().skip(1)).env(RUN_FOLDER, folder).process_group(0);
-    // A killed process cannot remove its temporary files.
-    command.env("TMPDIR", folder);
+    // A killed process cannot remove its temporary files. The mode is that of /tmp: some tests run as another user.
+    let temporary = folder.join("tmp");
+    fs::create_dir(&temporary)?;
+    fs::set_permissions(&temporary, fs::Permissions::from_mode(0o1777))?;
+    command.env("TMPDIR", temporary);
     let mut run = command.spawn().context("cannot start the run")?;
     let pid = Pid::from_raw(run.id().cast_signed());
     let mut ended = tokio::task::spawn_blocking(move || run.wait());
