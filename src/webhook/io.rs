@@ -393,7 +393,10 @@ mod tests {
             async move { Ok::<_, Infallible>(response) }
         });
         let api = ApiClient::from_client(kube::Client::new(service, "kraftlet-system"), "kraftlet-system");
-        (Arc::new(Webhook::new(api, InjectionConfig::default())), reads)
+        let webhook = Webhook::new(api, InjectionConfig::default());
+        lock(&webhook.read_limits).iter_mut().for_each(RateLimiter::stop_refilling);
+        lock(&webhook.refusal_logs).stop_refilling();
+        (Arc::new(webhook), reads)
     }
 
     #[tokio::test]
@@ -409,7 +412,7 @@ mod tests {
     #[tokio::test]
     async fn large_config_maps_are_read_less_often() {
         for (key, text, want) in [
-            ("cluster.yaml", "#\n".to_owned(), 64..100),
+            ("cluster.yaml", "#\n".to_owned(), 64..65),
             ("cluster.yaml", "#\n".repeat(20_000), 1..10),
             ("other", "#".repeat(1_000_000), 1..40),
         ] {
@@ -500,7 +503,7 @@ mod tests {
         let (webhook, _) = start("");
         let [stranger, api_server] = [1_u8, 2].map(|last| IpAddr::from([10, 0, 0, last]));
         let logged = (0..10_000).filter(|_| webhook.count_refusal_log(stranger)).count();
-        assert!(logged < 1000, "{logged}");
+        assert_eq!(logged, 256);
         assert!(webhook.count_refusal_log(api_server));
     }
 
@@ -529,7 +532,7 @@ mod tests {
             Arc::clone(&webhook).handle(request).await;
         }
         let reads = reads.load(Ordering::Relaxed);
-        assert!((2..250).contains(&reads), "{reads} reads");
+        assert!((2..=64).contains(&reads), "{reads} reads");
     }
 
     #[tokio::test]

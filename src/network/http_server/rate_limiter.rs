@@ -99,6 +99,13 @@ impl HandshakeLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl RateLimiter {
+        /// Leaves only the burst, so that a test counts the same number on a slow machine.
+        pub(crate) fn stop_refilling(&mut self) {
+            self.rate.every = Duration::from_hours(24);
+        }
+    }
     use crate::pki::testing;
 
     const SECOND: Duration = Duration::from_secs(1);
