@@ -99,6 +99,9 @@ impl HandshakeLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pki::testing;
+
+    const SECOND: Duration = Duration::from_secs(1);
 
     impl RateLimiter {
         /// Leaves only the burst, so that a test counts the same number on a slow machine.
@@ -106,9 +109,6 @@ mod tests {
             self.rate.every = Duration::from_hours(24);
         }
     }
-    use crate::pki::testing;
-
-    const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
     fn each_key_has_a_burst_and_then_a_rate() {
