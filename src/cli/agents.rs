@@ -82,5 +82,6 @@ fn namespace(args: &AgentArgs) -> Result<Option<String>, CommandError> {
     let (mut environment, _) = pod_io::environment();
     let mut files = pod_io::downward_api(&args.inputs.pod_info)
         .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PodMetadataInvalid, &error))?;
-    Ok(environment.remove("POD_NAMESPACE").or_else(|| Some(files.remove("namespace")?.trim().to_owned())))
+    let given = args.inputs.namespace.clone().or(environment.remove("POD_NAMESPACE"));
+    Ok(given.or_else(|| Some(files.remove("namespace")?.trim().to_owned())))
 }

@@ -68,7 +68,7 @@ pub fn source(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<Bo
     })
 }
 
-fn stores_folder(inputs: &NodeInputs, name: &str) -> PathBuf {
+pub fn stores_folder(inputs: &NodeInputs, name: &str) -> PathBuf {
     inputs.run_folder.join("tls").join(name)
 }
 
@@ -177,6 +177,21 @@ impl CertificateProvisioner {
         CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)?;
         let steps = self.install_steps(&bundle, &installed).map_err(CommandError::invalid_input)?;
         Ok(CheckedCertificate { name: name.clone(), bundle, steps, warnings, is_kept })
+    }
+
+    /// The installed leaf, if `init` would keep it. A source that issues leaves is not contacted, so this assumes that
+    /// its CA has not changed.
+    pub fn kept_leaf(&self, now: SystemTime) -> Option<PkiCertificate> {
+        let Self { source, request, requirements, store_kind: kind, schedule, .. } = self;
+        let installed = self.installed();
+        let current = install::read_installed(&installed, kind)?;
+        let chosen = if source.issues_new_leaves() {
+            let keystore = installed.keystore.as_ref()?.bytes();
+            install::reusable_bundle(keystore, kind, current.anchors(), request, requirements, schedule, now)?
+        } else {
+            self.choose_bundle(&installed, now).ok()?.0
+        };
+        (chosen.leaf() == current.leaf()).then(|| current.leaf().clone())
     }
 
     fn is_usable(&self, bundle: &CertificateBundle, now: SystemTime) -> bool {

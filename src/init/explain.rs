@@ -1,13 +1,16 @@
 //! `kraftlet explain`: shows what `init` would do, and why. It changes nothing.
 
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use anstyle::{AnsiColor, Style};
 use clap::Args;
 use serde_json::{Value as Json, json};
 
+use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::property_line::{PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::cluster::{io as cluster_io, kafka_rules, property_line};
+use crate::init::certificates::CertificateProvisioner;
 use crate::init::{certificates, engine, storage};
 use crate::kafka::properties;
 use crate::kafka::version::KafkaVersion;
@@ -15,13 +18,14 @@ use crate::program::command_error::{CommandError, CommandOutput, error_chain};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
+use crate::reporting::text::rfc3339;
 use crate::storage::metadata_dir;
 
 /// Print every line of server.properties with its origin, the changes to the file, and the plan for the log
 /// directories.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  kraftlet explain --pod-name kafka-0 --settings cluster.yaml
+  kraftlet explain --namespace prod --pod-name kafka-0 --settings cluster.yaml
   kraftlet explain --output json | jq '.changes'
 
 Nothing is written. Passwords are never printed.")]
@@ -93,17 +97,34 @@ fn changes(path: &Path, lines: &[PropertyLine]) -> Result<Vec<PropertyDifference
 
 fn describe_sources(inputs: &NodeInputs) -> Result<Vec<(String, String)>, CommandError> {
     let needed = inputs.cluster.certificates_of(&inputs.node).into_iter();
-    needed.map(|one| Ok((one.name.clone(), certificates::source(inputs, one)?.describe()))).collect()
+    needed.map(|one| Ok((one.name.clone(), describe_certificate(inputs, one)?))).collect()
+}
+
+fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<String, CommandError> {
+    let fetch = certificates::source(inputs, certificate)?.describe();
+    // Outside the pod there are no stores, and the files with further trust anchors are missing too.
+    if !certificates::stores_folder(inputs, &certificate.name).exists() {
+        return Ok(fetch);
+    }
+    let provisioner = CertificateProvisioner::new(inputs, certificate)?;
+    Ok(provisioner.kept_leaf(SystemTime::now()).map_or(fetch, |leaf| {
+        let (short, end) = (leaf.fingerprint().short(), rfc3339(leaf.not_after()));
+        let due = rfc3339(provisioner.schedule.due_at(leaf.validity()));
+        format!("keep leaf {short}, due for renewal at {due:.0}, valid until {end:.0}")
+    }))
 }
 
 /// The plan for the storage without queries to other controllers: `explain` may run where it cannot reach them.
 fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandError> {
     let wanted = storage::required_storage(inputs)?;
     let found = storage::observe(&wanted);
-    let plan = storage::plan_with_responses(&wanted, &found, &[])?;
+    let ids = storage::random_ids(&found)?;
+    let plan = storage::plan_with_responses(&wanted, &found, &[], &ids)?;
+    // `init` generates other ids.
+    let without_ids = |line: String| ids.iter().fold(line, |line, id| line.replace(&id.to_string(), "<random>"));
     let query_note =
         "note: init first queries the other controllers and may wait for them; explain does not query them";
-    let mut lines: Vec<String> = plan.directories.iter().map(ToString::to_string).collect();
+    let mut lines: Vec<String> = plan.directories.iter().map(ToString::to_string).map(without_ids).collect();
     lines.extend(plan.steps.iter().map(|step| format!("  {step}")));
     lines.extend(plan.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));
     lines.extend(metadata_dir::needs_quorum_query(&found, &wanted).then(|| query_note.to_owned()));

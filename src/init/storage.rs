@@ -15,7 +15,7 @@ use crate::kafka::endpoint::{Endpoint, EndpointTls};
 use crate::kafka::metadata_records::{InitialVoter, MetadataRecord};
 use crate::kafka::sasl::SaslLogin;
 use crate::kafka::scram::{ScramCredential, ScramMechanism};
-use crate::kafka::uuid::ClusterId;
+use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::{features, io as kafka_io, scram};
 use crate::pki::handshake::TlsClient;
 use crate::program;
@@ -90,7 +90,7 @@ pub fn plan(
 ) -> Result<StoragePlan, CommandError> {
     let responses =
         if metadata_dir::needs_quorum_query(found, wanted) { query_controllers(inputs, client)? } else { Vec::new() };
-    let planned = plan_with_responses(wanted, found, &responses);
+    let planned = plan_with_responses(wanted, found, &responses, &random_ids(found)?);
     if planned.is_err() && empty_disk::has_leader(&responses) {
         let others: Vec<_> = other_controllers(inputs).iter().map(|other| other.node_id).collect();
         if !empty_disk::is_only_new_voter(&responses, wanted.node_id, &others) {
@@ -117,14 +117,20 @@ fn has_seen_leader(run_folder: &Path, cluster_id: &ClusterId) -> bool {
     note.is_ok_and(|note| *note == cluster_id.to_string().as_bytes())
 }
 
+/// An id for each directory. They are generated before the plan, so that planning is a pure function.
+pub fn random_ids(found: &ObservedStorage) -> Result<Vec<DirectoryId>, CommandError> {
+    let ids: Result<_, _> = found.dirs.iter().map(|_| kafka_io::random_directory_id()).collect();
+    ids.map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))
+}
+
+/// `ids` are those of [`random_ids`].
 pub fn plan_with_responses(
     wanted: &DesiredStorage,
     found: &ObservedStorage,
     responses: &[QuorumQueryResponse],
+    ids: &[DirectoryId],
 ) -> Result<StoragePlan, CommandError> {
-    // The random directory ids are generated before, so that planning is a pure function.
-    let ids: Result<Vec<_>, _> = found.dirs.iter().map(|_| kafka_io::random_directory_id()).collect();
-    let mut ids = ids.map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))?.into_iter();
+    let mut ids = ids.iter().copied();
     let fresh_id = || ids.next().expect("there is an id for each directory");
     plan::plan(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
         let failures = refusals.iter().map(CommandError::from_reported);

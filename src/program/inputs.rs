@@ -33,6 +33,9 @@ pub struct InputArgs {
     /// The pod's name, instead of POD_NAME
     #[arg(long, value_name = "POD")]
     pub pod_name: Option<String>,
+    /// The pod's namespace, instead of POD_NAMESPACE
+    #[arg(short, long)]
+    pub namespace: Option<String>,
     /// The naming scheme of the KAFKA_* variables in Kafka's image: apache, confluent, bitnami or kubedb
     #[arg(long, env = annotations::IMAGE_PROFILE_VARIABLE, default_value_t = ImageProfile::Apache, value_name = "PROFILE")]
     pub image_profile: ImageProfile,
@@ -150,6 +153,10 @@ pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
         files.retain(|file, _| file == "namespace");
         environment.retain(|variable, _| !["POD_IP", "POD_ZONE", "NODE_NAME"].contains(&variable.as_str()));
         environment.insert("POD_NAME".to_owned(), name.clone());
+    }
+    if let Some(namespace) = &args.namespace {
+        files.remove("namespace");
+        environment.insert("POD_NAMESPACE".to_owned(), namespace.clone());
     }
     let facts = metadata::parse(&environment, &args.pod_info.display().to_string(), &files)
         .map_err(CommandError::invalid_input)?;

@@ -154,8 +154,15 @@ pub(crate) fn node_inputs(pod: &str, pools: &str, more: &str) -> NodeInputs {
     );
     std::fs::write(&settings, text).unwrap();
     let (pod_info, pod_name) = (folder.path().join("podinfo"), Some(pod.to_owned()));
-    inputs::read(&InputArgs { settings, pod_info, pod_name, image_profile: ImageProfile::Apache, image_release: None })
-        .unwrap()
+    inputs::read(&InputArgs {
+        settings,
+        pod_info,
+        pod_name,
+        namespace: None,
+        image_profile: ImageProfile::Apache,
+        image_release: None,
+    })
+    .unwrap()
 }
 
 pub(crate) fn controllers(started_with: &NodeInputs) -> QuorumClientConfig {

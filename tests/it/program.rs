@@ -348,6 +348,29 @@ fn explain_writes_nothing_and_shows_what_would_change() {
 }
 
 #[test]
+fn explain_shows_only_what_init_will_do() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    let explain = || text(&cluster.run(&["explain"], &[POD_VARIABLE]).stdout);
+    let before = explain();
+    assert!(before.contains("<random>") && !before.contains("keep leaf"), "{before}");
+    assert_eq!(explain(), before);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    let (after, again) = (explain(), text(&cluster.init(&[POD_VARIABLE]).stdout));
+    let leaf = &again.split_once("kept leaf ").unwrap().1[..8];
+    assert!(after.contains(&format!("node: keep leaf {leaf}, due for renewal at 2")), "{after}");
+    cluster.set_host("127.0.0.9");
+    assert!(!explain().contains("keep leaf"));
+}
+
+#[test]
+fn explain_takes_the_namespace_from_its_flag() {
+    let cluster = LocalCluster::new(&[]);
+    fs::write(cluster.path("cluster.yaml"), cluster.run(&["new-cluster"], &[]).stdout).unwrap();
+    let explained = cluster.run(&["explain", "-n", "prod", "--pod-name", "kafka-0"], &[("POD_NAMESPACE", "dev")]);
+    assert!(text(&explained.stdout).contains("0@kafka-0.kafka.prod.svc"), "{}", text(&explained.stderr));
+}
+
+#[test]
 fn pod_metadata_is_read_from_the_downward_api_folder() {
     let cluster = LocalCluster::new(&["--mode", "dedicated"]);
     fs::create_dir(cluster.path("podinfo")).unwrap();
