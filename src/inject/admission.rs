@@ -22,7 +22,7 @@ use crate::inject::kafka_container::{
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::scale::{ScaleDown, check_ordinals};
-use crate::inject::{agent_containers, annotations, injection_request, plan};
+use crate::inject::{annotations, injection_request, plan};
 use crate::reason::Reason;
 
 /// The settings in a ConfigMap, or why no pod can use them.
@@ -50,7 +50,9 @@ fn pod(request: &AdmissionRequest) -> &Value {
 pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config: &InjectionConfig) -> PlanResult {
     let (object, namespace) = (&request.object, request.namespace.as_str());
     if request.resource.resource == "pods" {
-        return plan::manage(object, ControllingOwner::of_pod(object, Some(namespace))?, cluster?.as_ref(), config);
+        let (owner, cluster) = (ControllingOwner::of_pod(object, Some(namespace))?, cluster?);
+        let plan = plan::manage(object, owner, &cluster, config)?;
+        return plan::check_signer_ca(&cluster, config).map(|()| plan);
     }
     // Missing settings may follow in the same file, or exist only in the same dry run. But if the pods already used
     // settings before, the next pod would be refused.
@@ -65,14 +67,12 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     };
     ScaleDown::of(request).map_or(Ok(()), |change| change.check_settings(&cluster))?;
     plan::pool(object_name(object), &cluster).map_or(Ok(()), |pool| check_ordinals(request, pool))?;
-    let mut config = config.clone();
     let mut warnings = Vec::new();
     // Only its pods are refused meanwhile; the StatefulSet itself is valid.
-    if agent_containers::needs_signer(&cluster) && config.signer_ca.is_none() {
+    if plan::check_signer_ca(&cluster, config).is_err() {
         warnings.push("pods are refused until the signer is installed: its CA is unknown".to_owned());
-        config.signer_ca = Some(String::new());
     }
-    warnings.extend(plan_template(object, Some(namespace), &cluster, &config)?.warnings);
+    warnings.extend(plan_template(object, Some(namespace), &cluster, config)?.warnings);
     Ok(InjectionPlan { operations: Vec::new(), warnings })
 }
 

@@ -144,6 +144,18 @@ struct ManifestObject<'a> {
     value: &'a Value,
 }
 
+/// The changes to the pod in an object.
+struct ObjectPlan {
+    /// The JSON pointer to the pod.
+    root: String,
+    plan: InjectionPlan,
+    /// Why the pod cannot start unless the webhook changes it too.
+    needs_webhook: Option<InjectionRefusal>,
+}
+
+const SIGNER_CA_WARNING: &str =
+    "the signer's CA is unknown, so the webhook must add it to each pod; without the webhook, want --signer-ca";
+
 impl<'a> ManifestDocument<'a> {
     fn read_all(file: &'a str) -> Vec<Self> {
         let read = |text| Self { text, value: yaml_tree::parse(text).map(|tree| tree.map(|node| node.value())) };
@@ -164,7 +176,7 @@ impl<'a> ManifestDocument<'a> {
     fn inject(&self, context: &ManifestContext<'_>, warnings: &mut Vec<String>) -> Result<String, InjectionRefusal> {
         let mut text = self.text.to_owned();
         for object in self.objects() {
-            let Some((root, plan)) = object.plan(context)? else {
+            let Some(ObjectPlan { root, plan, needs_webhook }) = object.plan(context)? else {
                 // The annotation `inject` may be misspelt.
                 let template = object.value.pointer("/spec/template");
                 let unknown = template.into_iter().flat_map(injection_request::unknown_annotation_warnings);
@@ -172,6 +184,7 @@ impl<'a> ManifestDocument<'a> {
                 continue;
             };
             warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
+            warnings.extend(needs_webhook.map(|_| object.about(SIGNER_CA_WARNING)));
             let edited = edit::apply(&text, &root, &plan.operations);
             text = edited.map_err(|error| object.refusal(Reason::ManifestInvalid, error))?;
         }
@@ -226,7 +239,7 @@ impl ManifestObject<'_> {
 
     fn report_line(&self, context: &ManifestContext<'_>) -> Option<String> {
         let result = match (self.plan(context).ok()?, text(self.value, "kind")) {
-            (Some((_, plan)), _) if plan.operations.is_empty() => "unchanged: it has kraftlet",
+            (Some(ObjectPlan { plan, .. }), _) if plan.operations.is_empty() => "unchanged: it has kraftlet",
             (Some(_), _) => "injected",
             (None, Some("StatefulSet" | "Pod")) => "skipped: its pods have no annotation kraftlet.dev/inject: \"true\"",
             (None, _) => self.value.pointer("/spec/template").and(Some("skipped: it is no StatefulSet or Pod"))?,
@@ -240,11 +253,12 @@ impl ManifestObject<'_> {
         context: &ManifestContext<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<Option<StatefulSetChanges>, InjectionRefusal> {
-        let Some((_, plan)) = self.plan(context)? else { return Ok(None) };
+        let Some(ObjectPlan { plan, needs_webhook, .. }) = self.plan(context)? else { return Ok(None) };
         if plan.operations.is_empty() || text(self.value, "kind") != Some("StatefulSet") {
             warnings.push(self.about("no policy is created; policies are for StatefulSets that are not injected yet"));
             return Ok(None);
         }
+        needs_webhook.map_or(Ok(()), |refusal| Err(self.refusal(refusal.reason(), refusal)))?;
         warnings.extend(plan.warnings.iter().map(|warning| self.about(warning)));
         let namespace = context.namespace(self.value).to_owned();
         if namespace.is_empty() {
@@ -257,10 +271,10 @@ impl ManifestObject<'_> {
         Ok(Some(StatefulSetChanges { namespace, stateful_set, container, pointer, operations: plan.operations }))
     }
 
-    /// The plan for the pod in this object, and the JSON pointer to the pod; `None` if no pod requests kraftlet.
-    fn plan(&self, context: &ManifestContext<'_>) -> Result<Option<(String, InjectionPlan)>, InjectionRefusal> {
+    /// The plan for the pod in this object; `None` if no pod requests kraftlet.
+    fn plan(&self, context: &ManifestContext<'_>) -> Result<Option<ObjectPlan>, InjectionRefusal> {
         let Some((template, pod)) = self.pod() else { return Ok(None) };
-        let config = &context.inputs.config;
+        let (config, mut needs_webhook) = (&context.inputs.config, None);
         let plan = injection_request::parse(pod).and_then(|requested| match requested {
             InjectionRequest::NotRequested => Ok(None),
             // The plan also adds an annotation with the name of Kafka's container.
@@ -268,6 +282,7 @@ impl ManifestObject<'_> {
             InjectionRequest::Manage { cluster: config_map } => {
                 let namespace = context.namespace(self.value);
                 let cluster = context.settings(namespace, &config_map)?;
+                needs_webhook = plan::check_signer_ca(&cluster, config).err();
                 let namespace = Some(namespace).filter(|namespace| !namespace.is_empty());
                 if template.is_empty() {
                     plan::manage(pod, ControllingOwner::of_pod(pod, namespace)?, &cluster, config).map(Some)
@@ -277,6 +292,10 @@ impl ManifestObject<'_> {
             }
         });
         let with_name = |refusal: InjectionRefusal| self.refusal(refusal.reason(), refusal);
-        Ok(plan.map_err(with_name)?.map(|plan| (format!("{}{template}", self.root), plan)))
+        Ok(plan.map_err(with_name)?.map(|plan| ObjectPlan {
+            root: format!("{}{template}", self.root),
+            plan,
+            needs_webhook,
+        }))
     }
 }

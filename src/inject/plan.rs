@@ -91,14 +91,20 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     kafka.patch.warnings.extend(without_effect.map(|names| format!("container {name}: {names}")));
     kafka_changes::manage(&mut kafka, cluster)?;
     kafka_changes::add_probe_and_hook(&mut kafka, &cluster.agent, grace);
+    let containers = agent_containers::init_and_sidecar(&kafka, cluster, own_mounts, &kafka_mounts, config)?;
+    add_items(&mut kafka.patch, "initContainers", containers);
+    Ok(record_version(kafka.patch))
+}
+
+/// A pod with certificates from the signer cannot start without the signer's CA. [`manage`] does not check this, because
+/// the webhook adds a missing CA to the pods of an injected StatefulSet.
+pub fn check_signer_ca(cluster: &Cluster, config: &InjectionConfig) -> Result<(), InjectionRefusal> {
     if agent_containers::needs_signer(cluster) && config.signer_ca.is_none() {
         let message = "the settings have certificates from the signer, whose CA is unknown; install the signer first; \
                        kraftlet inject needs --signer-ca";
         return Err(InjectionRefusal::new(Reason::SignerCaMissing, message));
     }
-    let containers = agent_containers::init_and_sidecar(&kafka, cluster, own_mounts, &kafka_mounts, config)?;
-    add_items(&mut kafka.patch, "initContainers", containers);
-    Ok(record_version(kafka.patch))
+    Ok(())
 }
 
 /// Adds only the sidecar, beside a Kafka that is configured by other means. `object` is the pod or its StatefulSet.

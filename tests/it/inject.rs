@@ -121,7 +121,6 @@ fn uninjected_manifests_can_be_injected_again() {
     let values = |text: &str| -> Vec<Value> {
         yaml_tree::documents(text).into_iter().filter_map(|one| Some(yaml_tree::parse(one).unwrap()?.value())).collect()
     };
-    let example = |file: &str| std::fs::read_to_string(format!("manifests/examples/{file}.yaml")).unwrap();
     let own_class_path = MANIFEST.replace("KAFKA_HEAP_OPTS", "CLASSPATH");
     let dedicated = example("dedicated/settings") + "---\n" + &example("dedicated/kafka");
     for manifest in [own_class_path, dedicated, example("attach/kafka")] {
@@ -169,6 +168,27 @@ fn settings_in_other_files_are_found() {
         ),
         "{output}"
     );
+}
+
+fn example(file: &str) -> String {
+    std::fs::read_to_string(format!("manifests/examples/{file}.yaml")).unwrap()
+}
+
+#[test]
+fn webhook_adds_the_signer_ca_that_inject_does_not_know() {
+    let config = InjectionConfig { signer_ca: None, ..injection_config() };
+    let given = ManifestInputs { namespace: Some("prod".to_owned()), config, ..ManifestInputs::default() };
+    let manifest = example("combined/settings") + "---\n" + &example("combined/kafka");
+    let (_, warnings) = manifests::inject_files(&[&manifest], &given).remove(0).unwrap();
+    assert!(warnings.len() == 1 && warnings[0].ends_with("without the webhook, want --signer-ca"), "{warnings:?}");
+    let refusals = manifests::plan_policies(&[&manifest], &given).remove(0).unwrap_err();
+    assert_eq!(refusals[0].reason(), Reason::SignerCaMissing);
+
+    let cluster = cluster("certificates: {node: {source: {signer: {}}}}\n");
+    let set = ControllingOwner { name: "events", service: Some("events"), namespace: Some("prod") };
+    let injected = patched(&pod(), &plan::manage(&pod(), set, &cluster, &given.config).unwrap());
+    let admitted = patched(&injected, &manage(&injected, &cluster).unwrap());
+    assert_eq!([injected, admitted].map(|pod| pod.to_string().matches(r#""PEM\n""#).count()), [0, 2]);
 }
 
 #[test]
