@@ -75,7 +75,8 @@ pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
     let settings = args.settings.as_deref().map(inputs::read_cluster).transpose()?.map(Arc::new);
     let signer_ca = args.signer_ca.as_deref().map(read_ca_file).transpose()?;
     let (image, namespace) = (args.image.clone(), args.namespace.clone());
-    let given = ManifestInputs { settings, namespace, config: InjectionConfig { image, signer_ca } };
+    let file_names = args.files.iter().map(|file| file.display().to_string()).collect();
+    let given = ManifestInputs { settings, namespace, config: InjectionConfig { image, signer_ca }, file_names };
     let texts = args.files.iter().map(|file| read(file)).collect::<Result<Vec<String>, CommandError>>()?;
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     if !args.as_policy {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::cluster::model::Cluster;
+use crate::cluster::parse;
 use crate::inject::admission::SettingsResult;
 use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
@@ -27,6 +28,8 @@ pub struct ManifestInputs {
     /// The namespace of objects without one.
     pub namespace: Option<String>,
     pub config: InjectionConfig,
+    /// The names of the files in their order, for messages.
+    pub file_names: Vec<String>,
 }
 
 /// The result for one file, and warnings that name their objects; or all refusals.
@@ -65,15 +68,19 @@ pub fn report(files: &[&str], inputs: &ManifestInputs) -> Vec<String> {
 }
 
 /// The settings in each ConfigMap of a file that has the key for them.
-pub fn settings_in(file: &str) -> Vec<SettingsResult> {
-    let documents = ManifestDocument::read_all(file);
-    let objects = documents.iter().flat_map(ManifestDocument::objects).map(|object| object.value);
-    objects.filter(|object| admission::settings_text(object).is_some()).map(admission::parse_settings).collect()
+pub fn settings_in(file_name: &str, file: &str) -> Vec<SettingsResult> {
+    let mut settings = Vec::new();
+    for document in ManifestDocument::read_all(file_name, file) {
+        let objects = document.objects().into_iter().filter(|object| admission::settings_text(object.value).is_some());
+        settings.extend(objects.map(|object| document.settings(object.value)));
+    }
+    settings
 }
 
 /// Collects the results that `plan` returns for each document of a file.
 fn plan_files<T>(files: &[&str], inputs: &ManifestInputs, plan: DocumentPlan<T>) -> Vec<ManifestFileResult<Vec<T>>> {
-    let files: Vec<_> = files.iter().copied().map(ManifestDocument::read_all).collect();
+    let names = inputs.file_names.iter().map(String::as_str).chain(std::iter::repeat("-"));
+    let files: Vec<_> = names.zip(files).map(|(name, file)| ManifestDocument::read_all(name, file)).collect();
     let context = ManifestContext::new(files.iter().flatten(), inputs);
     let plan_file = |documents: &Vec<ManifestDocument<'_>>| {
         let (mut planned, mut warnings, mut refused) = (Vec::new(), Vec::new(), Vec::new());
@@ -111,10 +118,10 @@ struct ManifestContext<'a> {
 impl<'a> ManifestContext<'a> {
     fn new(documents: impl Iterator<Item = &'a ManifestDocument<'a>>, inputs: &'a ManifestInputs) -> Self {
         let mut context = Self { inputs, settings: BTreeMap::new() };
-        for object in documents.flat_map(ManifestDocument::objects) {
-            if text(object.value, "kind") == Some("ConfigMap") {
+        for document in documents {
+            for object in document.objects().iter().filter(|object| text(object.value, "kind") == Some("ConfigMap")) {
                 let key = (context.namespace(object.value), object_name(object.value));
-                context.settings.insert(key, admission::parse_settings(object.value));
+                context.settings.insert(key, document.settings(object.value));
             }
         }
         context
@@ -134,6 +141,9 @@ impl<'a> ManifestContext<'a> {
 }
 
 struct ManifestDocument<'a> {
+    file_name: &'a str,
+    /// The number of lines before it in its file.
+    lines_before: usize,
     text: &'a str,
     value: Result<Option<Value>, yaml_tree::YamlError>,
 }
@@ -157,9 +167,38 @@ const SIGNER_CA_WARNING: &str =
     "the signer's CA is unknown, so the webhook must add it to each pod; without the webhook, want --signer-ca";
 
 impl<'a> ManifestDocument<'a> {
-    fn read_all(file: &'a str) -> Vec<Self> {
-        let read = |text| Self { text, value: yaml_tree::parse(text).map(|tree| tree.map(|node| node.value())) };
-        yaml_tree::documents(file).into_iter().map(read).collect()
+    fn read_all(file_name: &'a str, file: &'a str) -> Vec<Self> {
+        let (mut documents, mut lines_before) = (Vec::new(), 0);
+        for text in yaml_tree::documents(file) {
+            let mut value = yaml_tree::parse(text).map(|tree| tree.map(|node| node.value()));
+            if let Err(error) = &mut value {
+                error.position.line += lines_before;
+            }
+            documents.push(Self { file_name, lines_before, text, value });
+            lines_before += text.lines().count();
+        }
+        documents
+    }
+
+    /// The settings in a ConfigMap of this document. Findings in a literal block have their position in the file.
+    fn settings(&self, config_map: &Value) -> SettingsResult {
+        let block = admission::settings_text(config_map).and_then(|yaml| Some((yaml, self.find_block(yaml)?)));
+        let Some((yaml, (lines, indentation))) = block else { return admission::parse_settings(config_map) };
+        parse::parse(self.file_name, yaml.as_bytes()).map(Arc::new).map_err(|mut error| {
+            for finding in &mut error.findings {
+                finding.position.line += lines;
+                finding.position.column += indentation;
+            }
+            InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets())
+        })
+    }
+
+    /// The number of lines in the file before a literal block with this text, and its indentation.
+    fn find_block(&self, block: &str) -> Option<(usize, usize)> {
+        let (lines, first): (Vec<&str>, _) = (self.text.lines().collect(), block.lines().next()?);
+        let is_block = |found: &[&str]| found.iter().map(|line| line.trim()).eq(block.lines().map(str::trim));
+        let index = lines.windows(block.lines().count()).position(is_block)?;
+        Some((self.lines_before + index, lines.get(index)?.len().saturating_sub(first.len())))
     }
 
     fn objects(&self) -> Vec<ManifestObject<'_>> {

@@ -168,10 +168,10 @@ pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
     let bytes = if settings == Path::new("-") { cluster_io::read_standard_input() } else { cluster_io::read(settings) };
     let (file, bytes) = (settings.display().to_string(), bytes.map_err(CommandError::invalid_input)?);
     parse::parse(&file, &bytes).or_else(|problems| {
-        match manifests::settings_in(std::str::from_utf8(&bytes).unwrap_or_default()).as_slice() {
+        match manifests::settings_in(&file, std::str::from_utf8(&bytes).unwrap_or_default()).as_slice() {
             [] => Err(CommandError::new(Exit::Usage, problems.reason(), problems)),
             [Ok(cluster)] => Ok(Cluster::clone(cluster)),
-            [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), format!("{file}: {refusal}"))),
+            [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), refusal)),
             several => {
                 let message = format!("{file} has {} ConfigMaps with settings; want one", several.len());
                 Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message))

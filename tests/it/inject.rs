@@ -116,7 +116,7 @@ fn uninject_keeps_similar_parts_of_the_user() {
 
 #[test]
 fn uninjected_manifests_can_be_injected_again() {
-    let given = ManifestInputs { settings: None, namespace: Some("prod".to_owned()), config: injection_config() };
+    let given = ManifestInputs { namespace: Some("prod".to_owned()), config: injection_config(), ..Default::default() };
     let injected = |manifest: &str| manifests::inject_files(&[manifest], &given).remove(0).unwrap().0;
     let values = |text: &str| -> Vec<Value> {
         yaml_tree::documents(text).into_iter().filter_map(|one| Some(yaml_tree::parse(one).unwrap()?.value())).collect()
@@ -189,6 +189,20 @@ fn webhook_adds_the_signer_ca_that_inject_does_not_know() {
     let injected = patched(&pod(), &plan::manage(&pod(), set, &cluster, &given.config).unwrap());
     let admitted = patched(&injected, &manage(&injected, &cluster).unwrap());
     assert_eq!([injected, admitted].map(|pod| pod.to_string().matches(r#""PEM\n""#).count()), [0, 2]);
+}
+
+#[test]
+fn lines_are_counted_from_the_start_of_the_file() {
+    let given = ManifestInputs { file_names: vec!["all.yaml".to_owned()], ..ManifestInputs::default() };
+    let check = |second: &str, wrong: &str, want: fn(usize) -> String| {
+        let file = format!("{}---\n{second}", example("combined/kafka"));
+        let line = 1 + file.lines().position(|line| line.contains(wrong)).unwrap();
+        let refusals = manifests::inject_files(&[&file], &given).remove(0).unwrap_err();
+        assert!(refusals.iter().any(|one| one.to_string().contains(&want(line))), "line {line}: {refusals:?}");
+    };
+    let settings = example("combined/settings").replace("kafkaVersion", "kafkaVersio");
+    check(&settings, "kafkaVersio:", |line| format!("all.yaml:{line}:5: unknown key"));
+    check("kind: Pod\nkraftlet.dev/inject: !tag a\n", "!tag", |line| format!("line {line}: "));
 }
 
 #[test]

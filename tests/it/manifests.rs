@@ -139,7 +139,7 @@ fn explain_takes_the_settings_from_manifests() {
     }
     let config_map = new_cluster(&["-o", "configmap"]);
     let misspelt = explain(config_map.replace("pools:", "pols:"));
-    assert!(misspelt.contains("ConfigMap events, cluster.yaml:7:1"), "{misspelt}");
+    assert!(misspelt.contains("-:13:5: unknown key `pols`"), "{misspelt}");
     let both = explain(format!("{config_map}---\n{config_map}"));
     assert!(both.contains("has 2 ConfigMaps with settings; want one"), "{both}");
 }
