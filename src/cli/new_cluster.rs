@@ -32,9 +32,9 @@ pub struct NewClusterArgs {
     /// The number of brokers, or of combined nodes
     #[arg(long, default_value_t = 3)]
     replicas: u32,
-    /// The number of controllers with --mode dedicated
-    #[arg(long, default_value_t = 3)]
-    controllers: u32,
+    /// The number of controllers with --mode dedicated; the default is 3
+    #[arg(long)]
+    controllers: Option<u32>,
     /// Whether each node is broker and controller (combined), or controllers have their own nodes (dedicated)
     #[arg(long, value_enum, default_value_t = NewClusterMode::Combined)]
     mode: NewClusterMode,
@@ -44,8 +44,8 @@ pub struct NewClusterArgs {
     /// Run all nodes on this machine, with their disks, their certificates and a local CA in this folder
     #[arg(long, value_name = "FOLDER")]
     local: Option<PathBuf>,
-    /// The lifetime of certificates of the local CA, for example 2m; the default is 30 days
-    #[arg(long, requires = "local")]
+    /// The lifetime of the nodes' certificates, for example 2m; the default is 30d, and 1d for pod certificates
+    #[arg(long)]
     lifetime: Option<String>,
     /// How Kafka loads a new certificate while it runs
     #[arg(long, value_enum, default_value_t = NewClusterReload::Engine)]
@@ -127,6 +127,8 @@ const FIRST_LOCAL_CONTROLLER_ID: u32 = 100;
 
 /// Returns the text to print. The settings are validated by parsing them.
 pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
+    let source = args.source.or((args.output != NewClusterOutput::Settings).then_some(NewClusterSource::Signer));
+    args.check_flags_have_effect(source)?;
     let no_random = |error: ReportedError| CommandError::from_error(Exit::Retryable, error.reason(), &error);
     let cluster_id = kafka_io::random_cluster_id().map_err(no_random)?;
     let mut text = format!(
@@ -139,7 +141,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
         let first = args.first_controller();
         let controllers = match args.mode {
             NewClusterMode::Combined => 0..args.replicas,
-            NewClusterMode::Dedicated => first..first.saturating_add(args.controllers),
+            NewClusterMode::Dedicated => first..first.saturating_add(args.controllers()),
         };
         for node_id in controllers {
             let directory_id = kafka_io::random_directory_id().map_err(no_random)?;
@@ -159,8 +161,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
         let folder: PathBuf = folder.components().collect();
         text.push_str(&args.on_this_machine(&folder.display().to_string(), &loopback_range(&cluster_id)));
     }
-    let source = args.source.or((args.output != NewClusterOutput::Settings).then_some(NewClusterSource::Signer));
-    text.extend(source.map(|source| source.certificates(&args.name)));
+    text.extend(source.map(|source| source.certificates(&args.name, args.lifetime.as_deref())));
     let cluster = parse::parse("<new cluster>", text.as_bytes())
         .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
     let config_map = cluster_manifests::config_map(&cluster, &text);
@@ -179,18 +180,35 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
 }
 
 impl NewClusterSource {
-    fn certificates(self, name: &str) -> String {
-        let (source, lifetime) = match self {
+    fn certificates(self, name: &str, lifetime: Option<&str>) -> String {
+        let (source, default) = match self {
             Self::Signer => ("signer: {}".to_owned(), "    lifetime: 30d\n"),
             Self::PodCertificate => ("podCertificate: {}".to_owned(), "    lifetime: 1d # 1h to 90d\n"),
             Self::CertManager => (format!("certManager:\n        issuer: {{name: {name}}}"), "    lifetime: 30d\n"),
             Self::Secret => (format!("secret: {{name: {}}}", secret_name(name)), ""),
         };
+        let lifetime = lifetime.map_or_else(|| default.to_owned(), lifetime_line);
         format!("certificates:\n  node:\n    source:\n      {source}\n{lifetime}")
     }
 }
 
 impl NewClusterArgs {
+    fn check_flags_have_effect(&self, source: Option<NewClusterSource>) -> Result<(), CommandError> {
+        let is_issued = self.local.is_some() || source.is_some_and(|source| source != NewClusterSource::Secret);
+        let message = if self.controllers.is_some() && self.mode == NewClusterMode::Combined {
+            "--controllers has no effect if each node is a controller; want --mode dedicated"
+        } else if self.lifetime.is_some() && !is_issued {
+            "--lifetime has no effect on certificates that another tool issues; want another --source, or --local"
+        } else {
+            return Ok(());
+        };
+        Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message))
+    }
+
+    fn controllers(&self) -> u32 {
+        self.controllers.unwrap_or(3)
+    }
+
     fn first_controller(&self) -> u32 {
         if self.local.is_some() { FIRST_LOCAL_CONTROLLER_ID } else { FIRST_CONTROLLER_ID }
     }
@@ -208,7 +226,7 @@ impl NewClusterArgs {
         match self.mode {
             NewClusterMode::Combined => pool("", "broker, controller", self.replicas, 0, MAX_LOCAL_NODE_ID),
             NewClusterMode::Dedicated => {
-                pool("-controller", "controller", self.controllers, first, MAX_LOCAL_NODE_ID)
+                pool("-controller", "controller", self.controllers(), first, MAX_LOCAL_NODE_ID)
                     + &pool("-broker", "broker", self.replicas, 0, first - 1)
             }
         }
@@ -231,8 +249,7 @@ impl NewClusterArgs {
     }
 
     fn on_this_machine(&self, folder: &str, range: &str) -> String {
-        let lifetime = self.lifetime.as_ref().map(|lifetime| format!("    lifetime: {}\n", quoted(lifetime)));
-        let lifetime = lifetime.unwrap_or_default();
+        let lifetime = self.lifetime.as_deref().map(lifetime_line).unwrap_or_default();
         let path = |inside: &str| quoted(&format!("{folder}/{inside}"));
         format!(
             "# All nodes run on this machine, each with its own loopback address.\n\
@@ -245,6 +262,10 @@ impl NewClusterArgs {
             path("ca"),
         )
     }
+}
+
+fn lifetime_line(lifetime: &str) -> String {
+    format!("    lifetime: {}\n", quoted(lifetime))
 }
 
 fn secret_name(cluster: &str) -> String {

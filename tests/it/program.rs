@@ -495,6 +495,15 @@ fn output_of_new_cluster_matches_the_schema() {
 }
 
 #[test]
+fn flags_of_new_cluster_are_used_or_refused() {
+    let cluster = LocalCluster::new(&[]);
+    let run = |line: &str| cluster.run(&Vec::from_iter(format!("new-cluster {line}").split(' ')), &[]);
+    assert!(text(&run("-o all --lifetime 7d").stdout).contains("lifetime: \"7d\"\n"));
+    assert_exit(&run("--source secret --lifetime 7d"), 64, &["--lifetime has no effect"]);
+    assert_exit(&run("--controllers 5"), 64, &["want --mode dedicated"]);
+}
+
+#[test]
 fn local_nodes_have_different_loopback_addresses() {
     let cluster = LocalCluster::new(&["--mode", "dedicated", "--lifetime", "2m", "--reload", "admin-api"]);
     let settings = fs::read_to_string(cluster.path("cluster.yaml")).unwrap();
