@@ -26,6 +26,7 @@ pub struct InjectionConfig {
 }
 
 const API_VOLUME: &str = "kraftlet-api";
+const LOGIN_VOLUME: &str = "kraftlet-login";
 const SETTINGS_VOLUME: &str = "kraftlet-settings";
 const SIGNER_VOLUME: &str = "kraftlet-signer";
 const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
@@ -85,12 +86,12 @@ pub fn volumes(
 
 /// Whether [`volumes`] can add a volume with this name.
 pub fn is_own_volume(name: &str) -> bool {
-    [annotations::RUN_VOLUME, API_VOLUME, SETTINGS_VOLUME, SIGNER_VOLUME].contains(&name)
+    [annotations::RUN_VOLUME, API_VOLUME, LOGIN_VOLUME, SETTINGS_VOLUME, SIGNER_VOLUME].contains(&name)
         || name.starts_with(CERTIFICATE_VOLUME_PREFIX)
 }
 
 /// The volume of the run folder. It contains keys, so it is in memory. An attached agent keeps its state there.
-pub fn run_volume() -> Value {
+fn run_volume() -> Value {
     // Keystores, truststores, the engine's jar and its report: at most 1 MB, and twice that while they are written.
     json!({"name": annotations::RUN_VOLUME, "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}})
 }
@@ -150,6 +151,13 @@ pub fn attached_sidecar(
         variable("KRAFTLET_KAFKA_VERSION", version);
     }
     let mut volume_mounts = vec![run_mount(ATTACHED_RUN_FOLDER)];
+    if let Some((mechanism, secret)) = &request.login {
+        variable("KRAFTLET_SASL_MECHANISM", &mechanism.to_string());
+        variable("KRAFTLET_SASL_PASSWORD_FILE", &format!("{LOGIN_FOLDER}/password"));
+        let user = json!({"secretKeyRef": {"name": secret, "key": "username"}});
+        env.push(json!({"name": "KRAFTLET_SASL_USERNAME", "valueFrom": user}));
+        volume_mounts.push(json!({"name": LOGIN_VOLUME, "mountPath": LOGIN_FOLDER, "readOnly": true}));
+    }
     // A `subPathExpr` has variables of its own container. Without it, the sidecar could see files of other pods.
     let mounts = kafka.list("volumeMounts").iter().filter(|mount| mount.get("subPathExpr").is_none());
     volume_mounts.extend(mounts.map(mount::read_only));
@@ -157,6 +165,17 @@ pub fn attached_sidecar(
     make_sidecar(&mut sidecar, AgentSettings::default().port);
     Ok(sidecar)
 }
+
+/// The volumes that [`attached_sidecar`] mounts beside those of Kafka.
+pub fn attached_volumes(request: &AttachRequest) -> Vec<Value> {
+    // The pod may have no `fsGroup`, so the file keeps its default mode. No other container mounts it.
+    let login = request.login.iter().map(|(_, secret)| {
+        json!({"name": LOGIN_VOLUME, "secret": {"secretName": secret, "items": [{"key": "password", "path": "password"}]}})
+    });
+    std::iter::once(run_volume()).chain(login).collect()
+}
+
+const LOGIN_FOLDER: &str = "/etc/kraftlet/login";
 
 /// Where an attached agent keeps its state: the properties that Kafka was started with.
 const ATTACHED_RUN_FOLDER: &str = "/run/kraftlet";
@@ -308,7 +327,7 @@ mod tests {
         ]}});
         let kafka_container = KafkaContainer::find(&pod).unwrap();
         let server_properties = "/config/server.properties".to_owned();
-        let request = AttachRequest { server_properties, kafka_version: None, cluster: None };
+        let request = AttachRequest { server_properties, kafka_version: None, cluster: None, login: None };
         let sidecar = attached_sidecar(&kafka_container, &request, 30, &InjectionConfig::default()).unwrap();
         let config_mount = json!({"name": "config", "mountPath": "/config", "readOnly": true});
         assert_eq!(sidecar["volumeMounts"], json!([run_mount(ATTACHED_RUN_FOLDER), config_mount]));

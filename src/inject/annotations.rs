@@ -35,12 +35,30 @@ pub const SERVER_PROPERTIES: &str = "kraftlet.dev/server-properties";
 /// The release of an attached Kafka.
 pub const KAFKA_VERSION: &str = "kraftlet.dev/kafka-version";
 
+/// The Secret with `username` and `password`, with which an attached agent logs in at listeners with SASL.
+pub const LOGIN_SECRET: &str = "kraftlet.dev/login-secret";
+
+/// The SASL mechanism of that login; by default PLAIN.
+pub const LOGIN_MECHANISM: &str = "kraftlet.dev/login-mechanism";
+
 /// Set on a pod by the injection: the version of kraftlet.
 pub const INJECTED: &str = "kraftlet.dev/injected";
 
 /// The annotations that kraftlet reads or sets on a pod.
-pub const OF_PODS: [&str; 10] =
-    [INJECT, CLUSTER, MODE, CONTAINER, IMAGE_PROFILE, SECRETS, ACCEPT, SERVER_PROPERTIES, KAFKA_VERSION, INJECTED];
+pub const OF_PODS: [&str; 12] = [
+    INJECT,
+    CLUSTER,
+    MODE,
+    CONTAINER,
+    IMAGE_PROFILE,
+    SECRETS,
+    ACCEPT,
+    SERVER_PROPERTIES,
+    KAFKA_VERSION,
+    LOGIN_SECRET,
+    LOGIN_MECHANISM,
+    INJECTED,
+];
 
 /// In the `userAnnotations` of a pod certificate's volume: the name of the certificate in the settings.
 pub const CERTIFICATE: &str = "kraftlet.dev/certificate";

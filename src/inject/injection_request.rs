@@ -6,6 +6,7 @@ use crate::cluster::schema_check::nearest;
 use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation, list};
 use crate::inject::refusal::{InjectionRefusal, quoted};
+use crate::kafka::sasl::LoginMechanism;
 use crate::kafka::version::KafkaVersion;
 use crate::pod::name::is_dns_name;
 use crate::reason::Reason;
@@ -24,6 +25,8 @@ pub struct AttachRequest {
     pub server_properties: String,
     pub kafka_version: Option<String>,
     pub cluster: Option<String>,
+    /// The mechanism, and the name of the Secret.
+    pub login: Option<(LoginMechanism, String)>,
 }
 
 /// A DNS name that is not longer is a valid label value.
@@ -67,10 +70,16 @@ pub fn parse(pod: &Value) -> Result<InjectionRequest, InjectionRefusal> {
     check(is_release, annotations::KAFKA_VERSION, "a release such as 4.4.0")?;
     let is_label = cluster.is_none_or(|name| is_dns_name(name) && name.len() <= MAX_LABEL_BYTES);
     check(is_label, annotations::CLUSTER, "a name for the cluster that is a valid label value")?;
+    let (secret, mechanism) = (annotation(annotations::LOGIN_SECRET), annotation(annotations::LOGIN_MECHANISM));
+    let is_secret = secret.map_or(mechanism.is_none(), is_dns_name);
+    check(is_secret, annotations::LOGIN_SECRET, "the name of a Secret with the keys username and password")?;
+    let mechanism = mechanism.map_or(Some(LoginMechanism::Plain), |name| name.parse().ok());
+    check(mechanism.is_some(), annotations::LOGIN_MECHANISM, "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")?;
     Ok(InjectionRequest::Attach(AttachRequest {
         server_properties: server_properties.to_owned(),
         kafka_version: kafka_version.map(str::to_owned),
         cluster: cluster.map(str::to_owned),
+        login: mechanism.zip(secret.map(str::to_owned)),
     }))
 }
 
@@ -137,7 +146,13 @@ mod tests {
                 server_properties: "/opt/kafka/config/kafka.properties".to_owned(),
                 kafka_version: None,
                 cluster: None,
+                login: None,
             })),
+        );
+        check(
+            json!({"kraftlet.dev/inject": "true", "kraftlet.dev/mode": "attach", "kraftlet.dev/server-properties": "/a",
+                   "kraftlet.dev/login-secret": "auth", "kraftlet.dev/login-mechanism": "GSSAPI"}),
+            Err(r#"annotation kraftlet.dev/login-mechanism: "GSSAPI"; want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512"#),
         );
         check(
             json!({"kraftlet.dev/inject": "yes"}),

@@ -127,7 +127,7 @@ pub fn attach(object: &Value, pod: &Value, request: &AttachRequest, config: &Inj
         kafka.patch.warnings.push(format!("container {name}: {message}"));
     }
     kafka_changes::add_probe_and_hook(&mut kafka, &AgentSettings::default(), grace);
-    add_items(&mut kafka.patch, "volumes", vec![agent_containers::run_volume()]);
+    add_items(&mut kafka.patch, "volumes", agent_containers::attached_volumes(request));
     add_items(&mut kafka.patch, "initContainers", vec![sidecar]);
     Ok(record_version(kafka.patch))
 }

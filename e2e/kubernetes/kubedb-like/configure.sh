@@ -5,6 +5,7 @@ name() {
     echo "events-$1.events-pods.$NAMESPACE.svc.cluster.local"
 }
 id="${POD_NAME##*-}"
+login='org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="test" user_admin="test";'
 file=/opt/kafka/config/kafkaconfig/kafka.properties
 cat >"$file" <<PROPERTIES
 node.id=$id
@@ -14,7 +15,12 @@ listeners=INTERNAL://:9091,CLIENT://:9092,CONTROLLER://:9093
 advertised.listeners=INTERNAL://$(name "$id"):9091,CLIENT://$(name "$id"):9092
 inter.broker.listener.name=INTERNAL
 controller.listener.names=CONTROLLER
-listener.security.protocol.map=CONTROLLER:SSL,INTERNAL:SSL,CLIENT:SSL
+listener.security.protocol.map=CONTROLLER:SASL_SSL,INTERNAL:SASL_SSL,CLIENT:SSL
+sasl.enabled.mechanisms=PLAIN
+sasl.mechanism.controller.protocol=PLAIN
+sasl.mechanism.inter.broker.protocol=PLAIN
+listener.name.controller.plain.sasl.jaas.config=$login
+listener.name.internal.plain.sasl.jaas.config=$login
 log.dirs=/var/log/kafka/data
 offsets.topic.replication.factor=3
 ssl.client.auth=required

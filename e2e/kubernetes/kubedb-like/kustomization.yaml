@@ -10,3 +10,7 @@ configMapGenerator:
 - name: events-config
   files: [configure.sh]
   options: {disableNameSuffixHash: true}
+secretGenerator:
+- name: events-auth
+  literals: [username=admin, password=test]
+  options: {disableNameSuffixHash: true}

@@ -1,4 +1,4 @@
-# An existing StatefulSet. Only the four annotations on its pods are for kraftlet.
+# An existing StatefulSet. Only the annotations on its pods are for kraftlet.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -17,6 +17,7 @@ spec:
         kraftlet.dev/mode: attach
         kraftlet.dev/server-properties: /opt/kafka/config/kafkaconfig/kafka.properties
         kraftlet.dev/kafka-version: 4.4.0
+        kraftlet.dev/login-secret: events-auth # only for listeners with SASL
     spec:
       securityContext:
         runAsNonRoot: true

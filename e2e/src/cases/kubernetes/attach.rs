@@ -1,6 +1,6 @@
-//! Attach mode with a Kafka that is configured as KubeDB does it: the pods belong to a PetSet, and a Secret has JKS
-//! stores and PEM files. Only the sidecar is added to the pods. After a change of the Secret, the listeners must
-//! present the new leaf, and the agent must report that the raft client needs a restart.
+//! Attach mode with a Kafka that is configured as KubeDB does it: the pods belong to a PetSet, the nodes log in
+//! with SASL, and a Secret has JKS stores and PEM files. Only the sidecar is added to the pods. After a change of the
+//! Secret, the listeners must present the new leaf, and the agent must report that the raft client needs a restart.
 
 use anyhow::Result;
 
