@@ -31,7 +31,7 @@ impl DoctorView<'_> {
     }
 
     /// The error for the exit code, from the most severe finding; `None` if there are only warnings.
-    fn exit_error(&self) -> Option<CommandError> {
+    pub fn exit_error(&self) -> Option<CommandError> {
         let first = self.report.findings().into_iter().next()?;
         let (exit, reason) = match first.severity {
             DoctorSeverity::Outage | DoctorSeverity::Critical => (Exit::NotHealthy, Reason::HealthCheckFailed),
@@ -42,7 +42,7 @@ impl DoctorView<'_> {
     }
 
     /// A paragraph for each finding, and a summary at the end.
-    fn table(&self) -> String {
+    pub fn table(&self) -> String {
         let mut text = String::new();
         let findings = self.report.findings();
         for finding in &findings {
@@ -79,7 +79,7 @@ impl DoctorView<'_> {
         text
     }
 
-    fn json(&self) -> Json {
+    pub fn json(&self) -> Json {
         #[derive(Serialize)]
         struct FindingWithCommand {
             next: Option<BoundedText>,

@@ -30,6 +30,7 @@ struct ClusterPodSpec {
 #[serde(default)]
 struct Container {
     name: String,
+    image: String,
     ports: Vec<ContainerPort>,
     env: Vec<EnvironmentVariable>,
 }
@@ -147,12 +148,30 @@ impl ClusterPod {
         self.metadata.creation_timestamp.as_ref()?.parse().ok()
     }
 
+    /// Empty until the pod has one.
+    pub fn ip(&self) -> &str {
+        &self.status.pod_ip
+    }
+
+    /// The Kubernetes node; empty until the pod is scheduled.
+    pub fn machine(&self) -> &str {
+        &self.spec.node_name
+    }
+
+    pub fn agent_image(&self) -> Option<&str> {
+        self.agent().map(|agent| agent.image.as_str())
+    }
+
+    fn agent(&self) -> Option<&Container> {
+        let mut containers = self.spec.init_containers.iter().chain(&self.spec.containers);
+        containers.find(|one| one.name == annotations::SIDECAR_CONTAINER)
+    }
+
     /// The port on which the pod's agent serves its status, or why the agent is not running.
     pub fn read_port(&self) -> Result<u16, String> {
         // The container and its port have the same name.
         let name = annotations::SIDECAR_CONTAINER;
-        let mut containers = self.spec.init_containers.iter().chain(&self.spec.containers);
-        let Some(agent) = containers.find(|one| one.name == name) else {
+        let Some(agent) = self.agent() else {
             return Err(format!("the pod has no container {name}; kraftlet was not injected"));
         };
         if !self.statuses().any(|one| one.name == name && one.state.running.is_some()) {

@@ -99,7 +99,7 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
     certificates:\n  node:\n    source: {secret: {name: events-node-tls}}\n";
 
 /// A cluster of two ready pods without conditions. The first one leads the quorum.
-fn cluster() -> FakeCluster {
+pub(crate) fn cluster() -> FakeCluster {
     let proxied = FakeCluster::default();
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 2}}));
     for node_id in 0..2 {
@@ -116,7 +116,7 @@ fn cluster() -> FakeCluster {
             },
             "spec": {
                 "nodeName": "worker-0",
-                "initContainers": [{"name": "kraftlet-init", "env": []}, {"name": "kraftlet"}],
+                "initContainers": [{"name": "kraftlet-init", "env": []}, {"name": "kraftlet", "image": "k:1"}],
                 "containers": [{"name": "kafka"}],
             },
             "status": {
@@ -245,6 +245,32 @@ fn status_reports_missing_pods() {
     let want = "error: cannot check whether pods are missing: the API server rejected the request: etcd is away \
                 [ApiServerRequestRejected]\n";
     assert_eq!((code, failed.as_str()), (2, want));
+}
+
+#[test]
+fn status_has_the_selection_and_formats_of_kubectl() {
+    let proxied = cluster();
+    proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 3}}));
+    let (code, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "status pod/events-1 -o wide");
+    assert!(code == 0 && !printed.contains("events-0"), "{printed}");
+    let last: Vec<&str> = printed.lines().last().unwrap().split_whitespace().collect();
+    assert_eq!(last, ["prod", "events-1", "10.0.0.1", "worker-0", "k:1"]);
+    for line in ["status -o name", "status -A -o name"] {
+        assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, line), (0, "pod/events-0\npod/events-1\n".into(), "".into()));
+    }
+    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "status -A events-0").0, 64);
+}
+
+#[test]
+fn doctor_checks_all_namespaces() {
+    let proxied = cluster();
+    let mut pending = proxied.objects.get(&format!("{PODS}/events-0")).unwrap();
+    (pending["metadata"]["namespace"], pending["status"]) = (json!("dev"), json!({"phase": "Pending"}));
+    proxied.objects.put("/api/v1/namespaces/dev/pods/events-0", pending);
+    let (code, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor -A");
+    let (dev, prod) = printed.split_once("\ncluster events in namespace prod\n").unwrap();
+    assert!(code != 0 && dev.contains("kubectl describe pod events-0 --namespace dev"), "{printed}");
+    assert!(prod.contains(" of events-0, events-1 in "), "{printed}");
 }
 
 #[test]

@@ -4,15 +4,14 @@ use std::time::SystemTime;
 
 use serde_json::{Value as Json, json};
 
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
+use crate::cli::kubectl::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
 use crate::cli::status::StatusView;
 use crate::cli::table::{Cell, span};
 use crate::cli::{status, table};
 use crate::health::node_health::NodeHealth;
 use crate::health::page::health_label;
-use crate::inject::annotations;
 use crate::program;
-use crate::program::command_error::{CommandError, CommandOutput, Exit};
+use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::{OutputFormat, RED};
 use crate::reason::Reason;
 
@@ -24,24 +23,13 @@ struct ClusterSummary {
     reason: Option<Reason>,
 }
 
-/// Each cluster has a connection for each of its pods.
-const MAX_CONCURRENT_CLUSTERS: usize = 8;
-
-pub fn run(args: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, CommandError> {
-    with_api(args, CommandAccess::ReadOnly, async |api| {
-        let sessions = ClusterSession::open_all(args, &api).await?;
-        if sessions.is_empty() {
-            let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
-            let message = format!("no namespace has a pod with the label {}{name}", annotations::CLUSTER);
-            return Err(CommandError::new(Exit::Undetermined, Reason::ClusterNotFound, message));
-        }
-        let queries = sessions.into_iter().map(ClusterSummary::fetch);
-        let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, queries).await;
-        let header = ["NAMESPACE", "CLUSTER", "STATUS", "PODS", "HEALTHY", "QUORUM", "FIRST EXPIRY", "REASON"];
-        let table = || table::render(header, &clusters.iter().map(ClusterSummary::row).collect::<Vec<_>>());
-        let json = || json!({"clusters": clusters.iter().map(ClusterSummary::json).collect::<Json>()});
-        Ok(CommandOutput { text: output.render(table, json), exit_error: exit_error(&clusters) })
-    })
+pub async fn show(sessions: Vec<ClusterSession>, output: OutputFormat) -> CommandOutput {
+    let queries = sessions.into_iter().map(ClusterSummary::fetch);
+    let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, queries).await;
+    let header = ["NAMESPACE", "CLUSTER", "STATUS", "PODS", "HEALTHY", "QUORUM", "FIRST EXPIRY", "REASON"];
+    let table = || table::render(header, &clusters.iter().map(ClusterSummary::row).collect::<Vec<_>>());
+    let json = || json!({"clusters": clusters.iter().map(ClusterSummary::json).collect::<Json>()});
+    CommandOutput { text: output.render(table, json), exit_error: exit_error(&clusters) }
 }
 
 fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {

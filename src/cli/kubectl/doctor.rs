@@ -3,28 +3,91 @@
 //! It queries the API server and all agents. The files, disks and handshakes of a node can be checked only by
 //! `kraftlet doctor` in its pod.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
+use clap::Args;
+use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
+use crate::cli::kubectl::session::{
+    ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, RESPONSE_TIMEOUT, with_api,
+};
 use crate::doctor::agents::{MAX_CONCURRENT, query_agent};
+use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{agents, pods};
 use crate::doctor::output::DoctorView;
 use crate::health::snapshot::Snapshot;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::output_format::OutputFormat;
+use crate::program::output_format::{BOLD, OutputFormat};
 
-pub fn run(cluster: &ClusterArgs, output: OutputFormat) -> Result<CommandOutput, CommandError> {
-    let begun = Instant::now();
-    with_cluster(cluster, CommandAccess::ReadOnly, async |session| {
-        let report = check_cluster(&session).await;
-        let nodes = session.pods.iter().map(|pod| pod.name().to_owned()).collect();
-        let (location, duration) = (&session.location(), begun.elapsed());
-        Ok(DoctorView { report: &report, nodes, location, duration }.render(output))
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet doctor --namespace prod
+  kubectl kraftlet doctor --all-namespaces
+  kubectl kraftlet doctor --namespace prod --output json | jq '.findings[0]'
+
+Each finding has a cause, its evidence and a command that is safe to run. The most severe finding comes \
+first. To check the files and disks of one node, run the command in its pod:
+  kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet doctor
+
+Required permissions: list pods; get and create pods/portforward.
+Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
+2 something could not be checked; 64 wrong usage.")]
+pub struct KubectlDoctorArgs {
+    /// Check each cluster in all namespaces
+    #[arg(short = 'A', long)]
+    all_namespaces: bool,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
+    output: OutputFormat,
+}
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlDoctorArgs) -> Result<CommandOutput, CommandError> {
+    with_api(cluster, CommandAccess::ReadOnly, async |api| {
+        if !args.all_namespaces {
+            let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
+            return Ok(CheckedCluster::check(session).await.view().render(args.output));
+        }
+        let checks = ClusterSession::open_all(cluster, &api).await?.into_iter().map(CheckedCluster::check);
+        let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, checks).await;
+        let table = || Vec::from_iter(clusters.iter().map(CheckedCluster::section)).join("\n");
+        let json = || json!({"clusters": clusters.iter().map(CheckedCluster::json).collect::<Json>()});
+        // As for one cluster, a critical finding takes precedence over something that could not be checked.
+        let errors = clusters.iter().filter_map(|one| one.view().exit_error());
+        let exit_error = errors.min_by_key(|error| error.exit().code());
+        Ok(CommandOutput { text: args.output.render(table, json), exit_error })
     })
+}
+
+struct CheckedCluster {
+    session: ClusterSession,
+    location: DoctorLocation,
+    report: DoctorReport,
+    duration: Duration,
+}
+
+impl CheckedCluster {
+    async fn check(session: ClusterSession) -> Self {
+        let begun = Instant::now();
+        let report = check_cluster(&session).await;
+        Self { location: session.location(), session, report, duration: begun.elapsed() }
+    }
+
+    fn view(&self) -> DoctorView<'_> {
+        let nodes = self.session.pods.iter().map(|pod| pod.name().to_owned()).collect();
+        DoctorView { report: &self.report, nodes, location: &self.location, duration: self.duration }
+    }
+
+    fn section(&self) -> String {
+        let (namespace, cluster) = (self.session.api.namespace(), &self.session.cluster);
+        format!("{BOLD}cluster {cluster} in namespace {namespace}{BOLD:#}\n{}", self.view().table())
+    }
+
+    fn json(&self) -> Json {
+        json!({"namespace": self.session.api.namespace(), "name": self.session.cluster, "report": self.view().json()})
+    }
 }
 
 async fn check_cluster(session: &ClusterSession) -> DoctorReport {

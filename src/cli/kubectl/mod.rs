@@ -10,6 +10,7 @@ pub mod pod_selection;
 pub mod settings;
 pub mod progress;
 pub mod all_clusters;
+pub mod status;
 pub mod page;
 pub mod doctor;
 pub mod check;
@@ -31,6 +32,7 @@ use clap::{Parser, Subcommand};
 
 use crate::cli::kubectl::check::KubectlCheckArgs;
 use crate::cli::kubectl::client::KubectlClientArgs;
+use crate::cli::kubectl::doctor::KubectlDoctorArgs;
 use crate::cli::kubectl::drain::KubectlDrainArgs;
 use crate::cli::kubectl::explain::KubectlExplainArgs;
 use crate::cli::kubectl::log_level::KubectlLogLevelArgs;
@@ -38,12 +40,11 @@ use crate::cli::kubectl::rebalance::KubectlRebalanceArgs;
 use crate::cli::kubectl::renew::KubectlRenewArgs;
 use crate::cli::kubectl::restart::KubectlRestartArgs;
 use crate::cli::kubectl::scale::KubectlScaleArgs;
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
+use crate::cli::kubectl::session::ClusterArgs;
 use crate::cli::kubectl::signer::KubectlSignerCommand;
+use crate::cli::kubectl::status::KubectlStatusArgs;
 use crate::cli::kubectl::upgrade::KubectlUpgradeArgs;
-use crate::cli::status;
 use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::output_format::OutputFormat;
 
 /// Inspect, renew, restart and scale the pods of a Kafka cluster that run kraftlet
 #[derive(Debug, Parser)]
@@ -64,23 +65,7 @@ pub struct KubectlCommandLine {
 #[derive(Debug, Subcommand)]
 enum KubectlCommand {
     /// Show the certificate in use on every TLS channel, the quorum, the status of each node, and conditions
-    #[command(after_help = "Examples:
-  kubectl kraftlet status --namespace prod
-  kubectl kraftlet status --all-namespaces
-  kubectl kraftlet status --namespace prod --cluster events --output json | jq '.nodes[].verdict'
-
-Required permissions: list pods; get and create pods/portforward; to detect missing pods also get \
-statefulsets.
-Exit codes: 0 healthy, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
-node is unknown; 64 wrong usage.")]
-    Status {
-        /// Show one row for each cluster in all namespaces
-        #[arg(short = 'A', long)]
-        all_namespaces: bool,
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
-    },
+    Status(KubectlStatusArgs),
     /// Serve the status as a web page on this machine
     #[command(after_help = "Examples:
   kubectl kraftlet page --namespace prod
@@ -95,22 +80,7 @@ Required permissions: list pods; get and create pods/portforward.")]
         port: u16,
     },
     /// Check the pods and their agents, and print a cause and a next command for each finding
-    #[command(after_help = "Examples:
-  kubectl kraftlet doctor --namespace prod
-  kubectl kraftlet doctor --namespace prod --output json | jq '.findings[0]'
-
-Each finding has a cause, its evidence and a command that is safe to run. The most severe finding comes \
-first. To check the files and disks of one node, run the command in its pod:
-  kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet doctor
-
-Required permissions: list pods; get and create pods/portforward.
-Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
-2 something could not be checked; 64 wrong usage.")]
-    Doctor {
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
-    },
+    Doctor(KubectlDoctorArgs),
     /// Check Kubernetes before the installation of kraftlet, or webhook and signer after it
     Check(KubectlCheckArgs),
     /// Have the agents fetch, install, reload and verify their certificates now, one after the other
@@ -157,13 +127,9 @@ pub fn kubectl_arguments(mut arguments: Vec<OsString>) -> Option<Vec<OsString>> 
 pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
     let KubectlCommandLine { cluster, command } = line;
     match command {
-        KubectlCommand::Status { all_namespaces: true, output } => all_clusters::run(cluster, *output),
-        KubectlCommand::Status { output, .. } => with_cluster(cluster, CommandAccess::ReadOnly, async |session| {
-            let missing = session.missing_pods(&session.pods).await;
-            Ok(status::show(session.fetch_statuses(&session.pods).await, Some(missing), *output))
-        }),
+        KubectlCommand::Status(args) => status::run(cluster, args),
         KubectlCommand::Page { port } => page::run(cluster, *port).map(|()| CommandOutput::default()),
-        KubectlCommand::Doctor { output } => doctor::run(cluster, *output),
+        KubectlCommand::Doctor(args) => doctor::run(cluster, args),
         KubectlCommand::Check(args) => check::run(cluster, args),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::LogLevel(args) => log_level::run(cluster, args).map(|()| CommandOutput::default()),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::cli::kubectl::session::{ClusterSession, CommandAccess};
+use crate::cli::kubectl::session::ClusterSession;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::object_name::ObjectName;
 use crate::operations::pods::ClusterPod;
@@ -29,7 +29,7 @@ impl PodSelectionArgs {
     /// or the selector matches no pod of the cluster.
     pub async fn select<'a>(&self, session: &'a ClusterSession) -> Result<Vec<&'a ClusterPod>, CommandError> {
         let Some(selector) = &self.selector else { return session.pods_named(&self.names) };
-        let failure = |error| CommandAccess::Change.api_failure(&format!("cannot list pods with {selector:?}"), &error);
+        let failure = |error| session.access.api_failure(&format!("cannot list pods with {selector:?}"), &error);
         let path = ApiResource::PODS.in_namespace(session.api.namespace()).map_err(failure)?;
         let labelled: Vec<ClusterPod> = session.api.list(&path, selector).await.map_err(failure)?;
         let is_labelled = |pod: &&ClusterPod| labelled.iter().any(|one| one.name() == pod.name());

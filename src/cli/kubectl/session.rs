@@ -35,7 +35,7 @@ use crate::reporting::text::BoundedText;
 #[derive(Debug, Clone, Args)]
 pub struct ClusterArgs {
     #[command(flatten)]
-    kubeconfig: KubeconfigArgs,
+    pub kubeconfig: KubeconfigArgs,
     /// The Kafka cluster; needed if the namespace has several
     #[arg(long, global = true, value_name = "NAME")]
     pub cluster: Option<String>,
@@ -63,6 +63,7 @@ pub struct ClusterSession {
     pub pods: Vec<ClusterPod>,
     /// The kubectl flags for this context and namespace, each with a leading space.
     pub flags: String,
+    pub access: CommandAccess,
 }
 
 #[derive(Default, Deserialize)]
@@ -74,6 +75,9 @@ pub struct ConfigMap {
 
 /// Agents respond from memory. This time is for the API server and the kubelet in between, which may be far away.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Each cluster has a connection for each of its pods.
+pub const MAX_CONCURRENT_CLUSTERS: usize = 8;
 
 /// The first request may wait for minutes for a login, perhaps on another device (RFC 8628). Ctrl-C ends it.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -145,20 +149,27 @@ impl ClusterSession {
         let exit = if is_unknown { Exit::Undetermined } else { Exit::Usage };
         let (cluster, pods) = pods::choose_cluster(pods, args.cluster.as_deref(), &namespace)
             .map_err(|message| CommandError::new(exit, Reason::ClusterNotFound, message))?;
-        Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace) })
+        Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace), access })
     }
 
-    /// The clusters of all namespaces, sorted by namespace and name. `--cluster` selects those with one name.
+    /// The clusters of all namespaces, sorted by namespace and name. `--cluster` selects those with one name. It is an
+    /// error if there is none.
     pub async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
         let pods = for_first_request(api).list(&ApiResource::PODS.all(), annotations::CLUSTER).await;
         let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
         let mut clusters = pods::by_cluster(pods);
         clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
+        if clusters.is_empty() {
+            let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
+            let message = format!("no namespace has a pod with the label {}{name}", annotations::CLUSTER);
+            return Err(CommandError::new(Exit::Undetermined, Reason::ClusterNotFound, message));
+        }
         let open = |((namespace, cluster), pods): ((String, String), _)| Self {
             api: api.with_namespace(&namespace),
             cluster,
             pods,
             flags: args.kubeconfig.flags(&namespace),
+            access: CommandAccess::ReadOnly,
         };
         Ok(clusters.into_iter().map(open).collect())
     }
@@ -267,7 +278,7 @@ pub fn for_first_request(api: &ApiClient) -> ApiClient {
     if is_person { api.clone().with_response_timeout(LOGIN_TIMEOUT) } else { api.clone() }
 }
 
-async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {
+pub async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {
     api.list(&ApiResource::PODS.in_namespace(api.namespace())?, annotations::CLUSTER).await
 }
 

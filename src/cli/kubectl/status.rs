@@ -1,0 +1,90 @@
+//! `kubectl kraftlet status`: selects pods, and prints the status that their agents report.
+
+use clap::{Args, ValueEnum};
+
+use crate::cli::kubectl::all_clusters;
+use crate::cli::kubectl::pod_selection::PodSelectionArgs;
+use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
+use crate::cli::table::Cell;
+use crate::cli::{status, table};
+use crate::operations::pods::ClusterPod;
+use crate::program::command_error::{CommandError, CommandOutput};
+use crate::program::output_format::OutputFormat;
+use crate::reporting::text::BoundedText;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet status --namespace prod
+  kubectl kraftlet status --namespace prod statefulset/events-broker --output wide
+  kubectl kraftlet status --all-namespaces
+  kubectl kraftlet status --namespace prod --cluster events --output json | jq '.nodes[].verdict'
+
+Required permissions: list pods; get and create pods/portforward; to detect missing pods also get \
+statefulsets.
+Exit codes: 0 healthy, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
+node is unknown; 64 wrong usage.")]
+pub struct KubectlStatusArgs {
+    #[command(flatten)]
+    selection: PodSelectionArgs,
+    /// Show one row for each cluster in all namespaces
+    #[arg(short = 'A', long, conflicts_with_all = ["names", "selector"])]
+    all_namespaces: bool,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = StatusFormat::Table)]
+    output: StatusFormat,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum StatusFormat {
+    /// Tables for people
+    Table,
+    /// The same, and the address, the machine and the agent's image of each pod
+    Wide,
+    /// JSON for programs
+    Json,
+    /// The same fields as YAML
+    Yaml,
+    /// Only pod/NAME of each pod; no agent is queried
+    Name,
+}
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<CommandOutput, CommandError> {
+    with_api(cluster, CommandAccess::ReadOnly, async |api| {
+        if args.all_namespaces {
+            let sessions = ClusterSession::open_all(cluster, &api).await?;
+            let pods: Vec<ClusterPod> = sessions.iter().flat_map(|session| session.pods.clone()).collect();
+            return Ok(args.output.render(&pods, async |format| all_clusters::show(sessions, format).await).await);
+        }
+        let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
+        let pods: Vec<ClusterPod> = args.selection.select(&session).await?.into_iter().cloned().collect();
+        let show = async |format| {
+            // The exit code is for the selected pods, so missing ones do not count then.
+            let missing = if args.selection.is_empty() { Some(session.missing_pods(&pods).await) } else { None };
+            status::show(session.fetch_statuses(&pods).await, missing, format)
+        };
+        Ok(args.output.render(&pods, show).await)
+    })
+}
+
+impl StatusFormat {
+    /// `show` queries the agents of the pods.
+    async fn render(self, pods: &[ClusterPod], show: impl AsyncFnOnce(OutputFormat) -> CommandOutput) -> CommandOutput {
+        let format = match self {
+            Self::Name => return pods.iter().map(|pod| format!("pod/{}\n", pod.name())).collect::<String>().into(),
+            Self::Table | Self::Wide => OutputFormat::Table,
+            Self::Json => OutputFormat::Json,
+            Self::Yaml => OutputFormat::Yaml,
+        };
+        let mut output = show(format).await;
+        if self == Self::Wide {
+            let header = ["NAMESPACE", "POD", "IP", "MACHINE", "AGENT IMAGE"];
+            table::section(&mut output.text, &table::render(header, &Vec::from_iter(pods.iter().map(wide_row))));
+        }
+        output
+    }
+}
+
+fn wide_row(pod: &ClusterPod) -> [Cell; 5] {
+    let texts = [&pod.metadata.namespace, pod.name(), pod.ip(), pod.machine(), pod.agent_image().unwrap_or_default()];
+    texts.map(|text| Cell::optional((!text.is_empty()).then(|| BoundedText::new(text))))
+}
