@@ -23,7 +23,7 @@ macro_rules! reasons {
 reasons! {
     ActiveControllerNotResponding, AddressInvalid, AdjacentPemMismatch, AdjacentPemNotVerified, AgentAddressDuplicate,
     AgentNodeIdMismatch, AgentNotAuthenticated, AgentNotResponding, AgentNotRunning, AgentRequestRejected,
-    AgentResponseInvalid, AgentStarted, AgentStopping, AgentUnreachable, AgentVersionMismatch, AnnotationInvalid,
+    AgentResponseInvalid, AgentStarted, AgentStopping, AgentUnreachable, AgentVersionMismatch, AgentsOutdated, AnnotationInvalid,
     ApiServerNotResponding, ApiServerRequestRejected, ApiServerResponseInvalid, ApiServerUnreachable,
     BootstrapRecordsMissing, BrokerDrainBlocked, BrokerDrained, BrokerDraining, BrokerFenced, BrokerFrozen,
     BrokerMetadataStale, BrokerNotObserved, BrokerRebalanced, BrokerRebalancing, BrokerUnregistered,

@@ -55,6 +55,10 @@ fn check(line: &str, change: impl FnOnce(&FakeApiObjects), want_code: i32, want:
     let report: Value = serde_json::from_str(&output).unwrap_or_default();
     let describe = |one: &Value| format!("{} {}", one["severity"], one["reason"]).replace('"', "");
     let findings: Vec<String> = report["findings"].as_array().into_iter().flatten().map(describe).collect();
+    let is_without_leader = |one: &&Value| one["reason"] == "SignerLeaderMissing";
+    for finding in report["findings"].as_array().into_iter().flatten().filter(is_without_leader) {
+        assert_eq!(finding["next"], "kubectl logs deployment/kraftlet-signer --all-pods --namespace kraftlet-system");
+    }
     assert_eq!((code, findings.join(", ").as_str()), (want_code, want), "{output}{errors}");
 }
 
@@ -76,6 +80,14 @@ fn faults_of_the_webhook_are_found() {
             json!([{"name": "KRAFTLET_IMAGE", "value": "k:2"}]);
     };
     check("check", |all| all.edit(WEBHOOK, other_image), 0, "warning ImagesMismatch");
+    let old_agent = |all: &FakeApiObjects| {
+        all.edit(WEBHOOK, other_image);
+        let labels = json!({"kraftlet.dev/cluster": "events"});
+        let metadata = json!({"name": "events-0", "namespace": "dev", "labels": labels});
+        let spec = json!({"initContainers": [{"name": "kraftlet", "image": "k:1"}]});
+        all.put("/api/v1/namespaces/dev/pods/events-0", json!({"metadata": metadata, "spec": spec}));
+    };
+    check("check", old_agent, 0, "warning AgentsOutdated, warning ImagesMismatch");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, for_first_request, with_api};
+use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
 use crate::doctor::checks::finding::DoctorFinding;
 use crate::doctor::checks::installation;
 use crate::doctor::checks::next_command::DoctorLocation;
@@ -19,6 +19,7 @@ use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
+use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -28,7 +29,7 @@ use crate::program::output_format::OutputFormat;
 The command changes nothing. To test the webhook, it sends a ConfigMap as a dry run to the namespace. \
 docs/reference/messages.md has a remedy for each reason. To check a Kafka cluster, use doctor.
 Required permissions: get deployments, leases and configmaps in kraftlet-system; get both kinds of \
-webhook configurations; create configmaps in the namespace.
+webhook configurations; create configmaps in the namespace; to find old agents, list pods in all namespaces.
 Exit codes: 0 no findings, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong usage.")]
 pub struct KubectlCheckArgs {
@@ -63,16 +64,19 @@ const CREATED_RESOURCES: [(&str, &str); 6] = [
 pub fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<CommandOutput, CommandError> {
     let begun = Instant::now();
     with_api(cluster, CommandAccess::ReadOnly, async |api| {
-        let report = check(&api, args.pre).await;
+        let report = check(cluster, &api, args.pre).await;
         let report = report.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot check", &error))?;
         let nodes = vec![if args.pre { "Kubernetes" } else { NAMESPACE }.to_owned()];
-        // No finding has a next command.
-        let location = &DoctorLocation::Cluster { flags: String::new(), cluster: String::new() };
-        Ok(DoctorView { report: &report, nodes, location, duration: begun.elapsed() }.render(args.output))
+        let location = &DoctorLocation::Cluster { flags: cluster.kubeconfig.flags(NAMESPACE), cluster: String::new() };
+        let mut output = DoctorView { report: &report, nodes, location, duration: begun.elapsed() }.render(args.output);
+        if args.output == OutputFormat::Table && !report.all.is_empty() {
+            output.text.push_str("docs/reference/messages.md#installation has a remedy for each reason.\n");
+        }
+        Ok(output)
     })
 }
 
-async fn check(api: &ApiClient, is_before_installation: bool) -> ApiResult<DoctorReport> {
+async fn check(cluster: &ClusterArgs, api: &ApiClient, is_before_installation: bool) -> ApiResult<DoctorReport> {
     let mut report = DoctorReport::default();
     let version = for_first_request(api).get(&ResourcePath::version()).await?;
     report.add_check(installation::kubernetes_version(&version));
@@ -83,22 +87,34 @@ async fn check(api: &ApiClient, is_before_installation: bool) -> ApiResult<Docto
         }
         report.add_check(configuration.ok().flatten().map(|_| installation::exists()));
     } else if let Some(configuration) = configuration? {
-        check_components(api, &configuration, &mut report).await?;
+        check_components(cluster, api, &configuration, &mut report).await?;
     } else {
         report.add_check([installation::missing(CONFIGURATION)]);
     }
     Ok(report)
 }
 
-async fn check_components(api: &ApiClient, mutating: &Value, report: &mut DoctorReport) -> ApiResult<()> {
+async fn check_components(
+    cluster: &ClusterArgs,
+    api: &ApiClient,
+    mutating: &Value,
+    report: &mut DoctorReport,
+) -> ApiResult<()> {
     let now = api_server_time(api).await?;
     let find = async |resource: ApiResource, name| api.find::<Value>(&resource.named(NAMESPACE, name)?).await;
-    let webhook = find(ApiResource::DEPLOYMENTS, "kraftlet-webhook").await?;
-    let signer = find(ApiResource::DEPLOYMENTS, "kraftlet-signer").await?;
+    let webhook = find(ApiResource::DEPLOYMENTS, installation::WEBHOOK).await?;
+    let signer = find(ApiResource::DEPLOYMENTS, installation::SIGNER).await?;
     let has_signer = signer.is_some();
     let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
     report.add_checks(deployments.len(), deployments.iter().filter_map(installation::replicas));
     report.add_check(installation::images(&deployments));
+    if let Some(image) = deployments.iter().find_map(installation::injected_image) {
+        match ClusterSession::open_all(cluster, api).await {
+            Ok(all) => report.add_check(installation::agents(image, all.iter().flat_map(|session| &session.pods))),
+            Err(error) if error.reason() == Reason::ClusterNotFound => {}
+            Err(error) => report.add_unchecked(format_args!("the images of the agents: {}", error.message())),
+        }
+    }
     let validating = api.find(&ApiResource::VALIDATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
     for configuration in [mutating, &validating.unwrap_or_default()] {
         report.add_check(installation::ca_bundles(configuration, now));

@@ -75,6 +75,8 @@ pub enum NextCommand {
     Unblock,
     /// Gives the node's broker its share of the replicas.
     Rebalance,
+    /// Shows the log of this Deployment of the installation.
+    Log(&'static str),
     /// Shows this machine's time.
     Date,
 }

@@ -9,12 +9,17 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity};
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::error_chain::error_chain;
 use crate::inject::kafka_container::{list, object_name, text};
 use crate::kubernetes::error::{ApiError, ApiResult};
+use crate::operations::pods::ClusterPod;
 use crate::pki::chain;
 use crate::reason::Reason;
+
+/// The Deployments in manifests/chart.
+pub const WEBHOOK: &str = "kraftlet-webhook";
+pub const SIGNER: &str = "kraftlet-signer";
 
 /// The signer's ValidatingAdmissionPolicy needs 1.30.
 const MIN_KUBERNETES_MINOR: u32 = 30;
@@ -68,7 +73,8 @@ pub fn webhook(namespace: &str, response: ApiResult<Value>) -> Option<DoctorFind
         Err(ApiError::Rejected { message, .. })
             if message.contains(r#"failed calling webhook "settings.kraftlet.dev""#) =>
         {
-            webhook.critical(Reason::WebhookUnreachable, "the API server cannot call it").with_evidence(message)
+            let finding = webhook.critical(Reason::WebhookUnreachable, "the API server cannot call it");
+            finding.with_evidence(message).with_next(NextCommand::Events)
         }
         Err(error) => webhook.unknown(error.reason(), error_chain(&error)),
     })
@@ -82,7 +88,7 @@ pub fn replicas(deployment: &Value) -> Option<DoctorFinding> {
     let failed = conditions.filter(|one| text(one, "status") == Some("False") || text(one, "type") == Some(FAILURE));
     let cause = format!("{available} of {wanted} replicas are available");
     let finding = object(format_args!("Deployment {}", object_name(deployment)));
-    let finding = finding.finding(severity, Reason::ReplicasUnavailable, cause);
+    let finding = finding.finding(severity, Reason::ReplicasUnavailable, cause).with_next(NextCommand::Events);
     (available < wanted).then(|| finding.with_evidence_lines(failed.filter_map(|one| text(one, "message"))))
 }
 
@@ -94,13 +100,30 @@ pub fn images(deployments: &[Value]) -> Option<DoctorFinding> {
     let mut images = Vec::new();
     for container in deployments.iter().filter_map(|one| one.pointer("/spec/template/spec/containers/0")) {
         images.extend(text(container, "name").zip(text(container, "image")));
-        let variable = list(Some(container), "env").iter().find(|one| text(one, "name") == Some("KRAFTLET_IMAGE"));
-        images.extend(variable.and_then(|one| text(one, "value")).map(|image| ("injected containers", image)));
     }
+    images.extend(deployments.iter().find_map(injected_image).map(|image| ("injected containers", image)));
     let different: BTreeSet<&str> = images.iter().map(|(_, image)| *image).collect();
     let finding = object("images").warning(Reason::ImagesMismatch, "kraftlet's components have different images");
     let evidence = images.iter().map(|(component, image)| format!("{component}: {image}"));
     (different.len() > 1).then(|| finding.with_evidence_lines(evidence))
+}
+
+/// The image that this Deployment injects, if it is the webhook's.
+pub fn injected_image(deployment: &Value) -> Option<&str> {
+    let variables = list(deployment.pointer("/spec/template/spec/containers/0"), "env");
+    text(variables.iter().find(|one| text(one, "name") == Some("KRAFTLET_IMAGE"))?, "value")
+}
+
+/// The agents should have the `image` that the webhook injects. They get it when their pods are created again.
+pub fn agents<'a>(image: &str, pods: impl Iterator<Item = &'a ClusterPod>) -> Option<DoctorFinding> {
+    let describe = |pod: &ClusterPod| {
+        let found = pod.agent_image().filter(|found| *found != image)?;
+        Some(format!("{} in namespace {}: {found}", pod.name(), pod.metadata.namespace))
+    };
+    let outdated: Vec<String> = pods.filter_map(describe).collect();
+    let cause = format!("the webhook injects {image}, but pods have other images; want kubectl kraftlet restart");
+    let finding = object("agents").warning(Reason::AgentsOutdated, cause);
+    (!outdated.is_empty()).then(|| finding.with_evidence_lines(outdated))
 }
 
 /// A finding for each webhook of a configuration that the API server cannot verify.
@@ -111,7 +134,8 @@ pub fn ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> 
     };
     let finding = |webhook: &Value| {
         let webhook = object(format_args!("webhook {}", text(webhook, "name").unwrap_or_default()));
-        webhook.critical(Reason::CaBundleInvalid, "the caBundle has no CA that is valid now")
+        let finding = webhook.critical(Reason::CaBundleInvalid, "the caBundle has no CA that is valid now");
+        finding.with_next(NextCommand::Log(WEBHOOK))
     };
     list(Some(configuration), "webhooks").iter().filter(has_no_ca).map(finding).collect()
 }
@@ -120,22 +144,23 @@ pub fn ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> 
 pub fn signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let pem = config_map.pointer("/data/ca.crt").and_then(Value::as_str).unwrap_or_default();
     let cause = "it has published no CA that is valid now, so pods cannot verify it";
-    (!has_valid_ca(pem.as_bytes(), now)).then(|| object("signer").critical(Reason::SignerCaMissing, cause))
+    let finding = object("signer").critical(Reason::SignerCaMissing, cause).with_next(NextCommand::Log(SIGNER));
+    (!has_valid_ca(pem.as_bytes(), now)).then_some(finding)
 }
 
 /// `lease` is null if it does not exist. Its time is from the clock of the leader, which also dates the certificates.
 pub fn signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let (signer, field) = (object("signer"), |name| lease.get("spec").and_then(|spec| text(spec, name)));
+    let no_leader =
+        |cause: &str| signer.critical(Reason::SignerLeaderMissing, cause).with_next(NextCommand::Log(SIGNER));
     let renewed_at = field("renewTime").and_then(|time| time.parse::<Timestamp>().ok());
     let Some((leader, renewed_at)) = field("holderIdentity").filter(|name| !name.is_empty()).zip(renewed_at) else {
-        return Some(
-            signer.critical(Reason::SignerLeaderMissing, "no replica is the leader, so none issues certificates"),
-        );
+        return Some(no_leader("no replica is the leader, so none issues certificates"));
     };
     match now.duration_since(renewed_at.into()) {
         Ok(age) if age > MAX_LEASE_AGE => {
             let cause = format!("{leader} renewed its Lease {} s ago, or its clock is behind", age.as_secs());
-            Some(signer.critical(Reason::SignerLeaderMissing, cause))
+            Some(no_leader(&cause))
         }
         Err(ahead) if ahead.duration() > MAX_LEASE_AGE => {
             let cause = format!("the clock of {leader} is {} s ahead of the API server's", ahead.duration().as_secs());

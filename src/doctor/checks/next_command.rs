@@ -23,7 +23,7 @@ pub struct ShellQuoted<'a>(pub &'a str);
 impl DoctorLocation {
     /// The command to run here. `pod` is the affected pod.
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
-        use NextCommand::{Date, Describe, Events, Explain, Rebalance, Renew, Restart, Status, Unblock, Upgrade};
+        use NextCommand::{Date, Describe, Events, Explain, Log, Rebalance, Renew, Restart, Status, Unblock, Upgrade};
         let quoted = ShellQuoted(pod);
         match self {
             Self::Pod { pod: own, namespace } => {
@@ -38,7 +38,7 @@ impl DoctorLocation {
                     Upgrade => format!("kubectl kraftlet upgrade{flag}"),
                     Unblock => format!("kubectl kraftlet upgrade{flag} --unblock"),
                     Rebalance => format!("kubectl kraftlet rebalance{flag} {quoted}"),
-                    Status | Restart | Events => "kraftlet status --all".to_owned(),
+                    Status | Restart | Events | Log(_) => "kraftlet status --all".to_owned(),
                 }
             }
             Self::Machine { settings } => match next {
@@ -47,7 +47,7 @@ impl DoctorLocation {
                     format!("kraftlet explain --pod-name {quoted} --settings {}", ShellQuoted(settings))
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
-                Status | Restart | Events | Upgrade | Unblock | Rebalance => {
+                Status | Restart | Events | Log(_) | Upgrade | Unblock | Rebalance => {
                     format!("kraftlet status --all --settings {}", ShellQuoted(settings))
                 }
             },
@@ -59,6 +59,7 @@ impl DoctorLocation {
                 Unblock => format!("kubectl kraftlet upgrade{flags} --cluster {cluster} --unblock"),
                 Rebalance => format!("kubectl kraftlet rebalance{flags} --cluster {cluster} {quoted}"),
                 Events => format!("kubectl events{flags}"),
+                Log(deployment) => format!("kubectl logs deployment/{deployment} --all-pods{flags}"),
                 Describe => format!("kubectl describe pod {quoted}{flags}"),
                 Explain => format!("kubectl kraftlet explain{flags} --cluster {cluster} {quoted}"),
                 Renew => format!("kubectl kraftlet renew{flags} --cluster {cluster} {quoted} --wait"),
