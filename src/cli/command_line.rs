@@ -92,6 +92,9 @@ pub fn main() -> ExitCode {
     if let Some(code) = kubectl_process::run_launcher(std::env::args_os()) {
         return code;
     }
+    if let Some(candidates) = kubectl::complete(std::env::args_os()) {
+        return print(&candidates).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     let parsed = match kubectl::kubectl_arguments(std::env::args_os().collect()) {
         Some(arguments) => KubectlCommandLine::try_parse_from(arguments).map(CliCommand::Kubectl),
         None => CommandLine::try_parse().map(|line| line.command),

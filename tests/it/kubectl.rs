@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command as StdCommand, Stdio};
 use std::time::{Duration, SystemTime};
@@ -99,7 +100,7 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
     certificates:\n  node:\n    source: {secret: {name: events-node-tls}}\n";
 
 /// A cluster of two ready pods without conditions. The first one leads the quorum.
-pub(crate) fn cluster() -> FakeCluster {
+fn cluster() -> FakeCluster {
     let proxied = FakeCluster::default();
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 2}}));
     for node_id in 0..2 {
@@ -259,6 +260,30 @@ fn status_has_the_selection_and_formats_of_kubectl() {
         assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, line), (0, "pod/events-0\npod/events-1\n".into(), "".into()));
     }
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "status -A events-0").0, 64);
+}
+
+#[test]
+fn commands_flags_pods_and_clusters_are_completed() {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("api");
+    let _served = fake_kubectl_proxy::serve(&cluster(), &socket);
+    for (line, want) in [
+        ("re", "renew restart rebalance :4"),
+        ("-n renew signer p", "policy :4"),
+        ("restart --only", "--only-pending :4"),
+        ("status -o w", "wide :4"),
+        ("status --output=y", "yaml :4"),
+        ("status --kubeconfig ", ":0"),
+        ("status -n prod --cluster ", "events :4"),
+        ("-n prod renew --wait ", "events-0 events-1 :4"),
+        ("explain -n prod pod/", "pod/events-0 pod/events-1 :4"),
+        ("explain -n prod --cluster logs ", ":4"),
+    ] {
+        let mut command = StdCommand::new(env!("CARGO_BIN_EXE_kraftlet"));
+        command.env("PATH", format!("{KUBECTL}:/usr/bin:/bin")).env("KUBECTL_DOES", PROXY_SCRIPT).env("API", &socket);
+        let output = command.arg0("kubectl_complete-kraftlet").args(line.split(' ')).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout).replace('\n', " ").trim_end(), want, "{line}");
+    }
 }
 
 #[test]

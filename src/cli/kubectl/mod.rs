@@ -24,11 +24,12 @@ pub mod rebalance;
 pub mod restart;
 pub mod scale;
 pub mod drain;
+pub mod completion;
 
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::cli::kubectl::check::KubectlCheckArgs;
 use crate::cli::kubectl::client::KubectlClientArgs;
@@ -53,7 +54,8 @@ use crate::program::command_error::{CommandError, CommandOutput};
     bin_name = "kubectl kraftlet",
     version,
     max_term_width = 110,
-    after_help = "Without kubectl-kraftlet on the PATH, use \"kraftlet --kubernetes <COMMAND>\"."
+    after_help = "Without kubectl-kraftlet on the PATH, use \"kraftlet --kubernetes <COMMAND>\". For shell \
+                  completion, also link the binary as kubectl_complete-kraftlet."
 )]
 pub struct KubectlCommandLine {
     #[command(flatten)]
@@ -109,7 +111,10 @@ Required permissions: list pods; get and create pods/portforward.")]
 /// The name by which kubectl runs this plugin.
 const PLUGIN_NAME: &str = "kubectl-kraftlet";
 
-/// Has the same effect as that name.
+/// The name by which kubectl runs its completion.
+const COMPLETION_NAME: &str = "kubectl_complete-kraftlet";
+
+/// Has the same effect as the name of the plugin.
 const PLUGIN_FLAG: &str = "--kubernetes";
 
 /// Returns the arguments of `kubectl kraftlet`, or `None` for a command line of `kraftlet`. The two have separate
@@ -122,6 +127,14 @@ pub fn kubectl_arguments(mut arguments: Vec<OsString>) -> Option<Vec<OsString>> 
         arguments.remove(flag);
     }
     (is_plugin || flag.is_some()).then_some(arguments)
+}
+
+/// The candidates for the last argument, if kubectl has started this program to complete a command line.
+pub fn complete(mut arguments: impl Iterator<Item = OsString>) -> Option<String> {
+    (Path::new(&arguments.next()?).file_name()? == COMPLETION_NAME).then(|| {
+        let words: Vec<String> = arguments.map(|word| word.to_string_lossy().into_owned()).collect();
+        completion::complete(&KubectlCommandLine::command(), &words)
+    })
 }
 
 pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
@@ -164,6 +177,6 @@ mod tests {
 
     #[test]
     fn command_line_is_consistent() {
-        <KubectlCommandLine as clap::CommandFactory>::command().debug_assert();
+        KubectlCommandLine::command().debug_assert();
     }
 }
