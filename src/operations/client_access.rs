@@ -1,11 +1,15 @@
 //! How a client with a certificate reaches a cluster: the listener, its addresses, and what the client still needs.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Value, json};
 
 use crate::cluster::derived_properties::{host_port, super_users};
 use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::{Authorizer, ClientAuth};
+use crate::cluster::source::{ConfiguredSource, Issuer};
 use crate::cluster::template::TemplateError;
 use crate::operations::pods::ClusterPod;
 use crate::pki::reported_error::ReportedError;
@@ -40,6 +44,61 @@ pub fn bootstrap_servers(
         cluster.node(&facts).ok().filter(|node| node.pool.roles.is_broker())
     });
     brokers.map(|node| cluster.address(&node, listener).map(|(host, port)| host_port(&host, port))).collect()
+}
+
+/// The first lines of the configuration of each client.
+fn connection_lines(listener: &Listener, servers: &[String]) -> String {
+    format!("bootstrap.servers={}\nsecurity.protocol={}\n", servers.join(","), listener.security_protocol)
+}
+
+/// The configuration of librdkafka, for a client that runs in the folder with the files of its Secret. Before 2.0,
+/// librdkafka does not verify the names of brokers by default.
+pub fn librdkafka_config(listener: &Listener, servers: &[String]) -> String {
+    connection_lines(listener, servers)
+        + "ssl.ca.location=ca.crt\nssl.certificate.location=tls.crt\nssl.key.location=tls.key\n\
+           ssl.endpoint.identification.algorithm=https\n"
+}
+
+/// The issuer of the listener's certificate, if that is from cert-manager.
+pub fn cert_manager_issuer<'a>(cluster: &'a Cluster, listener: &Listener) -> Option<&'a Issuer> {
+    let source = &cluster.certificates.get(listener.certificate.as_ref()?)?.source;
+    if let ConfiguredSource::CertManager(issuer) = source { Some(issuer) } else { None }
+}
+
+/// A client whose certificate cert-manager issues and renews.
+pub struct CertManagerClient<'a> {
+    pub name: &'a str,
+    pub namespace: &'a str,
+    /// The name of its Certificate, Secret and ConfigMap.
+    pub object_name: &'a str,
+    pub lifetime: Duration,
+    pub issuer: &'a Issuer,
+}
+
+impl CertManagerClient<'_> {
+    /// The Certificate, and a ConfigMap with the configuration for the files of its Secret. Java reads key and chain
+    /// from one file, and the key only as PKCS #8 (KIP-651).
+    pub fn objects(&self, listener: &Listener, servers: &[String]) -> [Value; 2] {
+        let metadata = json!({"name": self.object_name, "namespace": self.namespace});
+        let Issuer { name, kind, group } = self.issuer;
+        let spec = json!({
+            "secretName": self.object_name,
+            "commonName": self.name,
+            "duration": format!("{}s", self.lifetime.as_secs()),
+            "usages": ["digital signature", "client auth"],
+            "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8"},
+            "additionalOutputFormats": [{"type": "CombinedPEM"}],
+            "issuerRef": {"name": name, "kind": kind, "group": group},
+        });
+        let java = connection_lines(listener, servers)
+            + "ssl.keystore.type=PEM\nssl.keystore.location=tls-combined.pem\n\
+               ssl.truststore.type=PEM\nssl.truststore.location=ca.crt\n";
+        let data = json!({"client.properties": java, "librdkafka.conf": librdkafka_config(listener, servers)});
+        [
+            json!({"apiVersion": "cert-manager.io/v1", "kind": "Certificate", "metadata": metadata, "spec": spec}),
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}),
+        ]
+    }
 }
 
 /// The client's principal, and what it still needs.

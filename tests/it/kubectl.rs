@@ -636,10 +636,25 @@ fn client_gets_a_certificate_and_its_configuration() {
 }
 
 #[test]
+fn client_of_cert_manager_needs_no_ca_secret() {
+    let proxied = cluster();
+    let settings = SETTINGS.replace("secret: {name: events-node-tls}", "certManager: {issuer: {name: vault}}");
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": settings}}));
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop --lifetime 2h");
+    assert_eq!(code, 0, "{failed}");
+    let objects: Vec<Json> = serde_saphyr::from_multiple(&printed).unwrap();
+    let spec = &objects[0]["spec"];
+    assert_eq!([&spec["commonName"], &spec["duration"], &spec["issuerRef"]["name"]], ["shop", "7200s", "vault"]);
+    assert_eq!(objects[1]["metadata"]["name"], spec["secretName"]);
+}
+
+#[test]
 fn client_key_is_not_printed_on_a_terminal() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("api");
-    let _served = fake_kubectl_proxy::serve(&cluster(), &socket);
+    let proxied = cluster();
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
+    let _served = fake_kubectl_proxy::serve(&proxied, &socket);
     let terminal = std::fs::File::options().read(true).write(true).open("/dev/ptmx").unwrap();
     let mut command = plugin_command(&socket, folder.path(), PROXY_SCRIPT, "client shop --lifetime 30d");
     let output = command.stdout(terminal).output().unwrap();

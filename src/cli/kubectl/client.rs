@@ -1,6 +1,7 @@
 //! `kubectl kraftlet client`: issues a certificate to a Kafka client, and prints it as the manifest of a Secret.
 //!
-//! The certificate is signed on the person's machine, so only people who may read the CA's Secret can issue one.
+//! The certificate is signed on the person's machine, so only people who may read the CA's Secret can issue one. For
+//! a cluster with cert-manager, the command prints a Certificate instead, and needs no Secret.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, SystemTime};
@@ -14,11 +15,15 @@ use crate::cli::kubectl::settings::SettingsConfigMap;
 use crate::cli::kubectl::{kubectl_arguments, signer};
 use crate::cli::table::date;
 use crate::cluster::certificate::parse_lifetime;
+use crate::cluster::listener::Listener;
 use crate::doctor::checks::next_command::ShellQuoted;
+use crate::inject::yaml::write;
 use crate::kafka::properties;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
-use crate::operations::client_access::{access_note, bootstrap_servers, certificate_listener};
+use crate::operations::client_access::{
+    CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, librdkafka_config,
+};
 use crate::pki::certificate::Certificate;
 use crate::pki::io::{generate_key, random_hex, random_serial};
 use crate::pki::key_kind::KeyAlgorithm;
@@ -41,10 +46,14 @@ use crate::signer::refusal::SignerRefusal;
 
 The Secret events-client-shop then has the client's key and certificate (tls.key, tls.crt), the trusted \
 CAs (ca.crt), and client.properties: the whole configuration of a Java client, with the same certificates. \
+librdkafka.conf is the configuration of other clients, which run in the folder with these files. \
 For programs that need PKCS12, it also has keystore.p12, truststore.p12 and their store.password. \
 Run the command again before the certificate expires.
 
-Required permissions: list pods; get configmaps; get the Secret of the CA (<namespace>.<cluster> in the \
+If the cluster has its certificates from cert-manager, the command prints a Certificate for the same issuer, \
+which cert-manager renews. The two configurations are then in a ConfigMap with the name of the Secret.
+
+Required permissions: list pods; get configmaps; without cert-manager, get the Secret of the CA (<namespace>.<cluster> in the \
 namespace kraftlet-ca).
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlClientArgs {
@@ -66,12 +75,8 @@ type SecretFile = (&'static str, Zeroizing<Vec<u8>>);
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(), CommandError> {
-    let (manifest, note) = with_cluster(cluster, CommandAccess::Change, async |session| {
-        if std::io::stdout().is_terminal() {
-            return Err(terminal_refusal(&session.flags));
-        }
-        issue(&session, args).await
-    })?;
+    let (manifest, note) =
+        with_cluster(cluster, CommandAccess::Change, async |session| manifests(&session, args).await)?;
     let mut stdout = std::io::stdout().lock();
     // A closed pipe is an error too: `kubectl apply` has ended without the Secret.
     stdout.write_all(manifest.as_bytes()).and_then(|()| stdout.flush()).map_err(|error| {
@@ -104,8 +109,8 @@ fn terminal_refusal(flags: &str) -> CommandError {
         .with_advice(&format!("kubectl kraftlet{line} | kubectl apply{flags} -f -"))
 }
 
-/// Returns the manifest, and a note for the person.
-async fn issue(
+/// Returns the manifests, and a note for the person.
+async fn manifests(
     session: &ClusterSession,
     args: &KubectlClientArgs,
 ) -> Result<(Zeroizing<String>, String), CommandError> {
@@ -118,6 +123,29 @@ async fn issue(
     let listener = certificate_listener(&settings).map_err(|error| CommandError::from_reported(&error))?;
     let servers = bootstrap_servers(&session.pods, namespace, &settings, listener)?;
     let server = servers.first().ok_or_else(no_broker)?;
+    let access = access_note(&settings, listener, &args.name, server);
+    let object_name = &format!("{cluster}-client-{}", args.name);
+    if let Some(issuer) = cert_manager_issuer(&settings, listener).filter(|_| args.ca_secret.is_none()) {
+        let client = CertManagerClient { name: &args.name, namespace, object_name, lifetime: args.lifetime, issuer };
+        let manifests = write::documents(&client.objects(listener, &servers));
+        return Ok((manifests.into(), format!("cert-manager issues and renews the certificate. {access}")));
+    }
+    if std::io::stdout().is_terminal() {
+        return Err(terminal_refusal(&session.flags));
+    }
+    let (manifest, not_after) = issue_secret(session, args, object_name, listener, &servers).await?;
+    Ok((manifest, format!("The certificate expires at {}. {access}", date(not_after))))
+}
+
+/// Returns the manifest of a Secret with a new certificate, and the time at which that expires.
+async fn issue_secret(
+    session: &ClusterSession,
+    args: &KubectlClientArgs,
+    object_name: &str,
+    listener: &Listener,
+    servers: &[String],
+) -> Result<(Zeroizing<String>, SystemTime), CommandError> {
+    let (cluster, namespace) = (&session.cluster, session.api.namespace());
     let issuer = read_ca(session, args.ca_secret.as_ref()).await?;
     let published = signer::published_data(session).await?.remove(&format!("{cluster}.crt"));
     let trust = published.unwrap_or_else(|| issuer.anchors_pem());
@@ -141,18 +169,23 @@ async fn issue(
     }
     // The namespace has quotes, because YAML would read 123 as a number.
     let mut manifest = Zeroizing::new(format!(
-        "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata:\n  name: {cluster}-client-{}\n  \
-         namespace: {namespace:?}\ndata:\n",
-        args.name
+        "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata:\n  name: {object_name}\n  \
+         namespace: {namespace:?}\ndata:\n"
     ));
-    let texts = [("tls.crt", &chain), ("tls.key", &key), ("ca.crt", &trust), ("client.properties", &client)];
+    let librdkafka = librdkafka_config(listener, servers);
+    let texts = [
+        ("tls.crt", &chain),
+        ("tls.key", &key),
+        ("ca.crt", &trust),
+        ("client.properties", &client),
+        ("librdkafka.conf", &librdkafka),
+    ];
     let texts = texts.into_iter().map(|(file, text)| (file, text.as_bytes()));
     for (file, content) in texts.chain(stores.iter().map(|(file, bytes)| (*file, bytes.as_slice()))) {
         let value = Zeroizing::new(BASE64_STANDARD.encode(content));
         manifest.extend(["  ", file, ": ", value.as_str(), "\n"]);
     }
-    let access = access_note(&settings, listener, &args.name, server);
-    Ok((manifest, format!("The certificate expires at {}. {access}", date(leaf.not_after()))))
+    Ok((manifest, leaf.not_after()))
 }
 
 /// Keystore, truststore and their random password.
