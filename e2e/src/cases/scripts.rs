@@ -1,16 +1,21 @@
 //! Cases that run scripts or cargo commands: the release binary, fuzzing, licences, and the demo on a minimal Debian.
 
+use std::fs;
 use std::process::Command;
 
 use anyhow::Result;
 
+use crate::bench;
 use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
+use crate::process::output_of;
 use crate::testbed::programs::{cargo, retried};
 use crate::testbed::repository;
 
 /// A complete build of Kubernetes uses all cores for some minutes, but with the lowest priority. So other cases can run
 /// at the same time.
 const KUBERNETES_BUILD_WEIGHT: u32 = 4;
+
+const MAX_BINARY_BYTES: u64 = 9_500_000;
 
 /// Builds that other cases need. They run first. The cases on Kubernetes have the resources of both, so they use no
 /// capacity until both have ended.
@@ -22,7 +27,8 @@ pub fn build_cases() -> Vec<TestCase> {
         .exclusive(KUBERNETES),
         // It has its own target folder, so it does not block the tests. The last step uses one core for minutes. The
         // weight leaves capacity for the tests and one cluster of `kafka/renewals`.
-        script(CaseTag::Build, "build/release-binary-in-empty-root", 7, "chroot.sh", &[]).exclusive(RELEASE_BUILD),
+        TestCase::standalone(CaseTag::Build, "build/release-binary-in-empty-root", 7, release_binary)
+            .exclusive(RELEASE_BUILD),
     ]
 }
 
@@ -42,6 +48,27 @@ fn script(tag: CaseTag, name: &str, weight: u32, file: &'static str, arguments: 
         let mut script = Command::new(repository().join("e2e").join(file));
         context.run(script.env("TMPDIR", &context.folder).args(arguments))
     })
+}
+
+/// The release binary must run in an empty root file system: no libc, no /etc, no /proc.
+fn release_binary(context: &CaseContext<'_>) -> Result<()> {
+    let root = &context.folder;
+    let bytes = fs::copy(bench::build_release_binary(&[])?, root.join("kraftlet"))?;
+    fs::create_dir_all(root.join("usr/share/kraftlet"))?;
+    fs::copy(&context.testbed.programs()?.engine_jar, root.join("usr/share/kraftlet/ssl-engine.jar"))?;
+    let run = |line: &str| {
+        let mut chroot = Command::new("/usr/sbin/chroot");
+        output_of(chroot.env_clear().env("POD_NAME", "empty-0").arg(root).arg("/kraftlet").args(line.split(' ')))
+    };
+    for line in ["--version", "cluster-id", "schema", "new-cluster"] {
+        context.verify(&format!("kraftlet {line} has an output"), !run(line)?.is_empty())?;
+    }
+    fs::write(root.join("cluster.yaml"), run("new-cluster --name empty --local /cluster")?)?;
+    run("init --settings /cluster.yaml")?;
+    context
+        .verify("kraftlet init formats the disk", root.join("cluster/pods/empty-0/data/meta.properties").exists())?;
+    context.report(&format!("the release binary has {bytes} bytes\n"));
+    context.verify_observed(&format!("it has at most {MAX_BINARY_BYTES} bytes"), bytes <= MAX_BINARY_BYTES, bytes)
 }
 
 /// Checks dependencies with cargo-deny. Security advisories are only checked if their database can be reached.
