@@ -9,12 +9,15 @@ MAX_BYTES=$((10 * 1000 * 1000))
 usage() {
     cat <<'TEXT'
 usage: images/build.sh OUT.tar [NAME:TAG [--push]]
+       images/build.sh --load
 
 Writes an image archive for `ctr images import` or `docker load`, and the list of its components OUT.tar.sbom.json
 (CycloneDX). The image contains the release binary and the jar of the SSL engine. Both are built, unless the variables
 KRAFTLET and KRAFTLET_ENGINE_JAR have their paths. The default name is the one in manifests/install:
 docker.io/library/kraftlet with the version. --push uploads the image with crane. With KRAFTLET_MACHINE=aarch64 or
 x86_64, it is for that processor; this needs a cross compiler.
+
+--load writes target/kraftlet.tar, and loads it into the cluster of kubectl's current context: kind or minikube.
 TEXT
 }
 
@@ -43,6 +46,7 @@ main() {
     local out="${1-}" name version first second
     case "$out" in
         --help) usage && return 0 ;;
+        --load) out=target/kraftlet.tar && choose_loader ;;
         "" | -*) usage >&2 && exit 64 ;;
     esac
     [[ "${3---push}" == --push && "${2-}" != -* ]] || die 64 "want OUT.tar [NAME:TAG [--push]]; found $*"
@@ -67,6 +71,18 @@ main() {
     check_sbom "$out.sbom.json"
     log "$name: ${first% *} bytes, ${first#* }"
     [[ -z "${3-}" ]] || crane push "$out" "$name"
+    [[ "$1" != --load ]] || "${LOADER[@]}" "$out"
+}
+
+# Sets LOADER to the command that loads an archive. It runs before the build, which takes minutes.
+choose_loader() {
+    local context
+    context="$(kubectl config current-context)" || die 2 "kubectl has no current context; run kind create cluster first"
+    case "$context" in
+        kind-*) LOADER=(kind load image-archive --name "${context#kind-}") ;;
+        minikube) LOADER=(minikube image load) ;;
+        *) die 2 "the current context is $context; want one of kind or minikube, or use --push" ;;
+    esac
 }
 
 # Rejects a binary that contains paths of the build machine, because its build is not reproducible. /.cargo/registry/ matches

@@ -25,7 +25,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volume(kafka, "audit-0")?;
     let reader = PageReader::new(kafka)?;
     symlink(python_client(kafka)?, reader.folder.join("python"))?;
+    // The reader begins with an empty Kubernetes.
+    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     reader.follow_text(start)?;
+    reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
     reader.follow("how-to/external-access.md")?;
     reader.follow("how-to/librdkafka.md")?;
     reader.follow("how-to/back-up-ca.md")?;

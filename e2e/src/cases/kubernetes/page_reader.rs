@@ -7,7 +7,8 @@
 //! | `yaml` | Its keys replace those in the settings of the cluster `events` |
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::fs::Permissions;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -23,8 +24,7 @@ use crate::testbed::repository;
 const NOT_RUN: &str = "<!-- not run by the test: ";
 
 /// The images of the test cluster, and their names in the pages.
-const IMAGES: [(&str, &str); 4] = [
-    ("localhost/kraftlet:test", "docker.io/library/kraftlet:0.1.0"),
+const IMAGES: [(&str, &str); 3] = [
     ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.1.0"),
     ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.1.1"),
     ("localhost/apache/kafka:4.4.0", "docker.io/apache/kafka:4.4.0"),
@@ -47,14 +47,20 @@ impl<'a> PageReader<'a> {
             output_of(&mut node.ctr(&["images", "tag", "--force", image, name]))?;
         }
         fs::create_dir(&folder)?;
-        symlink(repository().join("manifests"), folder.join("manifests"))?;
-        for name in ["kraftlet", "kubectl-kraftlet"] {
+        for name in ["manifests", "images"] {
+            symlink(repository().join(name), folder.join(name))?;
+        }
+        for name in ["kraftlet", "kubectl-kraftlet", "kubectl_complete-kraftlet"] {
             symlink(&kafka.cluster.kraftlet, folder.join(name))?;
         }
+        // In place of `kind load image-archive --name NAME FILE`.
+        fs::write(folder.join("kind"), format!("#!/bin/sh\nexec {:?} \"$5\"\n", node.ctr(&["images", "import"])))?;
+        fs::set_permissions(folder.join("kind"), Permissions::from_mode(0o755))?;
         fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n{NODE_IP} kafka.example.com\n"))?;
         fs::copy(node.kubeconfig("admin"), folder.join("kubeconfig"))?;
         let reader = Self { kafka, folder };
         reader.run(&format!("kubectl config set-context --current --namespace={}", kafka.namespace), "")?;
+        reader.run("kubectl config rename-context $(kubectl config current-context) kind-kind", "")?;
         Ok(reader)
     }
 
@@ -95,6 +101,9 @@ impl<'a> PageReader<'a> {
         bash.args(["--mount", "timeout", TIMEOUT, "bash", "-e", "-c", &script]).current_dir(&self.folder);
         bash.env("PATH", format!("{}:{}:{path}", self.folder.display(), node.binaries.display()));
         bash.env("KUBECONFIG", self.folder.join("kubeconfig")).env("PYTHONPATH", self.folder.join("python"));
+        // So that `images/build.sh` builds neither again.
+        bash.env("KRAFTLET", &self.kafka.cluster.kraftlet);
+        bash.env("KRAFTLET_ENGINE_JAR", &self.kafka.context.testbed.programs()?.engine_jar);
         let finished = run_command(&mut bash)?;
         self.kafka.context.note(format_args!("{commands}{}", finished.output()));
         let output = finished.require_success(commands)?.output();
