@@ -31,7 +31,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
     reader.follow("how-to/external-access.md")?;
     reader.follow("how-to/librdkafka.md")?;
-    reader.follow("how-to/back-up-ca.md")?;
+    restore_ca(&reader)?;
     reader.run("kcat -F shop/client.conf -C -t orders -e\n", "first order")?;
     let forget = "kubectl exec events-0 -c kraftlet -- kraftlet forget-old-trust --certificate node\n";
     reader.run(forget, "TrustAnchorsCurrent: no CA was removed")?;
@@ -72,6 +72,16 @@ fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
         pip.args(["install", "--quiet", CONFLUENT_KAFKA, "--target"]).arg(folder);
         retried(|| output_of(&mut pip)).map(drop)
     })
+}
+
+/// Deletes the CA between the backup and the restore.
+fn restore_ca(reader: &PageReader<'_>) -> Result<()> {
+    let page = fs::read_to_string(repository().join("docs/how-to/back-up-ca.md"))?;
+    let (backup, restore) = page.split_once("## Restore").context("the page has no restore")?;
+    reader.follow_text(backup)?;
+    let stop = "kubectl scale deployment kraftlet-signer -n kraftlet-system --replicas=0\n\
+                kubectl wait pods -n kraftlet-system -l kraftlet.dev/component=signer --for=delete --timeout=5m\n";
+    reader.follow_text(&format!("```sh\n{stop}kubectl delete secret default.events -n kraftlet-ca\n```{restore}"))
 }
 
 /// Empties two disks, and follows the guide.
