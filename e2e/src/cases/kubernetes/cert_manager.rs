@@ -95,8 +95,7 @@ fn deny_all(kafka: &KafkaPods<'_>) -> Result<()> {
 /// cert-manager writes the leaf of a Certificate to a Secret, with its default type of key. The pods mount the Secret.
 pub(super) fn mounted_certificate(kafka: &mut KafkaPods<'_>) -> Result<()> {
     const SECRET: &str = "events-node-tls";
-    let cert_manager = CertManagerPrograms::install(kafka)?;
-    let _running = cert_manager.start(kafka, "all", &[ISSUING_CONTROLLERS, APPROVING_CONTROLLERS].concat())?;
+    let _running = CertManagerPrograms::install(kafka)?.start_all(kafka)?;
     kafka.apply(&format!(
         "apiVersion: cert-manager.io/v1\nkind: Certificate\nmetadata: {{name: events-node}}\nspec:\n  \
          secretName: {SECRET}\n  commonName: events-node\n  dnsNames: [{}]\n  usages: [server auth, client auth]\n  \
@@ -133,13 +132,13 @@ fn leaf_of_secret(kafka: &KafkaPods<'_>, secret: &str) -> Result<String> {
 }
 
 /// cert-manager's controllers, which run as processes on the node with the permissions of an administrator.
-struct CertManagerPrograms {
+pub(super) struct CertManagerPrograms {
     program: PathBuf,
 }
 
 impl CertManagerPrograms {
     /// Builds the controllers, and creates the resource definitions and the Issuer `events` with the CA `ca`.
-    fn install(kafka: &KafkaPods<'_>) -> Result<Self> {
+    pub(super) fn install(kafka: &KafkaPods<'_>) -> Result<Self> {
         let script = repository().join("e2e/kubernetes/build.sh");
         let folder = PathBuf::from(output_of(Command::new(script).arg("cert-manager"))?);
         let crds = folder.join("crds").display().to_string();
@@ -155,6 +154,10 @@ impl CertManagerPrograms {
             "apiVersion: cert-manager.io/v1\nkind: Issuer\nmetadata: {name: events}\nspec: {ca: {secretName: ca}}\n",
         )?;
         Ok(Self { program: folder.join("cert-manager") })
+    }
+
+    pub(super) fn start_all(&self, kafka: &KafkaPods<'_>) -> Result<ChildProcess> {
+        self.start(kafka, "all", &[ISSUING_CONTROLLERS, APPROVING_CONTROLLERS].concat())
     }
 
     fn start(&self, kafka: &KafkaPods<'_>, name: &str, controllers: &[&str]) -> Result<ChildProcess> {

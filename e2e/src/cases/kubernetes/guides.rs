@@ -1,17 +1,20 @@
 //! Follows docs/getting-started.md and the guides in docs/how-to.
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result};
+use serde_json::json;
 
+use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
-use crate::process::output_of;
+use crate::process::{append_to, output_of};
 use crate::testbed::programs::retried;
 use crate::testbed::repository;
 
@@ -29,6 +32,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     reader.follow_text(start)?;
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
+    use_load_balancers(kafka, &reader)?;
     reader.follow("how-to/external-access.md")?;
     reader.follow("how-to/librdkafka.md")?;
     restore_ca(&reader)?;
@@ -38,11 +42,23 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow("how-to/own-ca.md")?;
     reader.follow("how-to/scram-users.md")?;
     recover_quorum(kafka, &reader)?;
+    reader.follow("how-to/resize.md")?;
     reader.follow("how-to/own-statefulset.md")?;
     reader.run("kubectl delete -f audit.yaml; kubectl delete pod audit-0 --grace-period=1 --ignore-not-found\n", "")?;
     reader.follow_text(removal)?;
     // The page ends with the removal of webhook and signer, which the next cases need.
     kafka.cluster.install(kafka.context)
+}
+
+/// The guides that start a cluster of their own, with certificates from another source.
+pub(super) fn other_sources(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let _cert_manager = CertManagerPrograms::install(kafka)?.start_all(kafka)?;
+    let reader = PageReader::new(kafka)?;
+    for (page, pod) in [("how-to/cert-manager.md", "payments-0"), ("how-to/pod-certificates.md", "metrics-0")] {
+        create_volume(kafka, pod)?;
+        reader.follow(page)?;
+    }
+    Ok(())
 }
 
 /// From the chart before its last change to the present one and back, then a removal and a new installation. The
@@ -72,6 +88,28 @@ fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
         pip.args(["install", "--quiet", CONFLUENT_KAFKA, "--target"]).arg(folder);
         retried(|| output_of(&mut pip)).map(drop)
     })
+}
+
+/// Does the work of the cloud and of DNS after the Services are created. kube-proxy then serves their addresses.
+fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let page = fs::read_to_string(repository().join("docs/how-to/load-balancers.md"))?;
+    let (services, listener) = page.split_once("## 3. ").context("the page has no step 3")?;
+    reader.follow_text(services)?;
+    for ordinal in 0..kafka.pods.len() {
+        // The node has a route to these addresses, and Kubernetes assigns them last (KEP-3070).
+        let ip = format!("10.96.0.{}", 100 + ordinal);
+        let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ip}]}}}).to_string();
+        kafka.kubectl(&[
+            "patch",
+            "service",
+            &format!("events-balancer-{ordinal}"),
+            "--subresource=status",
+            "-p",
+            &status,
+        ])?;
+        writeln!(append_to(&reader.folder.join("hosts"))?, "{ip} events-{ordinal}.kafka.example.com")?;
+    }
+    reader.follow_text(listener)
 }
 
 /// Deletes the CA between the backup and the restore.

@@ -36,6 +36,7 @@ pub fn cases() -> Vec<TestCase> {
         case("chart", &[], chart::run).only_in_all(),
         case("upgrade-chart", COMBINED_PODS, guides::upgrade_chart).only_in_all(),
         case("guides", COMBINED_PODS, guides::run).only_in_all(),
+        case("guides-of-sources", &[], guides::other_sources).only_in_all(),
         case("combined", COMBINED_PODS, combined::run).only_in_all(),
         case("scale", COMBINED_PODS, scale::run).only_in_all(),
         case("three-rounds-4-4", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.4.0")).only_on_request(),
