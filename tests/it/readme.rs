@@ -14,18 +14,27 @@ fn commands_print_what_the_readme_shows() {
         .case("README.md");
 }
 
-/// `kubernetes/guides` and `kubernetes/upgrade-chart` of e2e run the commands of the guides.
+/// The cases in `guides.rs` of e2e run the commands of the pages that they name.
 #[test]
-fn every_guide_with_commands_is_run() {
+fn every_block_of_commands_is_run_or_has_a_reason() {
     let case = include_str!("../../e2e/src/cases/kubernetes/guides.rs");
-    let guides = fs::read_dir("docs/how-to").unwrap().map(|entry| entry.unwrap().path().display().to_string());
+    let folders = ["docs", "docs/adopt", "docs/how-to"].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
+    let pages = folders.map(|entry| entry.unwrap().path().display().to_string()).filter(|file| file.ends_with(".md"));
     let mut not_run = 0;
-    for file in guides.chain(["docs/getting-started.md".to_owned()]) {
+    for file in pages.chain(["README.md".to_owned()]) {
         let page = fs::read_to_string(&file).unwrap();
-        assert!(!page.contains("```") || case.contains(&format!("{}\"", &file["docs/".len()..])), "{file}");
-        not_run += page.matches("<!-- not run by the test: ").count();
+        let lines: Vec<&str> = page.lines().map(str::trim).collect();
+        assert!(lines.iter().all(|line| !line.starts_with("``` ")), "{file} has a fence that is not closed");
+        let is_followed = file.strip_prefix("docs/").is_some_and(|name| case.contains(&format!("{name}\"")));
+        // trycmd runs the console blocks of the README.
+        let has_commands = |fence: &str| fence == "```sh" || (fence == "```console" && file != "README.md");
+        for pair in lines.windows(2).filter(|pair| has_commands(pair[1])) {
+            let is_marked = pair[0].starts_with("<!-- not run by the test: ");
+            assert!(is_marked || is_followed, "{file} has commands that no test runs");
+            not_run += usize::from(is_marked);
+        }
     }
-    assert_eq!(not_run, 1, "blocks that are not run");
+    assert_eq!(not_run, 29, "blocks that are not run");
 }
 
 #[test]
