@@ -13,6 +13,8 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/test.yaml
+    with:
+      options: --all
 
   publish:
     needs: test

@@ -5,6 +5,10 @@ on:
   push:
     branches: [main]
   workflow_call:
+    inputs:
+      options:
+        description: Options of e2e/test.sh
+        type: string
 
 permissions:
   contents: read
@@ -30,7 +34,7 @@ jobs:
   # Real Kafka and Kubernetes. The cases in pods need root and Go.
   clusters:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ inputs.options && 300 || 90 }}
     steps:
       - uses: actions/checkout@v7.0.1
       - run: rustup toolchain install
@@ -44,7 +48,9 @@ jobs:
           path: ~/.cache/kraftlet
           key: kraftlet-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'e2e/kubernetes/*/go.sum', 'e2e/java/pom.xml') }}
           restore-keys: kraftlet-
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" ./e2e/test.sh
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" ./e2e/test.sh ${OPTIONS:+"$OPTIONS"}
+        env:
+          OPTIONS: ${{ inputs.options }}
       - name: Make the cache readable for the action that saves it
         if: always()
         run: sudo chown -R "$(id -u):$(id -g)" ~/.cache/kraftlet

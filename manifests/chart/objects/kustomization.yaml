@@ -1,6 +1,9 @@
 # All objects except the namespaces. The chart reads the same files.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
+labels:
+- pairs: {app.kubernetes.io/name: kraftlet}
+  includeTemplates: true
 resources:
 - priority-quota.yaml
 - signer-rbac.yaml
