@@ -6,11 +6,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use nix::time::clock_getcpuclockid;
+use nix::unistd::Pid;
 
 use crate::agent_poller::{AgentPoller, PodSelection};
 use crate::bench::{BenchmarkFigure, FigureBound, percentile};
 use crate::cluster::TestCluster;
-use crate::cluster::node::TestNode;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, ReloadFlag};
 use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::process::{output_of, resident_kb};
@@ -20,7 +21,7 @@ use crate::{bench, wait};
 
 const RELEASE: &str = "4.4.0";
 
-/// The goal for the resident memory of a sidecar.
+/// The limit for the resident memory of a sidecar.
 const SIDECAR_MEMORY_KB: f64 = 10.0 * 1024.0;
 
 pub fn cases() -> Vec<TestCase> {
@@ -61,13 +62,17 @@ fn init(context: &CaseContext<'_>) -> Result<()> {
     let id = meta.lines().find_map(|line| line.strip_prefix("cluster.id=")).context("there is no cluster.id")?;
     let measure = bench::build_program(context, "measure")?;
     let (pod, data) = (node.folder.display().to_string(), node.data_folder().display().to_string());
-    let (mut kraftlet, mut storage_tool) = (Vec::new(), Vec::new());
+    let run_kraftlet = |prepare: &str, command: &str| {
+        let mut run = Command::new(&measure);
+        run.args([RUNS, prepare]).arg(&cluster.programs.kraftlet).arg(command);
+        run.env("KRAFTLET_SETTINGS", cluster.settings_file()).env("POD_NAME", "demo-0").env("POD_NAMESPACE", "default");
+        run_measure(run.env("KRAFTLET_ENGINE_JAR", &cluster.programs.engine_jar))
+    };
+    let (mut kraftlet, mut storage_tool, mut start, mut plan) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        let mut init = Command::new(&measure);
-        init.args([RUNS, &format!("rm -rf '{pod}'")]).arg(&cluster.programs.kraftlet);
-        init.args(["init", "--settings"]).arg(cluster.settings_file());
-        init.env("POD_NAME", "demo-0").env("POD_NAMESPACE", "default");
-        kraftlet.push(run_measure(init.env("KRAFTLET_ENGINE_JAR", &cluster.programs.engine_jar))?);
+        start.push(run_kraftlet("true", "--version")?);
+        plan.push(run_kraftlet(&format!("rm -rf '{pod}'"), "explain")?);
+        kraftlet.push(run_kraftlet(&format!("rm -rf '{pod}'"), "init")?);
         // The JVM options are those of kafka-run-class.sh.
         let mut format = Command::new(&measure);
         format.args(["1", &format!("rm -rf '{data}' && mkdir -p '{data}'"), "java", "-Xmx256M", "-server"]);
@@ -83,6 +88,9 @@ fn init(context: &CaseContext<'_>) -> Result<()> {
         context.report(&format!("{name:21} {:8.2} ms  {:6.1} MB\n", median / 1000.0, peak / 1024.0));
         (median, peak)
     };
+    // The parts of `init`: the start of the process, and then the plan without the certificate.
+    median_and_peak("kraftlet --version", &start);
+    median_and_peak("kraftlet explain", &plan);
     let (time, memory) = median_and_peak("kraftlet init", &kraftlet);
     let (kafka_time, kafka_memory) = median_and_peak("kafka-storage format", &storage_tool);
     let figures = [
@@ -138,10 +146,16 @@ fn renewals(context: &CaseContext<'_>) -> Result<()> {
     let mut engine = loaded_node(context, "engine", ReloadFlag::Engine)?;
     let mut admin = loaded_node(context, "admin-api", ReloadFlag::AdminApi)?;
     let idle = idle_cpu_and_memory(&engine.cluster, IDLE)?;
+    let own_memory = engine.sidecar_kb("RssAnon")?;
+    context.report(&format!("idle sidecar: {own_memory} of {} KB are not pages of the binary\n", idle.1));
     for _ in 0..ROUNDS {
         engine.renew()?;
         admin.renew()?;
     }
+    let (sidecar_ms, kafka_ms) = (percentile(&engine.sidecar_cpu_ms, 50), percentile(&engine.kafka_cpu_ms, 50));
+    context.report(&format!(
+        "CPU of a renewal with the engine, p50: sidecar {sidecar_ms:.1} ms, Kafka {kafka_ms:.1} ms\n"
+    ));
     let peak = engine.sidecar_kb("VmHWM")?.max(admin.sidecar_kb("VmHWM")?);
     let kafka = reload_without_sidecar(context, &mut admin, ROUNDS)?;
     engine.finish(context)?;
@@ -154,11 +168,11 @@ fn renewals(context: &CaseContext<'_>) -> Result<()> {
     context.report(&(row("engine", &engine) + &row("admin-api", &admin) + &row("kafka", &kafka)));
     let ratio = |ms: &[f64]| percentile(ms, 50) / percentile(&kafka, 50);
     let figures = [
-        BenchmarkFigure::at_most("engine, ratio to Kafka without kraftlet", ratio(&engine), 0.1, 0.3),
+        BenchmarkFigure::at_most("engine, ratio to Kafka without kraftlet", ratio(&engine), 0.05, 0.3),
         BenchmarkFigure::at_most("Admin API, ratio to Kafka without kraftlet", ratio(&admin), 1.2, 3.6),
-        BenchmarkFigure::at_most("idle sidecar, memory, KB", idle.1, SIDECAR_MEMORY_KB, SIDECAR_MEMORY_KB),
+        BenchmarkFigure::at_most("idle sidecar, memory, KB", idle.1, 8.0 * 1024.0, SIDECAR_MEMORY_KB),
         BenchmarkFigure::at_most("sidecar, peak memory, KB", peak, SIDECAR_MEMORY_KB, 14.0 * 1024.0),
-        BenchmarkFigure::at_most("idle sidecar, CPU, % of a core", idle.0, 0.1, 0.3),
+        BenchmarkFigure::at_most("idle sidecar, CPU, % of a core", idle.0, 0.05, 0.3),
     ];
     bench::report(context, &figures)
 }
@@ -168,6 +182,9 @@ struct LoadedNode {
     cluster: TestCluster,
     workload: Option<Workload>,
     renewals_ms: Vec<f64>,
+    sidecar_cpu_ms: Vec<f64>,
+    /// Includes the work for the clients during each renewal.
+    kafka_cpu_ms: Vec<f64>,
 }
 
 fn loaded_node(context: &CaseContext<'_>, name: &str, reload: ReloadFlag) -> Result<LoadedNode> {
@@ -175,14 +192,25 @@ fn loaded_node(context: &CaseContext<'_>, name: &str, reload: ReloadFlag) -> Res
     cluster.bring_up()?;
     cluster.start_sidecars()?;
     let workload = Workload::start(&cluster, &cluster.client()?.properties, 30)?;
-    Ok(LoadedNode { cluster, workload: Some(workload), renewals_ms: Vec::new() })
+    Ok(LoadedNode {
+        cluster,
+        workload: Some(workload),
+        renewals_ms: Vec::new(),
+        sidecar_cpu_ms: Vec::new(),
+        kafka_cpu_ms: Vec::new(),
+    })
 }
 
 impl LoadedNode {
     fn renew(&mut self) -> Result<()> {
         let mut renew = self.cluster.programs.command(&["renew", "--wait", "--pod-name", "demo-0", "--settings"]);
+        let node = self.cluster.node("demo-0")?;
+        let (sidecar, kafka) = (node.sidecar.pid()?, node.kafka.pid()?);
+        let before = (cpu_ns(sidecar)?, cpu_ns(kafka)?);
         output_of(renew.arg(self.cluster.settings_file()))?;
-        let metrics = self.cluster.node("demo-0")?.agent()?.metrics()?;
+        self.sidecar_cpu_ms.push((cpu_ns(sidecar)? - before.0) / 1e6);
+        self.kafka_cpu_ms.push((cpu_ns(kafka)? - before.1) / 1e6);
+        let metrics = node.agent()?.metrics()?;
         let line = metrics.lines().find(|line| line.starts_with("kraftlet_last_verify_duration_seconds{"));
         let seconds = line.and_then(|line| line.rsplit(' ').next()).context("the metrics have no duration")?;
         let seconds: f64 = seconds.parse()?;
@@ -205,22 +233,18 @@ impl LoadedNode {
 
 /// The CPU use of an idle sidecar in percent of a core, and its resident memory in kilobytes.
 fn idle_cpu_and_memory(cluster: &TestCluster, time: Duration) -> Result<(f64, f64)> {
-    let node = cluster.node("demo-0")?;
-    let (before, started_at) = (cpu_ns(node)?, Instant::now());
+    let sidecar = cluster.node("demo-0")?.sidecar.pid()?;
+    let (before, started_at) = (cpu_ns(sidecar)?, Instant::now());
     wait::pause(time);
-    let used = cpu_ns(node)? - before;
+    let used = cpu_ns(sidecar)? - before;
     let percent = 100.0 * used / started_at.elapsed().as_nanos() as f64;
-    Ok((percent, resident_kb(node.sidecar.pid()?, "VmRSS")?))
+    Ok((percent, resident_kb(sidecar, "VmRSS")?))
 }
 
-/// The CPU time of all threads of the sidecar, from the first field of schedstat (proc(5)).
-fn cpu_ns(node: &TestNode) -> Result<f64> {
-    let mut sum = 0.0;
-    for task in fs::read_dir(format!("/proc/{}/task", node.sidecar.pid()?))? {
-        let text = fs::read_to_string(task?.path().join("schedstat"))?;
-        sum += text.split(' ').next().unwrap_or_default().parse::<f64>()?;
-    }
-    Ok(sum)
+/// The CPU time of all threads of a process, also of those that have ended.
+fn cpu_ns(pid: u32) -> Result<f64> {
+    let time = clock_getcpuclockid(Pid::from_raw(pid.cast_signed()))?.now()?;
+    Ok(Duration::from(time).as_nanos() as f64)
 }
 
 /// Measures the same node under the same load without a sidecar: a Java client has Kafka reload the last two keystores
@@ -304,7 +328,7 @@ fn fleet(context: &CaseContext<'_>) -> Result<()> {
     const FIGURES: [(&str, FigureBound, f64, f64); 6] = [
         ("reviews per CPU second", FigureBound::AtLeast, 8000.0, 3000.0),
         ("certificates per CPU second, reused connections", FigureBound::AtLeast, 5000.0, 2500.0),
-        ("certificates per CPU second, new connections", FigureBound::AtLeast, 1500.0, 800.0),
+        ("certificates per CPU second, new connections", FigureBound::AtLeast, 2500.0, 800.0),
         ("p99 ms of a review at 300 a second", FigureBound::AtMost, 1.0, 20.0),
         ("peak memory of the webhook, KB", FigureBound::AtMost, 15_000.0, 15_000.0),
         ("peak memory of the signer, KB", FigureBound::AtMost, 15_000.0, 15_000.0),
