@@ -13,8 +13,10 @@ pub type PodResponse = (BoundedText, Result<Snapshot, BoundedText>);
 /// For a larger cluster, only the number of the other nodes is shown.
 const MAX_NODES: usize = 200;
 
-/// The conditions of at most this many nodes are shown. Those of more nodes probably have the same cause.
+/// The conditions or errors of at most this many nodes are shown. Those of more nodes probably have the same cause.
 const MAX_WITH_CONDITIONS: usize = 10;
+
+const NO_RESPONSE: StatusLabel = (DisplayLevel::Bad, "no response");
 
 /// One message for each StatefulSet with missing pods, or why this is unknown.
 pub type MissingPodMessages = Result<Vec<BoundedText>, BoundedText>;
@@ -34,20 +36,32 @@ pub fn render(cluster: &BoundedText, nodes: &[PodResponse], missing: &MissingPod
         page.raw("</div>");
     }
     page.more(unhealthy().count().saturating_sub(MAX_WITH_CONDITIONS));
+    node_table(&mut page, nodes, now);
+    page.raw("</main><footer><p>As of ").date(now).raw(", refreshed every 10 seconds. This page is read-only. ");
+    page.raw("For actions, see <code>kubectl kraftlet --help</code>.</p></footer></body></html>\n");
+    page.finish()
+}
+
+fn node_table(page: &mut Html, nodes: &[PodResponse], now: SystemTime) {
     page.raw("<section class=wide><h2>Nodes</h2><table class=halves><thead><tr><th scope=col>Pod</th>");
     page.raw("<th scope=col>Next expiry</th></tr></thead><tbody>");
-    for (pod, response) in nodes.iter().take(MAX_NODES) {
+    let without_response = nodes.iter().filter_map(|(pod, response)| Some((pod, response.as_ref().err()?)));
+    let (count, first) = (without_response.clone().count(), without_response.clone().next());
+    let summary = first.filter(|_| count > MAX_WITH_CONDITIONS);
+    if let Some((pod, error)) = summary {
+        page.raw("<tr><th scope=row>").number(count).raw(" pods<small>").mark(NO_RESPONSE);
+        page.raw("</small></th><td>").small(format_args!("the first is {pod}: {error}")).raw("</td></tr>");
+    }
+    let rows: Vec<_> = nodes.iter().filter(|(_, response)| summary.is_none() || response.is_ok()).collect();
+    for (pod, response) in rows.iter().take(MAX_NODES) {
         page.raw("<tr><th scope=row>").text(pod).raw("<small>");
         match response {
-            Ok(snapshot) => node_cells(&mut page, snapshot, now),
-            Err(error) => page.mark((DisplayLevel::Bad, "no response")).raw("</small></th><td>").small(error),
+            Ok(snapshot) => node_cells(page, snapshot, now),
+            Err(error) => page.mark(NO_RESPONSE).raw("</small></th><td>").small(error),
         };
         page.raw("</td></tr>");
     }
-    page.raw("</tbody></table>").more(nodes.len().saturating_sub(MAX_NODES)).raw("</section></main>");
-    page.raw("<footer><p>As of ").date(now).raw(", refreshed every 10 seconds. This page is read-only. ");
-    page.raw("For actions, see <code>kubectl kraftlet --help</code>.</p></footer></body></html>\n");
-    page.finish()
+    page.raw("</tbody></table>").more(rows.len().saturating_sub(MAX_NODES)).raw("</section>");
 }
 
 fn show_missing(page: &mut Html, missing: &MissingPodMessages) {
@@ -120,6 +134,16 @@ fn node_cells<'a>(page: &'a mut Html, snapshot: &Snapshot, now: SystemTime) -> &
 mod tests {
     use super::*;
     use crate::health::testing::{at, full_snapshot};
+
+    #[test]
+    fn many_pods_without_a_response_are_one_row() {
+        let pending = |ordinal| (BoundedText::new(format!("events-{ordinal}")), Err(BoundedText::new("it is Pending")));
+        let mut all: Vec<PodResponse> = (0..300).map(pending).collect();
+        all.push((BoundedText::new("events-300"), Ok(full_snapshot())));
+        let page = render(&BoundedText::new("events"), &all, &Ok(Vec::new()), at(60));
+        assert_eq!(page.matches("<th scope=row>").count(), 2, "{page}");
+        assert!(page.contains(">300 pods<") && page.contains("the first is events-0: it is Pending"), "{page}");
+    }
 
     #[test]
     fn page_shows_the_least_healthy_node_and_escapes() {
