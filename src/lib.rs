@@ -130,6 +130,8 @@
 //!
 //! [`health::metrics`] renders the response to `/metrics` from the same snapshot.
 
+// These macros panic if the stream is a closed pipe.
+#![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests make and break files as they like"))]
 
 pub mod error_chain;

@@ -14,7 +14,7 @@ use crate::inject::yaml::write;
 use crate::inject::{admission_policy, manifests};
 use crate::pki::{chain, stores};
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs;
+use crate::program::{inputs, print_note};
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 
@@ -81,7 +81,7 @@ pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     if !args.as_policy {
         let injected = accepted(&args.files, manifests::inject_files(&texts, &given))?;
-        manifests::report(&texts, &given).iter().for_each(|line| eprintln!("{}", BoundedText::new(line)));
+        manifests::report(&texts, &given).iter().for_each(|line| print_note(BoundedText::new(line)));
         return Ok(join_manifests(&injected));
     }
     let changes = accepted(&args.files, manifests::plan_policies(&texts, &given))?.concat();
@@ -107,7 +107,9 @@ fn accepted<T>(files: &[PathBuf], results: Vec<ManifestFileResult<T>>) -> Result
         match result {
             Ok((result, warnings)) => {
                 // A manifest may come from an untrusted source, and its names are part of the warnings.
-                warnings.iter().for_each(|warning| eprintln!("warning: {file}: {}", BoundedText::new(warning)));
+                warnings
+                    .iter()
+                    .for_each(|warning| print_note(format_args!("warning: {file}: {}", BoundedText::new(warning))));
                 accepted.push(result);
             }
             Err(refusals) => refused.extend(refusals.iter().map(|one| (format!("{file}: {one}"), one.reason()))),

@@ -6,6 +6,8 @@ pub mod log;
 pub mod https_server;
 pub mod output_format;
 
+use std::fmt::Display;
+use std::io::Write;
 use std::sync::Arc;
 
 use tokio::runtime::Builder;
@@ -14,6 +16,11 @@ use tokio::task::JoinSet;
 
 use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
+
+/// Prints a line on standard error. Unlike `eprintln!`, it does not panic if that is a closed pipe.
+pub fn print_note(line: impl Display) {
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
 
 /// Runs the async part of a command on one thread. `exit` is the exit code if that is impossible.
 pub fn block_on<T>(exit: Exit, work: impl Future<Output = T>) -> Result<T, CommandError> {

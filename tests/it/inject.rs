@@ -206,6 +206,14 @@ fn lines_are_counted_from_the_start_of_the_file() {
 }
 
 #[test]
+fn closed_standard_error_does_not_end_inject() {
+    let (_, closed) = std::io::pipe().unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
+    let output = command.args(["inject", "-f", "tests/fixtures/inject/combined.yaml"]).stderr(closed).output().unwrap();
+    assert!(output.status.success() && !output.stdout.is_empty(), "{output:?}");
+}
+
+#[test]
 fn a_signer_ca_with_a_private_key_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("a.yaml"), MANIFEST).unwrap();

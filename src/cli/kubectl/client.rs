@@ -34,6 +34,7 @@ use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
 use crate::pod::name::is_dns_name;
 use crate::program::command_error::{CommandError, Exit};
+use crate::program::print_note;
 use crate::reason::Reason;
 use crate::signer::ca_secret;
 use crate::signer::ca_secret::IssuingCa;
@@ -83,7 +84,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(), Comman
         let message = format!("cannot write the manifest to standard output: {error}");
         CommandError::new(Exit::ActionRequired, Reason::OutputFailed, message)
     })?;
-    eprintln!("{note}");
+    print_note(note);
     Ok(())
 }
 

@@ -28,6 +28,7 @@ use crate::network::http_server::io::{HttpPort, HttpResponse};
 use crate::pki;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::https_server;
+use crate::program::print_note;
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 
@@ -71,7 +72,7 @@ pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
             pki::io::random_hex().map_err(|error| CommandError::from_error(Exit::Undetermined, error.reason(), &error))
         };
         let token = PageToken { token: random()?, path: format!("/{}", random()?), port };
-        eprintln!("serving cluster {} at {} until Ctrl-C", session.cluster, token.address());
+        print_note(format_args!("serving cluster {} at {} until Ctrl-C", session.cluster, token.address()));
         let server = Arc::new(PageServer { session, token, cached_page: Mutex::default() });
         let (_running, stopped) = watch::channel(());
         let handler = move |request| {

@@ -1,6 +1,7 @@
 //! `kubectl kraftlet upgrade`: finalizes Kafka's features after all nodes run a new release, and makes a static quorum
 //! dynamic.
 
+use std::io::Write;
 use std::time::Duration;
 
 use clap::Args;
@@ -64,7 +65,10 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), Comma
         }
         if let Some(effect) = permanent_effect.filter(|_| !args.yes) {
             let (name, namespace) = (&session.cluster, session.api.namespace());
-            eprint!("After this, cluster {name} in {namespace} can never {effect}. Type yes to continue: ");
+            let _ = write!(
+                std::io::stderr(),
+                "After this, cluster {name} in {namespace} can never {effect}. Type yes to continue: "
+            );
             if !is_confirmed().await {
                 let message = "nothing was changed; want the answer yes, or --yes";
                 return Err(CommandError::new(Exit::ActionRequired, Reason::UpgradeNotConfirmed, message));
