@@ -5,9 +5,14 @@
 //! meanwhile, so it is determined again before each restart.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use jiff::Timestamp;
+use serde_json::Value;
 
 use crate::error_chain::error_chain;
 use crate::health::snapshot::{AgentMode, Snapshot};
+use crate::inject::kafka_container::{list, text};
 use crate::kubernetes::error::ApiError;
 use crate::operations::pods::ClusterPod;
 use crate::quorum::status::{ControllerStatus, QuorumState};
@@ -53,6 +58,24 @@ pub fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) -> Resu
         }
     }
     Ok(pending)
+}
+
+/// The kubelet updates a ConfigMap in a pod within two minutes, and the agent reads it every ten seconds.
+const MAX_SETTINGS_DELAY: Duration = Duration::from_secs(130);
+
+/// Checks that a pod that reports no pending restart has the present settings. `config_map` is their object, in which
+/// the API server records the time of each change.
+pub fn check_settings_arrived(pod: &ClusterPod, config_map: &Value, now: SystemTime) -> Result<(), String> {
+    let managers = list(config_map.get("metadata"), "managedFields").iter();
+    let changed_at = managers.filter_map(|one| text(one, "time")?.parse::<Timestamp>().ok()).max();
+    let Some(changed_at) = changed_at.filter(|at| pod.created_at().is_some_and(|created| created < *at)) else {
+        return Ok(());
+    };
+    if now < SystemTime::from(changed_at) + MAX_SETTINGS_DELAY {
+        let name = pod.name();
+        return Err(format!("the settings were changed at {changed_at}, and need up to two minutes to reach {name}"));
+    }
+    Ok(())
 }
 
 /// Checks that all pods except those `stopping` exist and are ready. `before` are the pods when the restart began.

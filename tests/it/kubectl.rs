@@ -397,6 +397,20 @@ fn pods_are_selected_as_in_kubectl() {
 }
 
 #[test]
+fn only_pending_waits_for_changed_settings() {
+    let proxied = cluster();
+    for (age_s, code, want) in [(0, 1, "need up to two minutes to reach events-0"), (600, 0, "no pod needs a restart")]
+    {
+        let time = jiff::Timestamp::try_from(SystemTime::now() - Duration::from_secs(age_s)).unwrap().to_string();
+        proxied.objects.put(CONFIG_MAP, json!({"metadata": {"managedFields": [{"time": time}]}}));
+        let timeout = if code == 0 { "1m" } else { "1s" };
+        let (found, printed, failed) =
+            run_plugin(&proxied, PROXY_SCRIPT, &format!("restart --only-pending --timeout {timeout}"));
+        assert!(found == code && format!("{printed}{failed}").contains(want), "{printed}{failed}");
+    }
+}
+
+#[test]
 fn outdated_template_is_pending_only_with_on_delete() {
     let not_processed = "Kubernetes has not processed the last change of StatefulSet events yet\n";
     for (strategy, observed_generation, want) in [

@@ -6,7 +6,7 @@
 //! younger. `--only-pending` finds the remaining pods without that time.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use jiff::Timestamp;
@@ -24,6 +24,7 @@ use crate::cli::table::span;
 use crate::doctor::checks::finding::NextCommand;
 use crate::health::client::io as client;
 use crate::health::snapshot::{AgentMode, Snapshot};
+use crate::inject::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods::ClusterPod;
@@ -44,10 +45,10 @@ use crate::reporting::text::pluralize;
 Without a pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
 other pods are ready and its agent reports that the node can stop safely. The next pod follows when the \
 new one is ready and reports a healthy quorum. After Ctrl-C, the command prints how to continue. \
-A changed ConfigMap reaches the pods within about two minutes. Before that, --only-pending finds nothing.
+A changed ConfigMap reaches the pods within about two minutes. --only-pending waits for that.
 
 Required permissions: list pods; get and create pods/portforward; create pods/eviction; for --only-pending also get \
-statefulsets.
+statefulsets and configmaps.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlRestartArgs {
     #[command(flatten)]
@@ -190,7 +191,19 @@ impl RollingRestart<'_> {
             let outdated = owner.outdated_pods(&self.session.pods)?;
             pending.extend(outdated.into_iter().map(str::to_owned).filter(|name| names.contains(name)));
         }
+        let others = self.session.pods.iter().filter(|pod| names.contains(pod.name()) && !pending.contains(pod.name()));
+        if let Some(oldest) = others.min_by_key(|pod| pod.created_at())
+            && let Some(config_map) = self.settings_object(oldest).await
+        {
+            restart_order::check_settings_arrived(oldest, &config_map, SystemTime::now())?;
+        }
         Ok(pending)
+    }
+
+    /// `None` in attach mode, and without the permission to read it.
+    async fn settings_object(&self, pod: &ClusterPod) -> Option<Json> {
+        let (api, name) = (&self.session.api, pod.metadata.annotations.get(annotations::CLUSTER)?);
+        api.get(&ApiResource::CONFIG_MAPS.named(api.namespace(), name).ok()?).await.ok()
     }
 
     async fn print_order(&self, mut remaining: BTreeSet<String>) -> Result<(), CommandError> {
@@ -277,7 +290,7 @@ impl RollingRestart<'_> {
     async fn wait_until_ready(&self, pod: &ClusterPod) -> Result<(), CommandError> {
         let name = pod.name();
         self.progress
-            .retry_until(&format!("{name} is not ready again"), async || {
+            .retry_until(&format!("{name} is not ready yet"), async || {
                 let pods = self.session.list_pods().await?;
                 let Some(current) = pods.into_iter().find(|one| one.name() == name) else {
                     let events = self.session.location().command(NextCommand::Events, name);
