@@ -38,7 +38,7 @@ fn lease(renewed_at: SystemTime) -> Value {
 }
 
 /// Checks an installation that works, after `change`. `want` are the severities and reasons of the findings.
-fn check(line: &str, change: impl FnOnce(&FakeApiObjects), want_code: i32, want: &str) {
+fn check(line: &str, change: impl FnOnce(&FakeApiObjects), want_code: i32, want: &str) -> Value {
     let (cluster, now) = (FakeCluster::default(), SystemTime::now());
     let objects = &cluster.objects;
     objects.put("/version", json!({"minor": "30+", "gitVersion": "v1.30.4-eks"}));
@@ -55,11 +55,8 @@ fn check(line: &str, change: impl FnOnce(&FakeApiObjects), want_code: i32, want:
     let report: Value = serde_json::from_str(&output).unwrap_or_default();
     let describe = |one: &Value| format!("{} {}", one["severity"], one["reason"]).replace('"', "");
     let findings: Vec<String> = report["findings"].as_array().into_iter().flatten().map(describe).collect();
-    let is_without_leader = |one: &&Value| one["reason"] == "SignerLeaderMissing";
-    for finding in report["findings"].as_array().into_iter().flatten().filter(is_without_leader) {
-        assert_eq!(finding["next"], "kubectl logs deployment/kraftlet-signer --all-pods --namespace kraftlet-system");
-    }
     assert_eq!((code, findings.join(", ").as_str()), (want_code, want), "{output}{errors}");
+    report
 }
 
 #[test]
@@ -75,6 +72,16 @@ fn faults_of_the_webhook_are_found() {
     check("check", |all| all.set_refusal(CONFIG_MAPS, 500, &of_another), 2, "unknown ApiServerRequestRejected");
     let one_replica = |webhook: &mut Value| webhook["status"]["availableReplicas"] = json!(1);
     check("check", |all| all.edit(WEBHOOK, one_replica), 0, "warning ReplicasUnavailable");
+    let without_image = |all: &FakeApiObjects| {
+        all.edit(WEBHOOK, |webhook| webhook["status"]["availableReplicas"] = json!(0));
+        all.put(MUTATING, configuration(""));
+        let metadata = json!({"name": "webhook-a", "labels": {"kraftlet.dev/component": "webhook"}});
+        let status =
+            json!({"containerStatuses": [{"name": "w", "state": {"waiting": {"reason": "ImagePullBackOff"}}}]});
+        all.put("/api/v1/namespaces/kraftlet-system/pods/webhook-a", json!({"metadata": metadata, "status": status}));
+    };
+    let report = check("check", without_image, 1, "critical ReplicasUnavailable");
+    assert_eq!(report["findings"][0]["evidence"], json!(["webhook-a: container w is waiting (ImagePullBackOff)"]));
     let other_image = |webhook: &mut Value| {
         webhook["spec"]["template"]["spec"]["containers"][0]["env"] =
             json!([{"name": "KRAFTLET_IMAGE", "value": "k:2"}]);
@@ -94,7 +101,9 @@ fn faults_of_the_webhook_are_found() {
 fn faults_of_the_signer_are_found() {
     let now = SystemTime::now();
     check("check", |all| all.put(LEASE, lease(now - DAY)), 1, "critical SignerLeaderMissing");
-    check("check", |all| all.remove(LEASE), 1, "critical SignerLeaderMissing");
+    let report = check("check", |all| all.remove(LEASE), 1, "critical SignerLeaderMissing");
+    let next = "kubectl logs deployment/kraftlet-signer --all-pods --namespace kraftlet-system";
+    assert_eq!(report["findings"][0]["next"], next);
     check("check", |all| all.put(LEASE, lease(now + DAY)), 0, "warning ClockNotSynchronized");
     check("check", |all| all.remove(SIGNER_CA), 1, "critical SignerCaMissing");
     check("check", |all| [SIGNER, LEASE, SIGNER_CA].into_iter().for_each(|path| all.remove(path)), 0, "");

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
-use crate::doctor::checks::finding::DoctorFinding;
+use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::doctor::checks::installation;
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
@@ -20,6 +20,7 @@ use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
 use crate::reason::Reason;
+use crate::signer::ca_secret::COMPONENT;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -29,7 +30,7 @@ use crate::reason::Reason;
 The command changes nothing. To test the webhook, it sends a ConfigMap as a dry run to the namespace. \
 docs/reference/messages.md has a remedy for each reason. To check a Kafka cluster, use doctor.
 Required permissions: get deployments, leases and configmaps in kraftlet-system; get both kinds of \
-webhook configurations; create configmaps in the namespace; to find old agents, list pods in all namespaces.
+webhook configurations; create configmaps in the namespace; for more details, list pods in all namespaces.
 Exit codes: 0 no findings, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong usage.")]
 pub struct KubectlCheckArgs {
@@ -106,7 +107,13 @@ async fn check_components(
     let signer = find(ApiResource::DEPLOYMENTS, installation::SIGNER).await?;
     let has_signer = signer.is_some();
     let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
-    report.add_checks(deployments.len(), deployments.iter().filter_map(installation::replicas));
+    // They are only evidence, so they may be unreadable.
+    let pods = api.list(&ApiResource::PODS.in_namespace(NAMESPACE)?, COMPONENT).await.unwrap_or_default();
+    report.add_checks(deployments.len(), deployments.iter().filter_map(|one| installation::replicas(one, &pods)));
+    if report.all.iter().any(|one| one.severity == DoctorSeverity::Critical) {
+        report.add_unchecked("whether webhook and signer work, until this is repaired");
+        return Ok(());
+    }
     report.add_check(installation::images(&deployments));
     if let Some(image) = deployments.iter().find_map(installation::injected_image) {
         match ClusterSession::open_all(cluster, api).await {

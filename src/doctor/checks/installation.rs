@@ -80,7 +80,8 @@ pub fn webhook(namespace: &str, response: ApiResult<Value>) -> Option<DoctorFind
     })
 }
 
-pub fn replicas(deployment: &Value) -> Option<DoctorFinding> {
+/// `pods` are those of all components.
+pub fn replicas(deployment: &Value, pods: &[ClusterPod]) -> Option<DoctorFinding> {
     let count = |pointer| deployment.pointer(pointer).and_then(Value::as_u64).unwrap_or_default();
     let (available, wanted) = (count("/status/availableReplicas"), count("/spec/replicas").max(1));
     let severity = if available == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
@@ -89,7 +90,10 @@ pub fn replicas(deployment: &Value) -> Option<DoctorFinding> {
     let cause = format!("{available} of {wanted} replicas are available");
     let finding = object(format_args!("Deployment {}", object_name(deployment)));
     let finding = finding.finding(severity, Reason::ReplicasUnavailable, cause).with_next(NextCommand::Events);
-    (available < wanted).then(|| finding.with_evidence_lines(failed.filter_map(|one| text(one, "message"))))
+    let own = pods.iter().filter(|pod| pod.name().starts_with(object_name(deployment)));
+    let causes = own.filter_map(|pod| Some(format!("{}: {}", pod.name(), pod.not_ready_reason()?)));
+    let evidence = causes.chain(failed.filter_map(|one| text(one, "message").map(str::to_owned)));
+    (available < wanted).then(|| finding.with_evidence_lines(evidence))
 }
 
 /// The condition of a Deployment whose pods cannot be created, for example because of a quota.
