@@ -5,7 +5,7 @@
 //!
 //! | stage | trusted | signs | ends |
 //! |---|---|---|---|
-//! | one CA | this CA | this CA | at its renew point, when the next CA is created |
+//! | one CA | this CA | this CA | at its renew point or on request, when the next CA is created |
 //! | two, not yet published | both | the old one | when both have been published |
 //! | two | both | the old one | after `trusted_first`, in which every pod fetches the trust anchors many times |
 //! | two | both | the new one | when the last leaf of the old one has expired |
@@ -24,6 +24,8 @@ pub struct CaReplacementState {
     pub next: Option<NextCa>,
     /// No leaf of an earlier CA expires later; `None` if no earlier CA is trusted.
     pub old_until: Option<SystemTime>,
+    /// Whether a person has requested the next CA before the renew point.
+    pub is_requested: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +64,7 @@ pub fn next_step(state: &CaReplacementState, schedule: &CaReplacementSchedule, n
         return CaReplacementStep::CreateNext;
     }
     let (change, at) = match state.next {
+        None if state.is_requested => return CaReplacementStep::CreateNext,
         None => (CaReplacementStep::CreateNext, schedule.renew_point.latest_renewal(state.signing)),
         Some(NextCa { trusted_since: None, .. }) => return CaReplacementStep::Publish,
         Some(_) if is_from_future(state.signing) => return CaReplacementStep::SignWithNext,
@@ -127,7 +130,13 @@ mod tests {
     impl World {
         fn begin(pods: usize) -> Self {
             let now = testing::now();
-            let state = CaReplacementState { signing: life(now), leaves_until: None, next: None, old_until: None };
+            let state = CaReplacementState {
+                signing: life(now),
+                leaves_until: None,
+                next: None,
+                old_until: None,
+                is_requested: false,
+            };
             let mut world = Self {
                 now,
                 state,
@@ -181,6 +190,7 @@ mod tests {
                     self.old.push(self.signing);
                     self.signing = self.next.take().unwrap();
                     self.state = CaReplacementState {
+                        is_requested: false,
                         signing: next.validity,
                         leaves_until: None,
                         next: None,
@@ -236,7 +246,13 @@ mod tests {
     fn stages_follow_in_order() {
         let now = testing::now();
         let at = |days: u64| now + testing::days(days);
-        let one = CaReplacementState { signing: life(now), leaves_until: Some(at(5)), next: None, old_until: None };
+        let one = CaReplacementState {
+            signing: life(now),
+            leaves_until: Some(at(5)),
+            next: None,
+            old_until: None,
+            is_requested: false,
+        };
         let check = |state: &CaReplacementState, at, want| assert_eq!(next_step(state, &schedule(), at), want);
         let second = Duration::from_secs(1);
         check(&one, now, CaReplacementStep::Wait);
@@ -253,11 +269,18 @@ mod tests {
             CaReplacementState { next: Some(NextCa { validity: life(at(90)), trusted_since: Some(at(90)) }), ..one };
         check(&late, at(90), CaReplacementStep::SignWithNext);
         // The clock was months ahead when these were created.
+        check(&CaReplacementState { is_requested: true, ..one }, now, CaReplacementStep::CreateNext);
+        check(&CaReplacementState { is_requested: true, ..known }, at(54), CaReplacementStep::Wait);
         check(&CaReplacementState { signing: life(at(80)), ..one }, now, CaReplacementStep::CreateNext);
         check(&CaReplacementState { signing: life(at(80)), ..known }, at(54), CaReplacementStep::SignWithNext);
         check(&known, now, CaReplacementStep::CreateNext);
-        let both =
-            CaReplacementState { signing: life(at(54)), leaves_until: None, next: None, old_until: Some(at(60)) };
+        let both = CaReplacementState {
+            signing: life(at(54)),
+            leaves_until: None,
+            next: None,
+            old_until: Some(at(60)),
+            is_requested: false,
+        };
         check(&both, at(60) + MAX_CLOCK_SKEW - second, CaReplacementStep::Wait);
         check(&both, at(60) + MAX_CLOCK_SKEW, CaReplacementStep::RemoveOld);
     }

@@ -49,6 +49,9 @@ pub const COMPONENT_CA: &str = "signer-ca";
 /// No leaf of the current CA expires after this time.
 pub const LEAVES_UNTIL: &str = "kraftlet.dev/leaves-until";
 
+/// Set by a person, with any value: start a rotation now. It is removed when the next CA signs.
+const ROTATE: &str = "kraftlet.dev/rotate";
+
 /// When the next CA was published.
 pub const NEXT_TRUSTED_SINCE: &str = "kraftlet.dev/next-trusted-since";
 
@@ -102,6 +105,7 @@ pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
         next: next.as_ref().map(|next| NextCa { validity: next.validity(), trusted_since }),
         // If the annotation is missing, they stay until they expire.
         old_until: old.iter().map(Certificate::not_after).max().map(|end| old_until.unwrap_or(end)),
+        is_requested: annotations.contains_key(ROTATE),
     };
     let anchors = [certificate].into_iter().chain(next).chain(old).collect();
     Ok(IssuingCa { ca, intermediates: Vec::new(), anchors, allowed_names, replacement_state: Some(state) })
@@ -134,6 +138,7 @@ pub fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementState, no
     }
     secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
     secret.metadata.annotations.remove(LEAVES_UNTIL);
+    secret.metadata.annotations.remove(ROTATE);
     with_time(secret, OLD_UNTIL, state.leaves_until.max(state.old_until).unwrap_or(now))
 }
 

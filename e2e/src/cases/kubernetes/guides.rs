@@ -32,6 +32,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     reader.follow_text(start)?;
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
+    reader.follow("how-to/rotate-ca.md")?;
     use_load_balancers(kafka, &reader)?;
     reader.follow("how-to/external-access.md")?;
     reader.follow("how-to/librdkafka.md")?;
