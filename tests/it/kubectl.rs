@@ -618,7 +618,8 @@ fn client_gets_a_certificate_and_its_configuration() {
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
     assert_eq!((code, failed.contains(" User:CN=shop needs ACLs.")), (0, true), "{failed}");
     let manifest: Json = serde_saphyr::from_str(&printed).unwrap();
-    assert_eq!(manifest["metadata"], json!({"name": "events-client-shop", "namespace": "prod"}));
+    let labels = json!({"kraftlet.dev/cluster": "events"});
+    assert_eq!(manifest["metadata"], json!({"name": "events-client-shop", "namespace": "prod", "labels": labels}));
     assert_eq!((&manifest["kind"], &manifest["type"]), (&json!("Secret"), &json!("kubernetes.io/tls")));
     let secret: CaSecret = serde_json::from_value(manifest).unwrap();
     let file = |name: &str| String::from_utf8(secret.data[name].expose().to_vec()).unwrap();
@@ -675,7 +676,7 @@ fn client_key_is_not_printed_on_a_terminal() {
     let want = "error: the manifest has a private key, and standard output is a terminal; want a pipe or a file \
                 [OutputIsTerminal]\n\
                 try: kubectl kraftlet --namespace prod client shop --lifetime 30d | \
-                kubectl apply --namespace prod -f -\n";
+                kubectl apply --server-side --namespace prod -f -\n";
     assert_eq!((output.status.code(), String::from_utf8_lossy(&output.stderr).as_ref()), (Some(64), want));
 }
 

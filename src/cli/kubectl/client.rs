@@ -17,6 +17,7 @@ use crate::cli::table::date;
 use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::listener::Listener;
 use crate::doctor::checks::next_command::ShellQuoted;
+use crate::inject::annotations::CLUSTER;
 use crate::inject::yaml::write;
 use crate::kafka::properties;
 use crate::kubernetes::error::ApiError;
@@ -43,13 +44,13 @@ use crate::signer::refusal::SignerRefusal;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  kubectl kraftlet client shop --namespace prod --cluster events | kubectl apply -f -
+  kubectl kraftlet client shop --namespace prod --cluster events | kubectl apply --server-side -f -
 
 The Secret events-client-shop then has the client's key and certificate (tls.key, tls.crt), the trusted \
 CAs (ca.crt), and client.properties: the whole configuration of a Java client, with the same certificates. \
 librdkafka.conf is the configuration of other clients, which run in the folder with these files. \
 For programs that need PKCS12, it also has keystore.p12, truststore.p12 and their store.password. \
-Run the command again before the certificate expires.
+Run the command again before the certificate expires. Without --server-side, kubectl copies the key to an annotation.
 
 If the cluster has its certificates from cert-manager, the command prints a Certificate for the same issuer, \
 which cert-manager renews. The two configurations are then in a ConfigMap with the name of the Secret.
@@ -107,7 +108,7 @@ fn terminal_refusal(flags: &str) -> CommandError {
     let line: String = arguments.map(|one| format!(" {}", ShellQuoted(&one.to_string_lossy()))).collect();
     let message = "the manifest has a private key, and standard output is a terminal; want a pipe or a file";
     CommandError::new(Exit::Usage, Reason::OutputIsTerminal, message)
-        .with_advice(&format!("kubectl kraftlet{line} | kubectl apply{flags} -f -"))
+        .with_advice(&format!("kubectl kraftlet{line} | kubectl apply --server-side{flags} -f -"))
 }
 
 /// Returns the manifests, and a note for the person.
@@ -168,10 +169,10 @@ async fn issue_secret(
         client.push_str(&Zeroizing::new(properties::render_line(property, value)));
         client.push('\n');
     }
-    // The namespace has quotes, because YAML would read 123 as a number.
+    // The names have quotes, because YAML would read 123 as a number.
     let mut manifest = Zeroizing::new(format!(
         "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata:\n  name: {object_name}\n  \
-         namespace: {namespace:?}\ndata:\n"
+         namespace: {namespace:?}\n  labels: {{{CLUSTER}: {cluster:?}}}\ndata:\n"
     ));
     let librdkafka = librdkafka_config(listener, servers);
     let texts = [
