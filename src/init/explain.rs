@@ -28,7 +28,8 @@ use crate::storage::metadata_dir;
   kraftlet explain --namespace prod --pod-name kafka-0 --settings cluster.yaml
   kraftlet explain --output json | jq '.changes'
 
-Nothing is written. Passwords are never printed.")]
+KAFKA_* variables are read from the environment of this command, not from manifests. For a pod that exists, \
+kubectl kraftlet explain includes its variables. Nothing is written. Passwords are never printed.")]
 pub struct ExplainArgs {
     #[command(flatten)]
     inputs: InputArgs,

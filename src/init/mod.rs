@@ -187,7 +187,7 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
     let (path, count) = (run_folder.join("server.properties"), server_properties.lines.len());
     lines.push(format!("wrote {} ({count} lines) in {} ms", path.display(), begun.elapsed().as_millis()));
     let variable = engine::kafka_environment(inputs);
-    lines.extend(variable.map(|variable| format!("Kafka's container needs the environment variable {variable}")));
+    lines.extend(variable.map(|variable| format!("Kafka finds the engine with {variable}, which the injection sets")));
     lines
 }
 

@@ -136,7 +136,14 @@ impl<'a> ManifestContext<'a> {
     /// The settings for a pod that refers to the ConfigMap `name`.
     fn settings(&self, namespace: &str, name: &str) -> SettingsResult {
         let found = self.inputs.settings.clone().map(Ok).or_else(|| self.settings.get(&(namespace, name)).cloned());
-        found.unwrap_or_else(|| Err(admission::settings_missing(namespace, name)))
+        found.unwrap_or_else(|| {
+            let missing = admission::settings_missing(namespace, name);
+            if !self.settings.contains_key(&("", name)) {
+                return Err(missing);
+            }
+            let message = format!("{missing}; the one in the manifests has no namespace; want --namespace {namespace}");
+            Err(InjectionRefusal::new(missing.reason(), message))
+        })
     }
 }
 

@@ -25,7 +25,7 @@ impl AgentMounts {
     /// The mounts of Kafka's container with the files and folders in the settings.
     pub fn of(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<Self, InjectionRefusal> {
         let templates = &cluster.templates;
-        let what = "a log directory in the settings; want a persistent volume there";
+        let what = "a log directory in the settings; want a persistent volume there, or another storage.logDirs";
         let log_dirs = templates.log_dirs.iter().chain(&templates.metadata_log_dir);
         let log_dirs: Vec<MountedPath> = log_dirs.map(|folder| (folder.to_string(), Some(what))).collect();
         let mut mounts = Vec::new();

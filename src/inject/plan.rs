@@ -62,8 +62,10 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     let service = set.service.unwrap_or_default();
     if service != pool.service {
         let found = format!("StatefulSet {} has serviceName {}", set.name, quoted(service));
-        let message =
-            format!("{found}; the settings have {:?}, so the names of its pods would not resolve", pool.service);
+        let message = format!(
+            "{found}; `service` in the settings is {:?}, so the names of its pods would not resolve",
+            pool.service
+        );
         return Err(InjectionRefusal::new(Reason::ServiceNameMismatch, message));
     }
     let run_folder = cluster.templates.run_folder.to_string();
@@ -143,7 +145,8 @@ fn owner_name(object: &Value) -> Option<&str> {
 pub fn pool<'a>(set: &str, cluster: &'a Cluster) -> Result<&'a Pool, InjectionRefusal> {
     cluster.pools.iter().find(|pool| pool.stateful_set == set).ok_or_else(|| {
         let pools = cluster.pool_names();
-        let message = format!("StatefulSet {set} has no pool in the settings; they have pools for {pools}");
+        let message =
+            format!("StatefulSet {set} has no pool in the settings; they have pools for {pools} (pools[].statefulSet)");
         InjectionRefusal::new(Reason::StatefulSetUnknown, message)
     })
 }

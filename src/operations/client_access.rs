@@ -112,7 +112,7 @@ pub fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &
         return format!("The principal {principal} may do everything.");
     }
     format!(
-        "The principal {principal} needs ACLs. For example, in Kafka's folder bin in a pod:\n  \
+        "The principal {principal} needs ACLs. For example for a topic orders, in Kafka's folder bin in a pod:\n  \
          ./kafka-acls.sh --bootstrap-server {server} --command-config /run/kraftlet/client.properties \
          --add --allow-principal {principal} --producer --consumer --topic orders --group {name}"
     )
@@ -144,7 +144,7 @@ mod tests {
         check(
             "",
             "",
-            "The principal User:CN=shop needs ACLs. For example, in Kafka's folder bin in a pod:\n  ./kafka-acls.sh ",
+            "The principal User:CN=shop needs ACLs. For example for a topic orders, in Kafka's folder bin in a pod:\n  ./kafka-acls.sh ",
         );
         check("", "superUsers: ['User:CN=shop']\n", "The principal User:CN=shop may do everything.");
         check("", "authorizer: none\n", "The principal User:CN=shop may do everything.");

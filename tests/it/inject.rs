@@ -214,6 +214,14 @@ fn closed_standard_error_does_not_end_inject() {
 }
 
 #[test]
+fn settings_without_a_namespace_are_named() {
+    let set = example("combined/kafka").replace("\nmetadata:\n", "\nmetadata:\n  namespace: prod\n");
+    let refusals =
+        manifests::inject_files(&[&set, &example("combined/settings")], &ManifestInputs::default()).remove(0);
+    assert!(refusals.unwrap_err()[0].to_string().ends_with("has no namespace; want --namespace prod"));
+}
+
+#[test]
 fn a_signer_ca_with_a_private_key_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("a.yaml"), MANIFEST).unwrap();
@@ -472,7 +480,7 @@ fn refusal_has_a_reason_and_a_message() {
     check(
         &|pod| pod["spec"]["containers"][0]["volumeMounts"] = json!([]),
         "MountMissing",
-        "container kafka has no mount for /var/lib/kafka/data/log, a log directory in the settings; want a persistent volume there",
+        "container kafka has no mount for /var/lib/kafka/data/log, a log directory in the settings; want a persistent volume there, or another storage.logDirs",
     );
     check(
         &|pod| {

@@ -634,7 +634,7 @@ fn the_engine_needs_its_jar_and_the_admin_api_does_not() {
     assert_exit(&output, 0, &[]);
     let jar = cluster.path("pods/demo-0/run/ssl-engine.jar");
     let variable = format!("CLASSPATH={}", jar.display());
-    assert!(text(&output.stdout).contains(&format!("environment variable {variable}\n")));
+    assert!(text(&output.stdout).contains(&format!("the engine with {variable}, which the injection sets\n")));
     assert!(text(&cluster.run(&["explain"], &[POD_VARIABLE]).stdout).contains(&variable));
     assert_eq!(mode(&jar), 0o644);
     assert_eq!(mode(&cluster.path("pods/demo-0/run/engine")) & 0o777, 0o775);

@@ -72,9 +72,8 @@ impl TestNode {
 
     /// The value for the variable CLASSPATH that init has printed. Kafka's scripts put it before Kafka's own jars.
     pub(crate) fn engine_class_path(&self) -> Option<String> {
-        let marker = " environment variable CLASSPATH=";
-        let mut values = self.last_init_output.lines().filter_map(|line| line.split_once(marker));
-        values.next().map(|(_, value)| value.to_owned())
+        let (_, rest) = self.last_init_output.split_once("Kafka finds the engine with CLASSPATH=")?;
+        rest.split_once(", which").map(|(value, _)| value.to_owned())
     }
 
     /// The value of a key in `server.properties`.
