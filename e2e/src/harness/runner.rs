@@ -13,7 +13,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 
 use crate::cluster::TestCluster;
 use crate::cluster::spec::ClusterSpec;
-use crate::harness::case::{CaseBody, CaseContext, TestCase};
+use crate::harness::case::{CaseBody, CaseContext, CaseTag, TestCase};
 use crate::harness::options::RunOptions;
 use crate::harness::passed::PassedCases;
 use crate::harness::report::CaseOutcome;
@@ -123,6 +123,10 @@ impl<'a> TestRun<'a> {
     fn run_group(&self, cases: &[TestCase]) {
         let mut shared = SharedSlot::default();
         for case in cases {
+            // Its control plane uses CPU also between cases.
+            if case.tag == CaseTag::Bench {
+                self.testbed.kubernetes.stop();
+            }
             let started_at = Instant::now();
             self.progress.lock().unwrap_or_else(PoisonError::into_inner).running.insert(case.name.clone());
             let failure = self.run_case(case, &mut shared).err().map(|error| format!("{error:#}"));

@@ -138,6 +138,11 @@ pub struct SharedKubernetes {
 }
 
 impl SharedKubernetes {
+    /// Stops the cluster. The next case that needs it starts a new one.
+    pub fn stop(&self) {
+        *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
     /// Runs a case with the cluster. If the case fails, the next one gets a new cluster.
     pub fn with(
         &self,
