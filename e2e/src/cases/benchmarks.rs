@@ -2,10 +2,12 @@
 //! fails if a figure misses its limit; a missed goal is only printed.
 
 use std::fs;
+use std::fs::File;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::time::clock_getcpuclockid;
 use nix::unistd::Pid;
 
@@ -41,6 +43,11 @@ fn one_node_cluster(context: &CaseContext<'_>, folder: &str, reload: ReloadFlag)
     let spec = ClusterSpec::new(RELEASE, NodeLayout::Combined).replicas(1).reload(reload);
     let mut cluster = TestCluster::from_spec(context.testbed, &context.folder.join(folder), &spec)?;
     cluster.programs.kraftlet = bench::build_release_binary(&[])?;
+    // Recent kernels cache the linker's output in large folios, and count each as resident at its first use. That adds
+    // 2.5 MB. So the file is read from the disk again.
+    let binary = File::open(&cluster.programs.kraftlet)?;
+    binary.sync_all()?;
+    posix_fadvise(&binary, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)?;
     Ok(cluster)
 }
 
