@@ -18,14 +18,17 @@ install_runtime() {
     ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
 }
 
-# Compiled without optimisation: the build takes a fifth less time, and the cluster starts two seconds later.
+# Only the standard library is optimised: the programs spend most of their time there, and the build is a fifth shorter.
+go_build() {
+    CGO_ENABLED=0 GOGC=400 go build -buildvcs=false -trimpath "-gcflags=all=-N -l -dwarf=false" -gcflags=std=-dwarf=false "$@"
+}
+
 build_kubernetes() {
     local base=k8s.io/component-base/version k=k8s.io/kubernetes/cmd
     local version="v$KUBERNETES_VERSION"
     cd "$KUBERNETES_DIR/module"
     retry go mod download >&2 || die 1 "the Go modules of Kubernetes $version could not be fetched"
-    CGO_ENABLED=0 go build -buildvcs=false -trimpath "-gcflags=all=-N -l -dwarf=false" \
-        -ldflags "-s -w -X $base.gitVersion=$version -X $base.gitMajor=1 -X $base.gitMinor=$(cut -d. -f2 <<<"$version") -X $base.gitTreeState=archive -X $base.gitCommit=unknown" \
+    go_build -ldflags "-s -w -X $base.gitVersion=$version -X $base.gitMajor=1 -X $base.gitMinor=$(cut -d. -f2 <<<"$version") -X $base.gitTreeState=archive -X $base.gitCommit=unknown" \
         -o "$1/" "$k/kube-apiserver" "$k/kubectl" "$k/kube-controller-manager" "$k/kube-scheduler" \
         "$k/kubelet" "$k/kube-proxy" helm.sh/helm/v3/cmd/helm ./cmd/coredns ./cmd/pause
 }
@@ -34,7 +37,7 @@ build_cert_manager() {
     local module=github.com/cert-manager/cert-manager
     cd "$KUBERNETES_DIR/cert-manager"
     retry go mod download >&2 || die 1 "the Go modules of cert-manager could not be fetched"
-    CGO_ENABLED=0 go build -buildvcs=false -trimpath "-gcflags=all=-N -l -dwarf=false" -ldflags "-s -w" -o "$1/" .
+    go_build -ldflags "-s -w" -o "$1/" .
     cp -r "$(go list -m -f '{{.Dir}}' "$module")/deploy/crds" "$1/crds"
     chmod -R u+w "$1/crds"
 }
