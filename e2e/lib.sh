@@ -94,9 +94,10 @@ run_maven() {
 # Builds the release binary and sets RELEASE_BINARY. The binary is static, so that it runs in an image without a libc.
 #
 # Linker options make the file and its resident memory smaller: packed relocations (RELR, which needs glibc 2.36),
-# images/layout.ld, and identical code folding. The last two need Rust's lld, which is the default only on x86-64.
+# images/layout.ld, and folding of identical code and constants (AWS-LC has two tables of 48 kB twice). The last two need
+# Rust's lld, which is the default only on x86-64.
 build_release() {
-    release_build --bin kraftlet -- -C link-arg=-Wl,--no-eh-frame-hdr -C link-arg=-Wl,-T,images/layout.ld || return
+    release_build --bin kraftlet -- -C link-arg=-Wl,--no-eh-frame-hdr,-T,images/layout.ld,--ignore-data-address-equality || return
     # shellcheck disable=SC2034  # read by the scripts that source this file
     RELEASE_BINARY="$RELEASE_FOLDER/kraftlet"
 }
