@@ -114,4 +114,9 @@ fn old_kubernetes_and_missing_permissions_are_found() {
     let old = |all: &FakeApiObjects| all.put("/version", json!({"minor": "29", "gitVersion": "v1.29.1"}));
     let want = "critical KubernetesUnsupported, critical PermissionMissing, warning InstallationExists";
     check("check --pre", old, 1, want);
+    let without_leader = |all: &FakeApiObjects| {
+        old(all);
+        all.remove(LEASE);
+    };
+    check("check", without_leader, 1, "critical KubernetesUnsupported, critical SignerLeaderMissing");
 }

@@ -109,8 +109,10 @@ async fn check_components(
     let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
     // They are only evidence, so they may be unreadable.
     let pods = api.list(&ApiResource::PODS.in_namespace(NAMESPACE)?, COMPONENT).await.unwrap_or_default();
-    report.add_checks(deployments.len(), deployments.iter().filter_map(|one| installation::replicas(one, &pods)));
-    if report.all.iter().any(|one| one.severity == DoctorSeverity::Critical) {
+    let unavailable: Vec<_> = deployments.iter().filter_map(|one| installation::replicas(one, &pods)).collect();
+    let is_down = unavailable.iter().any(|one| one.severity == DoctorSeverity::Critical);
+    report.add_checks(deployments.len(), unavailable);
+    if is_down {
         report.add_unchecked("whether webhook and signer work, until this is repaired");
         return Ok(());
     }
