@@ -22,6 +22,7 @@ use crate::init::explain::ExplainArgs;
 use crate::init::{InitArgs, explain};
 use crate::kafka::io as kafka_io;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
+use crate::program::print_note;
 use crate::reason::Reason;
 use crate::sidecar::SidecarArgs;
 use crate::signer::SignerArgs;
@@ -107,12 +108,12 @@ pub fn main() -> ExitCode {
         }
     };
     if let Err(error) = protect_process_memory() {
-        let _ = writeln!(io::stderr(), "warning: cannot disable core dumps, which may contain keys: {error}");
+        print_note(format_args!("warning: cannot disable core dumps, which may contain keys: {error}"));
     }
     let output = run(&command).unwrap_or_else(|error| CommandOutput { text: String::new(), exit_error: Some(error) });
     let printed = print(&output.text);
     let Some(failure) = output.exit_error.or(printed.err()) else { return ExitCode::SUCCESS };
-    let _ = writeln!(io::stderr(), "{failure}");
+    print_note(&failure);
     if matches!(command, CliCommand::Init(_)) {
         write_termination_log(&failure);
     }

@@ -19,6 +19,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::getppid;
 
 use crate::program::command_error::Exit;
+use crate::program::print_note;
 
 pub struct KubectlProcess {
     child: Child,
@@ -83,7 +84,7 @@ pub fn run_launcher(mut arguments: impl Iterator<Item = OsString>) -> Option<Exi
         return Some(ExitCode::from(Exit::Retryable.code()));
     }
     let error = Command::new("kubectl").args(arguments).exec();
-    let _ = writeln!(io::stderr(), "cannot run kubectl: {error}");
+    print_note(format_args!("cannot run kubectl: {error}"));
     Some(ExitCode::from(NOT_FOUND))
 }
 
