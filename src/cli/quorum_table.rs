@@ -37,8 +37,16 @@ pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
         let voters: Vec<_> = quorum.voters.iter().map(voter_row).collect();
         table::section(&mut text, &table::render(["VOTER", "STATUS", "LAG", "LAST FETCH"], &voters));
     }
-    let nodes: Vec<_> = snapshots.iter().filter(|one| reports_quorum(one)).map(|one| node_row(one, now)).collect();
+    let (mut nodes, mut not_ready) = (Vec::new(), String::new());
+    for snapshot in snapshots.iter().filter(|one| reports_quorum(one)) {
+        let failures = probe::readyz(snapshot, now).failures();
+        nodes.push(node_row(snapshot, failures.is_empty()));
+        for failure in failures {
+            let _ = writeln!(not_ready, "{} is not ready: {failure}", snapshot.node.pod);
+        }
+    }
     table::section(&mut text, &table::render(["NODE", "QUORUM", "BROKER", "READY"], &nodes));
+    table::section(&mut text, &not_ready);
     text
 }
 
@@ -65,13 +73,10 @@ fn voter_row(voter: &QuorumVoter) -> [Cell; 4] {
     ]
 }
 
-fn node_row(snapshot: &Snapshot, now: SystemTime) -> [Cell; 4] {
+fn node_row(snapshot: &Snapshot, is_ready: bool) -> [Cell; 4] {
     let controller = snapshot.controller.as_ref().map(|one| Cell::status(one.status, controller_label(one.status)));
     let broker = snapshot.broker.as_ref().map(|one| Cell::status(one.status, broker_label(one.status)));
-    let ready = match probe::readyz(snapshot, now).failures().as_slice() {
-        [] => Cell::styled("yes", GREEN),
-        failed => Cell::styled(format!("no: {}", failed.join("; ")), RED),
-    };
+    let ready = if is_ready { Cell::styled("yes", GREEN) } else { Cell::styled("no", RED) };
     let none = || Cell::plain(NONE);
     [Cell::plain(&snapshot.node.pod), controller.unwrap_or_else(none), broker.unwrap_or_else(none), ready]
 }
@@ -113,7 +118,9 @@ VOTER  STATUS    LAG  LAST FETCH
 
 NODE    QUORUM    BROKER    READY
 demo-0  CaughtUp  Unfenced  yes
-demo-1  Behind    Unfenced  no: controller: Behind: voter 0 has all records of leader 1
+demo-1  Behind    Unfenced  no
+
+demo-1 is not ready: controller: Behind: voter 0 has all records of leader 1
 ";
         assert_eq!(got, want);
     }

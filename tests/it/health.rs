@@ -502,7 +502,7 @@ fn status_shows_one_quorum_and_disagreeing_nodes() {
     for want in [
         "\nnode 1 reports leader 1 in epoch 6 with voters 0, 1, 2; nodes 0, 2 report leader 1 in epoch 7 with voters 0, 1, 2\n",
         "\ndemo-1  CaughtUp  Unfenced  yes\n",
-        "\ndemo-2  Behind    Unfenced  no: controller: Behind: ",
+        "\ndemo-2  Behind    Unfenced  no\n\ndemo-2 is not ready: controller: Behind: ",
     ] {
         assert!(output.contains(want), "want {want:?} in\n{output}");
     }
