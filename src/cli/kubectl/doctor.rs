@@ -99,12 +99,10 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
     let agents = session.pods.iter().map(|pod| session.status_port(pod));
     let queries = agents.map(|agent| query_agent(agent.name, None, agent.address, RESPONSE_TIMEOUT));
     let responses = program::run_concurrently(MAX_CONCURRENT, queries).await;
-    let not_ready = session.pods.iter().filter_map(|pod| Some((pod.name(), pod.not_ready_reason()?)));
-    let not_ready: Vec<(&str, String)> = not_ready.collect();
     let snapshots: Vec<&Snapshot> = responses.iter().filter_map(|one| one.status.as_ref().ok()).collect();
     let now = SystemTime::now();
     let mut report = DoctorReport::default();
-    report.add_checks(session.pods.len(), pods::evaluate(&not_ready, &snapshots, &missing, now));
+    report.add_checks(session.pods.len(), pods::evaluate(&session.pods, &snapshots, &missing, now));
     if missing.is_err_and(|error| error.is_forbidden()) {
         report.add_unchecked("whether pods are missing: no permission to get StatefulSets");
     }

@@ -1,7 +1,7 @@
 //! Checks a cluster from outside: the pods' status from the API server, together with the reports of their agents.
 
 use std::collections::BTreeMap;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::difference_reason;
@@ -10,13 +10,17 @@ use crate::health::probe;
 use crate::health::snapshot::{NodeInfo, Snapshot};
 use crate::kubernetes::error::ApiError;
 use crate::operations::cluster_health;
+use crate::operations::pods::ClusterPod;
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 
-/// Checks all pods. `not_ready` has the pods that are not ready, each with the reason, and `missing` a message for each
-/// StatefulSet with too few pods. That the permission to read StatefulSets is missing is no finding.
+/// On a busy machine, or with a new disk, a node needs minutes to become ready.
+const START_DURATION: Duration = Duration::from_mins(5);
+
+/// Checks all pods. `missing` has a message for each StatefulSet with too few pods. That the permission to read
+/// StatefulSets is missing is no finding.
 pub fn evaluate(
-    not_ready: &[(&str, String)],
+    pods: &[ClusterPod],
     snapshots: &[&Snapshot],
     missing: &Result<Vec<String>, ApiError>,
     now: SystemTime,
@@ -34,12 +38,7 @@ pub fn evaluate(
         let found = stateful_set.critical(Reason::PodsMissing, cause).with_evidence(message);
         findings.push(found.with_next(NextCommand::Events));
     }
-    for (pod, message) in not_ready {
-        let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == *pod);
-        let failed = snapshot.map(|snapshot| probe::readyz(snapshot, now).failures()).unwrap_or_default();
-        let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "pod").critical(Reason::PodNotReady, message);
-        findings.push(found.with_evidence_lines(failed).with_next(NextCommand::Describe));
-    }
+    findings.extend(pods.iter().filter_map(|pod| not_ready(pod, snapshots, now)));
     // Pods with the same node id replace each other in the quorum.
     for (node_id, pods) in group_pods(snapshots, |node| Some(node.node_id)) {
         if pods.len() > 1 {
@@ -52,6 +51,17 @@ pub fn evaluate(
     findings.extend(different_cluster_ids(snapshots));
     findings.extend(snapshots.iter().filter_map(|snapshot| pending_restart(snapshot)));
     findings
+}
+
+fn not_ready(pod: &ClusterPod, snapshots: &[&Snapshot], now: SystemTime) -> Option<DoctorFinding> {
+    let cause = pod.not_ready_reason()?;
+    let is_new = pod.created_at().is_some_and(|created| now < SystemTime::from(created) + START_DURATION);
+    let starting =
+        is_new.then_some("the pod is less than five minutes old; if it is still starting, check again later");
+    let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == pod.name());
+    let failed = snapshot.map(|snapshot| probe::readyz(snapshot, now).failures()).unwrap_or_default();
+    let found = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "pod").critical(Reason::PodNotReady, cause);
+    Some(found.with_evidence_lines(starting).with_evidence_lines(failed).with_next(NextCommand::Describe))
 }
 
 /// The finding about `pods` that were created before the last change of their StatefulSet.
@@ -102,9 +112,12 @@ fn pending_restart(snapshot: &Snapshot) -> Option<DoctorFinding> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::doctor::checks::finding::DoctorSeverity;
     use crate::health::testing::{at, full_snapshot};
+    use crate::operations::pods;
 
     fn snapshot_of_node(node_id: i32) -> Snapshot {
         let mut snapshot = full_snapshot();
@@ -113,16 +126,20 @@ mod tests {
         snapshot
     }
 
-    fn check(all: &[(&str, Option<&str>, &Snapshot)], missing: &[&str], want: &[(DoctorSeverity, &str, &str)]) {
-        let (mut not_ready, mut snapshots) = (Vec::new(), Vec::new());
-        for (pod, message, snapshot) in all {
-            not_ready.extend(message.map(|message| (*pod, message.to_owned())));
+    fn pending_pod(name: &str) -> ClusterPod {
+        pods::tests::pod(name, json!({"phase": "Pending"}))
+    }
+
+    fn check(all: &[(&str, bool, &Snapshot)], missing: &[&str], want: &[(DoctorSeverity, &str, &str)]) {
+        let (mut pending, mut snapshots) = (Vec::new(), Vec::new());
+        for (pod, is_ready, snapshot) in all {
+            pending.extend((!is_ready).then(|| pending_pod(pod)));
             let mut snapshot = Snapshot::clone(snapshot);
             snapshot.node.pod = BoundedText::new(pod);
             snapshots.push(snapshot);
         }
         let missing = Ok(missing.iter().map(ToString::to_string).collect());
-        let found = evaluate(&not_ready, &Vec::from_iter(&snapshots), &missing, at(60));
+        let found = evaluate(&pending, &Vec::from_iter(&snapshots), &missing, at(60));
         let got: Vec<_> = found.iter().map(|one| (one.severity, one.reason.as_str(), one.subject.as_str())).collect();
         assert_eq!(got, want);
     }
@@ -137,27 +154,34 @@ mod tests {
     }
 
     #[test]
+    fn new_pod_may_still_be_starting() {
+        let mut pod = pending_pod("events-0");
+        pod.metadata.creation_timestamp = Some("2027-01-15T08:00:00Z".to_owned());
+        assert_eq!([299, 300].map(|age| not_ready(&pod, &[], at(age)).unwrap().evidence.len()), [1, 0]);
+    }
+
+    #[test]
     fn pods_are_checked_together() {
         use DoctorSeverity::{Critical, Warning};
         let (zero, one) = (snapshot_of_node(0), snapshot_of_node(1));
-        let well = [("events-0", None, &zero), ("events-1", None, &one)];
+        let well = [("events-0", true, &zero), ("events-1", true, &one)];
         check(&well, &[], &[]);
         check(&well, &["events has 2 pods; want 3"], &[(Critical, "PodsMissing", "StatefulSet")]);
-        let away = [("events-0", None, &zero), ("events-1", Some("it is being deleted"), &one)];
+        let away = [("events-0", true, &zero), ("events-1", false, &one)];
         check(&away, &[], &[(Critical, "PodNotReady", "events-1: pod")]);
-        let twins = [("events-0", None, &zero), ("events-1", None, &zero)];
+        let twins = [("events-0", true, &zero), ("events-1", true, &zero)];
         check(&twins, &[], &[(Critical, "NodeIdDuplicate", "events-0, events-1")]);
         let mut other = snapshot_of_node(1);
         other.node.cluster_id = Some(BoundedText::new("another"));
         check(
-            &[("events-0", None, &zero), ("events-1", None, &other)],
+            &[("events-0", true, &zero), ("events-1", true, &other)],
             &[],
             &[(Critical, "ClusterIdMismatch", "cluster id")],
         );
         let mut changed = snapshot_of_node(1);
         changed.set_changed_keys(Some(vec![BoundedText::new("log.retention.hours")]));
         check(
-            &[("events-0", None, &zero), ("events-1", None, &changed)],
+            &[("events-0", true, &zero), ("events-1", true, &changed)],
             &[],
             &[(Warning, "RestartPending", "events-1: properties")],
         );
