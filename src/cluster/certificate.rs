@@ -1,5 +1,6 @@
 //! A certificate that each node has: its source, its names and its lifetime.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -30,6 +31,9 @@ pub struct CertificateConfig {
     pub store_password_file: Option<PathBuf>,
 }
 
+/// The range of `maxExpirationSeconds` (KEP-4317).
+const POD_CERTIFICATE_LIFETIMES: RangeInclusive<Duration> = Duration::from_hours(1)..=Duration::from_hours(91 * 24);
+
 impl CertificateConfig {
     pub fn new(name: &str, settings: &CertificateSettings, cluster: &str) -> Result<Self, EntryFindings> {
         let mut findings = EntryFindings::default();
@@ -48,6 +52,16 @@ impl CertificateConfig {
         let names = settings.names.iter().filter_map(|name| findings.check("names", name.parse())).collect();
         let key_algorithm = findings.check("keyAlgorithm", settings.key_algorithm.parse::<KeyAlgorithm>());
         let lifetime = findings.check("lifetime", parse_lifetime(&settings.lifetime));
+        if let Some(ConfiguredSource::PodCertificate(_)) = source {
+            if lifetime.is_some_and(|lifetime| !POD_CERTIFICATE_LIFETIMES.contains(&lifetime)) {
+                findings
+                    .add("lifetime", format!("lifetime {}; want 1h to 91d for a pod certificate", settings.lifetime));
+            }
+            if key_algorithm.is_some_and(|algorithm| algorithm.pod_certificate_key_type().is_none()) {
+                findings
+                    .add("keyAlgorithm", "the kubelet does not create RSA keys of 2048 bits; want at least rsa-3072");
+            }
+        }
         let renew_point = RenewPoint::from_remaining_percent(settings.renew_before_percentage.into());
         let renew_point = findings.check("renewBeforePercentage", renew_point);
         match (settings.store, &settings.store_password_file) {
@@ -125,5 +139,19 @@ mod tests {
         );
         assert!(certificate("{lifetime: soon}").unwrap_err().0[0].1.starts_with("lifetime \"soon\"; want"));
         assert!(certificate("{lifetime: 2m}").is_ok());
+    }
+
+    #[test]
+    fn pod_certificate_has_the_limits_of_the_kubelet() {
+        for (setting, want) in [
+            ("lifetime: 59m", Some("lifetime")),
+            ("lifetime: 1h", None),
+            ("lifetime: 91d", None),
+            ("lifetime: 92d", Some("lifetime")),
+            ("keyAlgorithm: rsa-2048", Some("keyAlgorithm")),
+        ] {
+            let findings = certificate(&format!("{{source: {{podCertificate: {{}}}}, {setting}}}")).err();
+            assert_eq!(findings.map(|findings| findings.0[0].0), want, "{setting}");
+        }
     }
 }

@@ -196,31 +196,18 @@ fn pod_certificate(
     namespace: Option<&str>,
 ) -> Result<Value, InjectionRefusal> {
     let name = &certificate.name;
-    let refused = |reason, problem: &str| InjectionRefusal::new(reason, format!("certificate {name}: {problem}"));
-    let key_type = certificate.key_algorithm.pod_certificate_key_type().ok_or_else(|| {
-        refused(
-            Reason::KeyAlgorithmUnsupported,
-            "the kubelet does not create RSA keys of 2048 bits; want at least rsa-3072",
-        )
-    })?;
     let namespace = cluster.namespace.as_deref().or(namespace).ok_or_else(|| {
         let problem = "the trust anchors of a pod certificate depend on the namespace, which is unknown; want \
                        `namespace` in the settings";
-        refused(Reason::NamespaceUnknown, problem)
+        InjectionRefusal::new(Reason::NamespaceUnknown, format!("certificate {name}: {problem}"))
     })?;
-    let seconds = certificate.lifetime.as_secs();
-    // The range of `maxExpirationSeconds` (KEP-4317).
-    if !(3600..=7_862_400).contains(&seconds) {
-        let problem = format!("lifetime of {seconds} s; want 1h to 91d for a pod certificate");
-        return Err(refused(Reason::CertificateLifetimeOutOfRange, &problem));
-    }
     let trust_bundle = annotations::trust_bundle_name(signer_name, namespace, &cluster.name);
     Ok(json!({"defaultMode": 0o440, "sources": [
         {"podCertificate": {
             "signerName": signer_name,
-            "keyType": key_type,
+            "keyType": certificate.key_algorithm.pod_certificate_key_type(),
             "credentialBundlePath": "bundle.pem",
-            "maxExpirationSeconds": seconds,
+            "maxExpirationSeconds": certificate.lifetime.as_secs(),
             "userAnnotations": {annotations::CERTIFICATE: name}
         }},
         {"clusterTrustBundle": {"name": trust_bundle, "path": "ca.crt"}}

@@ -58,30 +58,21 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     let mut kafka = KafkaContainer::find(pod)?;
     let (name, profile) = (kafka.name, kafka.profile());
     let pool = pool(set.name, cluster)?;
-    // Certificates and voters have names of the Service in the settings, so the StatefulSet needs the same Service.
-    let service = set.service.unwrap_or_default();
-    if service != pool.service {
-        let found = format!("StatefulSet {} has serviceName {}", set.name, quoted(service));
-        let message = format!(
-            "{found}; `service` in the settings is {:?}, so the names of its pods would not resolve",
-            pool.service
-        );
-        return Err(InjectionRefusal::new(Reason::ServiceNameMismatch, message));
-    }
-    let run_folder = cluster.templates.run_folder.to_string();
-    if run_folder.contains('{') {
-        let message =
-            format!("runFolder in the settings is {run_folder:?}; want one path for all pods, without braces");
-        return Err(InjectionRefusal::new(Reason::SettingsInvalid, message));
-    }
     let environment = entry_point::environment(kafka.list("env"));
-    entry_point::property_lines(&environment, profile, cluster).map_err(|findings| {
+    let properties = entry_point::property_lines(&environment, profile, cluster).map_err(|findings| {
         InjectionRefusal::new(Reason::PropertiesInvalid, format!("container {name}: {}", findings.join("; ")))
-    })?;
-    let (_, group) = kafka.user()?;
-    check_secrets(&kafka, cluster)?;
-    let kafka_mounts = AgentMounts::of(&kafka, cluster)?;
-    add_cluster_label(&mut kafka.patch, &cluster.name)?;
+    });
+    let (user, kafka_mounts) = (kafka.user(), AgentMounts::of(&kafka, cluster));
+    InjectionRefusal::join([
+        check_service(set, pool).err(),
+        check_run_folder(cluster).err(),
+        properties.err(),
+        user.as_ref().err().cloned(),
+        check_secrets(&kafka, cluster).err(),
+        kafka_mounts.as_ref().err().cloned(),
+        add_cluster_label(&mut kafka.patch, &cluster.name).err(),
+    ])?;
+    let ((_, group), kafka_mounts) = (user?, kafka_mounts?);
     let grace = u64::from(cluster.agent.termination_grace_period_seconds);
     set_pod_fields(&mut kafka.patch, group, grace);
     let is_formed_voter = cluster.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
@@ -149,6 +140,28 @@ pub fn pool<'a>(set: &str, cluster: &'a Cluster) -> Result<&'a Pool, InjectionRe
             format!("StatefulSet {set} has no pool in the settings; they have pools for {pools} (pools[].statefulSet)");
         InjectionRefusal::new(Reason::StatefulSetUnknown, message)
     })
+}
+
+/// Certificates and voters have names of the Service in the settings, so the StatefulSet needs the same Service.
+fn check_service(set: ControllingOwner<'_>, pool: &Pool) -> Result<(), InjectionRefusal> {
+    let (service, want) = (set.service.unwrap_or_default(), &pool.service);
+    if service != want {
+        let found = format!("StatefulSet {} has serviceName {}", set.name, quoted(service));
+        let message =
+            format!("{found}; `service` in the settings is {want:?}, so the names of its pods would not resolve");
+        return Err(InjectionRefusal::new(Reason::ServiceNameMismatch, message));
+    }
+    Ok(())
+}
+
+fn check_run_folder(cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    let run_folder = cluster.templates.run_folder.to_string();
+    if run_folder.contains('{') {
+        let message =
+            format!("runFolder in the settings is {run_folder:?}; want one path for all pods, without braces");
+        return Err(InjectionRefusal::new(Reason::SettingsInvalid, message));
+    }
+    Ok(())
 }
 
 /// The pod has to allow each Secret: otherwise users who can write ConfigMaps could read any Secret of the namespace.

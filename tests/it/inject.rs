@@ -518,6 +518,14 @@ fn refusal_has_a_reason_and_a_message() {
         "ContainerNotFound",
         "the pod has no container \"kafka\", only []; name Kafka's container with the annotation kraftlet.dev/container",
     );
+    check(
+        &|pod| {
+            pod["spec"]["securityContext"] = json!({"runAsUser": 0});
+            pod["metadata"]["labels"]["kraftlet.dev/cluster"] = json!("orders");
+        },
+        "ContainerRunsAsRoot",
+        "container kafka runs as root; want a `runAsUser` above 0. Also: label kraftlet.dev/cluster is \"orders\"; want \"events\", the name of the cluster, or no such label",
+    );
     let set = ControllingOwner { name: "events", service: Some("other"), namespace: None };
     let refusal = plan::manage(&pod(), set, &good, &injection_config()).unwrap_err();
     assert_eq!(refusal.reason().name(), "ServiceNameMismatch");
