@@ -12,7 +12,7 @@ use nix::time::clock_getcpuclockid;
 use nix::unistd::Pid;
 
 use crate::agent_poller::{AgentPoller, PodSelection};
-use crate::bench::{BenchmarkFigure, FigureBound, percentile};
+use crate::bench::{BenchmarkFigure, percentile};
 use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, ReloadFlag};
 use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
@@ -329,26 +329,28 @@ fn probe_figures(state: &str, output: &str) -> Result<Vec<BenchmarkFigure>> {
 /// Measures how many requests webhook and signer process in one second of CPU time, the duration of an admission
 /// review, and the memory of both.
 ///
-/// Each figure is the highest of three runs. Other guests of a shared host lower the rates of a run by up to a fifth.
+/// Each figure is the highest of three runs. Other guests of a shared host lower the rates of a run by up to a fifth,
+/// and those of a day by up to half. So the limits of the rates are shares of a reference rate from the same runs.
 fn fleet(context: &CaseContext<'_>) -> Result<()> {
-    /// Name in the output of the program `fleet`, bound, goal and limit.
-    const FIGURES: [(&str, FigureBound, f64, f64); 6] = [
-        ("reviews per CPU second", FigureBound::AtLeast, 8000.0, 3000.0),
-        ("certificates per CPU second, reused connections", FigureBound::AtLeast, 5000.0, 2500.0),
-        ("certificates per CPU second, new connections", FigureBound::AtLeast, 2500.0, 800.0),
-        ("p99 ms of a review at 300 a second", FigureBound::AtMost, 1.0, 20.0),
-        ("peak memory of the webhook, KB", FigureBound::AtMost, 15_000.0, 15_000.0),
-        ("peak memory of the signer, KB", FigureBound::AtMost, 15_000.0, 15_000.0),
-    ];
     let fleet = bench::build_release_binary(&["fleet"])?;
     let runs = (0..3).map(|_| output_of(Command::new(&fleet).args(["10000", "10"])));
     let output = runs.collect::<Result<Vec<String>>>()?.join("\n");
     context.report(&output);
-    let mut figures = Vec::new();
-    for (name, bound, goal, limit) in FIGURES {
+    let highest = |name: &str| {
         let values = output.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok());
-        let measured = values.reduce(f64::max).with_context(|| format!("the output has no figure {name:?}"))?;
-        figures.push(BenchmarkFigure { name: name.to_owned(), measured, bound, goal, limit });
-    }
+        values.reduce(f64::max).with_context(|| format!("the output has no figure {name:?}"))
+    };
+    let at_least = |name, goal, limit| highest(name).map(|found| BenchmarkFigure::at_least(name, found, goal, limit));
+    let at_most = |name, goal, limit| highest(name).map(|found| BenchmarkFigure::at_most(name, found, goal, limit));
+    let parses = highest("JSON parses per CPU second")?;
+    let signatures = highest("pairs of signature and verification per CPU second")?;
+    let figures = [
+        at_least("reviews per CPU second", 8000.0, 0.2 * parses)?,
+        at_least("certificates per CPU second, reused connections", 5000.0, 0.3 * signatures)?,
+        at_least("certificates per CPU second, new connections", 2500.0, 0.2 * signatures)?,
+        at_most("p99 ms of a review at 300 a second", 1.0, 20.0)?,
+        at_most("peak memory of the webhook, KB", 15_000.0, 15_000.0)?,
+        at_most("peak memory of the signer, KB", 15_000.0, 15_000.0)?,
+    ];
     bench::report(context, &figures)
 }

@@ -5,6 +5,7 @@
 //! with responses from memory, so that its speed does not affect the result.
 
 mod server_process;
+mod reference;
 mod attack;
 mod signer;
 mod webhook;
@@ -34,7 +35,9 @@ async fn run(arguments: &[&str]) -> Result<()> {
         }
         [count, seconds] => {
             webhook::measure(count.parse()?, seconds.parse()?).await?;
-            signer::measure(count.parse()?).await
+            reference::measure_json(&webhook::valid_request().body, count.parse()?)?;
+            signer::measure(count.parse()?).await?;
+            reference::measure_signatures(count.parse()?)
         }
         _ => bail!("{USAGE}"),
     }
