@@ -28,8 +28,9 @@ use crate::storage::metadata_dir;
   kraftlet explain --namespace prod --pod-name kafka-0 --settings cluster.yaml
   kraftlet explain --output json | jq '.changes'
 
-KAFKA_* variables are read from the environment of this command, not from manifests. For a pod that exists, \
-kubectl kraftlet explain includes its variables. Nothing is written. Passwords are never printed.")]
+KAFKA_* variables are read from the environment of this command. If --settings has manifests with the pod's \
+StatefulSet, its variables with a literal value and its image apply too. For a pod that exists, use kubectl kraftlet explain. \
+Nothing is written. Passwords are never printed.")]
 pub struct ExplainArgs {
     #[command(flatten)]
     inputs: InputArgs,
@@ -42,7 +43,7 @@ pub struct ExplainArgs {
 ///
 /// A refusal of `init` is printed after the properties, because both help to find out why a pod does not start.
 pub fn run(args: &ExplainArgs) -> Result<CommandOutput, CommandError> {
-    let inputs = inputs::read(&args.inputs)?;
+    let inputs = inputs::read_with_stateful_set(&args.inputs)?;
     let path = inputs.run_folder.join("server.properties");
     let changes = path.exists().then(|| changes(&path, &inputs.server_properties.lines));
     let (sources, storage) = (describe_sources(&inputs)?, describe_storage_plan(&inputs));

@@ -11,12 +11,13 @@ use crate::cluster::parse;
 use crate::inject::admission::SettingsResult;
 use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
+use crate::inject::image_profile::ImageProfile;
 use crate::inject::injection_request::InjectionRequest;
 use crate::inject::kafka_container::{KafkaContainer, annotation, object_name, text};
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::yaml::{edit, remove};
-use crate::inject::{admission, annotations, injection_request, plan, removal};
+use crate::inject::{admission, annotations, entry_point, injection_request, plan, removal};
 use crate::reason::Reason;
 use crate::yaml_tree;
 
@@ -75,6 +76,18 @@ pub fn settings_in(file_name: &str, file: &str) -> Vec<SettingsResult> {
         settings.extend(objects.map(|object| document.settings(object.value)));
     }
     settings
+}
+
+/// The variables with a literal value and the image profile of Kafka's container, if the file has this StatefulSet.
+pub fn kafka_variables(file: &str, stateful_set: &str) -> Option<(BTreeMap<String, String>, ImageProfile)> {
+    let documents = ManifestDocument::read_all("", file);
+    let objects = documents.iter().flat_map(ManifestDocument::objects).map(|object| object.value);
+    let mut sets = objects.filter(|object| text(object, "kind") == Some("StatefulSet"));
+    let kafka =
+        KafkaContainer::find(sets.find(|set| object_name(set) == stateful_set)?.pointer("/spec/template")?).ok()?;
+    let mut variables = entry_point::environment(kafka.list("env"));
+    variables.retain(|_, value| !value.is_empty());
+    Some((variables, kafka.profile()))
 }
 
 /// Collects the results that `plan` returns for each document of a file.

@@ -36,9 +36,9 @@ pub struct InputArgs {
     /// The pod's namespace, instead of POD_NAMESPACE
     #[arg(short, long)]
     pub namespace: Option<String>,
-    /// The naming scheme of the KAFKA_* variables in Kafka's image: apache, confluent, bitnami or kubedb
-    #[arg(long, env = annotations::IMAGE_PROFILE_VARIABLE, default_value_t = ImageProfile::Apache, value_name = "PROFILE")]
-    pub image_profile: ImageProfile,
+    /// The naming scheme of the KAFKA_* variables in Kafka's image: apache (default), confluent, bitnami or kubedb
+    #[arg(long, env = annotations::IMAGE_PROFILE_VARIABLE, value_name = "PROFILE")]
+    pub image_profile: Option<ImageProfile>,
     /// The Kafka release of the image, if it is older than kafkaVersion in the settings
     #[arg(long, env = annotations::IMAGE_RELEASE_VARIABLE, value_name = "RELEASE")]
     pub image_release: Option<KafkaVersion>,
@@ -71,9 +71,25 @@ pub fn read(args: &InputArgs) -> Result<NodeInputs, CommandError> {
     read_for_pod(read_cluster(&args.settings)?, args)
 }
 
+/// Like [`read`]. If the settings are in manifests that also have the pod's StatefulSet, its variables and its image
+/// apply, as they will in the pod.
+pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandError> {
+    let bytes = read_settings_file(&args.settings)?;
+    let (cluster, mut pod) = (parse_settings_file(&args.settings, &bytes)?, read_pod_inputs(args)?);
+    let text = std::str::from_utf8(&bytes).unwrap_or_default();
+    if let Some((variables, profile)) = manifests::kafka_variables(text, pod.facts.name.stateful_set()) {
+        pod.environment.extend(variables);
+        pod.image_profile = args.image_profile.unwrap_or(profile);
+    }
+    node_inputs(cluster, pod, args)
+}
+
 /// Reads the other inputs of this pod, which is a node of `cluster`.
 pub fn read_for_pod(cluster: Cluster, args: &InputArgs) -> Result<NodeInputs, CommandError> {
-    let pod = read_pod_inputs(args)?;
+    node_inputs(cluster, read_pod_inputs(args)?, args)
+}
+
+fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<NodeInputs, CommandError> {
     let node = cluster.node(&pod.facts).map_err(CommandError::invalid_input)?;
     let run_folder = PathBuf::from(cluster.render(&cluster.templates.run_folder, &node)?);
     let store_passwords = store_passwords(&cluster)?;
@@ -160,15 +176,24 @@ pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
     }
     let facts = metadata::parse(&environment, &args.pod_info.display().to_string(), &files)
         .map_err(CommandError::invalid_input)?;
-    Ok(PodInputs { environment, image_profile: args.image_profile, facts })
+    Ok(PodInputs { environment, image_profile: args.image_profile.unwrap_or(ImageProfile::Apache), facts })
 }
 
 /// Reads only the settings file, for commands that need no pod.
 pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
-    let bytes = if settings == Path::new("-") { cluster_io::read_standard_input() } else { cluster_io::read(settings) };
-    let (file, bytes) = (settings.display().to_string(), bytes.map_err(CommandError::invalid_input)?);
-    parse::parse(&file, &bytes).or_else(|problems| {
-        match manifests::settings_in(&file, std::str::from_utf8(&bytes).unwrap_or_default()).as_slice() {
+    parse_settings_file(settings, &read_settings_file(settings)?)
+}
+
+fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
+    let bytes = if path == Path::new("-") { cluster_io::read_standard_input() } else { cluster_io::read(path) };
+    bytes.map_err(CommandError::invalid_input)
+}
+
+/// The file has the settings, or manifests with their ConfigMap.
+fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
+    let file = path.display().to_string();
+    parse::parse(&file, bytes).or_else(|problems| {
+        match manifests::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {
             [] => Err(CommandError::new(Exit::Usage, problems.reason(), problems)),
             [Ok(cluster)] => Ok(Cluster::clone(cluster)),
             [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), refusal)),

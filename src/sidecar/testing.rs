@@ -13,7 +13,6 @@ use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::{LeafIssuance, RenewalError, StoreRole};
 use crate::certificates::schedule::RenewalSchedule;
 use crate::cluster::settings::ReloadSetting;
-use crate::inject::image_profile::ImageProfile;
 use crate::pki::certificate::Certificate;
 use crate::pki::testing;
 use crate::pki::validity::RenewPoint;
@@ -154,15 +153,8 @@ pub(crate) fn node_inputs(pod: &str, pools: &str, more: &str) -> NodeInputs {
     );
     std::fs::write(&settings, text).unwrap();
     let (pod_info, pod_name) = (folder.path().join("podinfo"), Some(pod.to_owned()));
-    inputs::read(&InputArgs {
-        settings,
-        pod_info,
-        pod_name,
-        namespace: None,
-        image_profile: ImageProfile::Apache,
-        image_release: None,
-    })
-    .unwrap()
+    inputs::read(&InputArgs { settings, pod_info, pod_name, namespace: None, image_profile: None, image_release: None })
+        .unwrap()
 }
 
 pub(crate) fn controllers(started_with: &NodeInputs) -> QuorumClientConfig {

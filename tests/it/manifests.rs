@@ -138,6 +138,14 @@ fn explain_takes_the_settings_from_manifests() {
         assert!(explained.contains("node.id=1"), "{output}: {explained}");
     }
     let config_map = new_cluster(&["-o", "configmap"]);
+    for (name, want) in [("events", true), ("other", false)] {
+        let env = "[{name: KAFKA_CFG_NUM_PARTITIONS, value: '7'}, {name: KAFKA_CFG_NUM_IO_THREADS, valueFrom: {}}]";
+        let pod = format!("{{spec: {{containers: [{{name: kafka, image: 'bitnami/kafka:4.4', env: {env}}}]}}}}");
+        let set = format!("kind: StatefulSet\nmetadata: {{name: {name}}}\nspec: {{template: {pod}}}\n");
+        let explained = explain(format!("{config_map}---\n{set}"));
+        assert!(explained.contains("node.id=1") && !explained.contains("num.io.threads"), "{explained}");
+        assert_eq!(explained.contains("num.partitions=7"), want, "{explained}");
+    }
     let misspelt = explain(config_map.replace("pools:", "pols:"));
     assert!(misspelt.contains("-:13:5: unknown key `pols`"), "{misspelt}");
     let both = explain(format!("{config_map}---\n{config_map}"));
