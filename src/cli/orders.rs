@@ -60,12 +60,24 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
 pub struct ForgetOldTrustArgs {
     #[command(flatten)]
     agents: AgentArgs,
+    #[command(flatten)]
+    trust: OldTrustArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct OldTrustArgs {
     /// The certificate in the settings whose truststore has the old CA
     #[arg(long, value_name = "NAME")]
     certificate: String,
     /// How long to wait for each node
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_timeout)]
-    timeout: Duration,
+    pub timeout: Duration,
+}
+
+impl OldTrustArgs {
+    pub fn order(&self) -> OrderKind {
+        OrderKind::ForgetOldTrust { certificate: BoundedText::new(&self.certificate) }
+    }
 }
 
 /// Agents respond from memory. This time is for the network and a busy machine.
@@ -83,8 +95,7 @@ pub fn renew(args: &RenewArgs) -> Result<(), CommandError> {
 
 pub fn forget_old_trust(args: &ForgetOldTrustArgs) -> Result<(), CommandError> {
     let agents = agents::select_orders_ports(&args.agents)?;
-    let order = OrderKind::ForgetOldTrust { certificate: BoundedText::new(&args.certificate) };
-    program::block_on(Exit::Retryable, send_to_each(&agents, &order, Some(args.timeout), false))?
+    program::block_on(Exit::Retryable, send_to_each(&agents, &args.trust.order(), Some(args.trust.timeout), false))?
 }
 
 /// Sends the order to each agent in turn, and waits at most `timeout` until it is done; `None`: only until it is
@@ -127,7 +138,6 @@ async fn send_to_one(
         print_line(bar, &format!("{name}: accepted as order {number}"));
         return Ok(());
     };
-    print_line(bar, &format!("{name}: order {number} ..."));
     let OrderStatus { reason, message, .. } = wait_until_done(agent, number, timeout, bar).await?;
     print_line(bar, &format!("{name}: {reason}: {message}"));
     Ok(())

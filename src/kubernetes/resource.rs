@@ -23,6 +23,7 @@ impl ApiResource {
     pub const TOKEN_REVIEWS: Self = Self("/apis/authentication.k8s.io/v1", "tokenreviews");
     pub const SELF_REVIEWS: Self = Self("/apis/authentication.k8s.io/v1", "selfsubjectreviews");
     pub const SELF_ACCESS_REVIEWS: Self = Self("/apis/authorization.k8s.io/v1", "selfsubjectaccessreviews");
+    pub const CERTIFICATE_SIGNING_REQUESTS: Self = Self("/apis/certificates.k8s.io/v1", "certificatesigningrequests");
     /// KEP-4317; v1 since Kubernetes 1.37.
     pub const POD_CERTIFICATE_REQUESTS: Self = Self("/apis/certificates.k8s.io/v1", "podcertificaterequests");
     /// KEP-3257; v1 since Kubernetes 1.37.

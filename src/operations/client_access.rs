@@ -47,7 +47,7 @@ pub fn bootstrap_servers(
 }
 
 /// The first lines of the configuration of each client.
-fn connection_lines(listener: &Listener, servers: &[String]) -> String {
+pub fn connection_lines(listener: &Listener, servers: &[String]) -> String {
     format!("bootstrap.servers={}\nsecurity.protocol={}\n", servers.join(","), listener.security_protocol)
 }
 

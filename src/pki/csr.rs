@@ -1,7 +1,7 @@
 //! Certificate signing requests (PKCS#10): creates them for the agent's own key, and parses untrusted ones.
 //!
-//! The signer uses only the public key of a request, because it takes the names from a trusted source. A request that
-//! contains names or extensions is a mistake or an attack, so it is refused instead of being reduced to its key.
+//! The signer uses only the public key of a pod's request, because it takes the names from a trusted source. A request
+//! with other content is a mistake or an attack, so it is refused instead of being reduced to its key.
 
 use std::fmt;
 
@@ -32,26 +32,32 @@ pub const MAX_BYTES: usize = 16 * 1024;
 impl KeyOnlyRequest {
     /// Parses the only request in a PEM text.
     pub fn from_pem(pem: &[u8]) -> Result<Self, ReportedError> {
-        check_size("request", pem, MAX_BYTES, Reason::CsrTooLarge)?;
-        let mut found = pem::blocks(pem).map_err(malformed)?;
-        found.retain(|block| block.label == PemLabel::CertificateRequest);
-        let [request] = found.as_slice() else {
-            let message = format!("{} PEM blocks CERTIFICATE REQUEST; want one", found.len());
-            return Err(ReportedError::new(Reason::CsrInvalid, message));
-        };
-        Self::from_der(&request.der)
+        Self::from_der(&only_request(pem)?)
     }
 
     /// Parses a request, verifies that it is signed with its own key, and checks that it contains nothing else.
     pub fn from_der(der: &[u8]) -> Result<Self, ReportedError> {
+        Self::parse(der, 0).map(|(key, _)| key)
+    }
+
+    /// As [`Self::from_pem`], but the subject must be a single common name, which is returned too.
+    pub fn with_common_name(pem: &[u8]) -> Result<(Self, String), ReportedError> {
+        let (key, name) = Self::parse(&only_request(pem)?, 1)?;
+        let missing =
+            || ReportedError::new(Reason::CsrContentNotAllowed, "the subject is not a common name; want CN=NAME");
+        Ok((key, name.ok_or_else(missing)?))
+    }
+
+    /// Returns the key and the common name. The subject may have at most `subject_parts` attributes.
+    fn parse(der: &[u8], subject_parts: usize) -> Result<(Self, Option<String>), ReportedError> {
         check_size("request", der, MAX_BYTES, Reason::CsrTooLarge)?;
         let (rest, request) = X509CertificationRequest::from_der(der).map_err(malformed)?;
         if !rest.is_empty() {
             return Err(malformed(format!("{} bytes follow it", rest.len())));
         }
         let info = &request.certification_request_info;
-        if info.subject.iter().next().is_some() {
-            return Err(extra_content("a subject"));
+        if info.subject.iter().count() > subject_parts || info.subject.iter_attributes().count() > subject_parts {
+            return Err(extra_content(if subject_parts == 0 { "a subject" } else { "a subject with several parts" }));
         }
         if info.iter_attributes().next().is_some() {
             return Err(extra_content("extensions or attributes"));
@@ -66,7 +72,8 @@ impl KeyOnlyRequest {
             _ => ReportedError::new(Reason::CsrSignatureInvalid, "the request is not signed with its own key"),
         })?;
         let key = &info.subject_pki;
-        Ok(Self { public_key_info: key.raw.to_vec(), kind: KeyKind::of_public_key(key) })
+        let name = info.subject.iter_common_name().find_map(|name| name.as_str().ok().map(str::to_owned));
+        Ok((Self { public_key_info: key.raw.to_vec(), kind: KeyKind::of_public_key(key) }, name))
     }
 
     /// SubjectPublicKeyInfo in DER.
@@ -77,6 +84,18 @@ impl KeyOnlyRequest {
     pub fn kind(&self) -> &KeyKind {
         &self.kind
     }
+}
+
+/// The DER of the only request in a PEM text.
+fn only_request(pem: &[u8]) -> Result<Vec<u8>, ReportedError> {
+    check_size("request", pem, MAX_BYTES, Reason::CsrTooLarge)?;
+    let mut found = pem::blocks(pem).map_err(malformed)?;
+    found.retain(|block| block.label == PemLabel::CertificateRequest);
+    let [request] = found.as_slice() else {
+        let message = format!("{} PEM blocks CERTIFICATE REQUEST; want one", found.len());
+        return Err(ReportedError::new(Reason::CsrInvalid, message));
+    };
+    Ok(request.der.to_vec())
 }
 
 /// Creates a request, as PEM, that contains only the public key.
@@ -97,7 +116,7 @@ fn create(key: &PrivateKey, subject: DistinguishedName, hosts: &[Host]) -> Resul
 }
 
 fn extra_content(what: &str) -> ReportedError {
-    let want = "want only a public key, since the signer takes the rest from its settings";
+    let want = "want only a public key and, for a client, its common name; the signer determines the rest";
     ReportedError::new(Reason::CsrContentNotAllowed, format!("the request contains {what}; {want}"))
 }
 

@@ -82,12 +82,13 @@ pub fn next_step(state: &CaReplacementState, schedule: &CaReplacementSchedule, n
 
 /// The new value of `leaves_until` for a leaf that expires at `not_after`; `None` if the old one covers it.
 ///
-/// Each change is a write to the API server, so the new value is later by half of the leaf's lifetime.
+/// Each change is a write to the API server, so the new value is later by half of the leaf's lifetime, and by at most
+/// a day.
 pub fn extended_leaves_until(state: &CaReplacementState, not_after: SystemTime, now: SystemTime) -> Option<SystemTime> {
     if state.leaves_until.is_some_and(|stored| not_after <= stored) {
         return None;
     }
-    let ahead = not_after.duration_since(now).unwrap_or_default() / 2;
+    let ahead = (not_after.duration_since(now).unwrap_or_default() / 2).min(Duration::from_hours(24));
     let until = not_after.checked_add(ahead).unwrap_or(not_after);
     Some(until.min(state.signing.not_after).max(not_after))
 }

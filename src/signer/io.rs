@@ -196,7 +196,7 @@ impl SigningService {
         })
     }
 
-    fn check_leader(&self) -> Result<(), SignerRefusal> {
+    pub fn check_leader(&self) -> Result<(), SignerRefusal> {
         let refusal =
             || SignerRefusal::new(RefusalKind::NotLeader, Reason::SignerNotLeader, "this replica is not the leader");
         self.is_leader().then_some(()).ok_or_else(refusal)
@@ -375,7 +375,7 @@ impl SigningService {
         Some(std::mem::take(&mut limits.suppressed_logs))
     }
 
-    fn count(&self, reason: Reason) {
+    pub fn count(&self, reason: Reason) {
         self.metrics.count_response(reason);
     }
 }
@@ -386,7 +386,7 @@ fn rate_limited(wait: Duration) -> SignerRefusal {
     SignerRefusal::new(RefusalKind::RateLimited { after_s }, Reason::RequestLimitExceeded, message)
 }
 
-fn invalid_csr(error: ReportedError) -> SignerRefusal {
+pub fn invalid_csr(error: ReportedError) -> SignerRefusal {
     let message = "the certificate signing request cannot be used";
     SignerRefusal::new(RefusalKind::InvalidCsr, error.reason(), message).with_source(error)
 }

@@ -5,7 +5,8 @@
 //! in the certificate. Only the public key is taken from the request.
 //!
 //! [`pod_claim`] checks the pod, [`configured_certificate`] determines the certificate, [`policy`] permits it,
-//! [`ca_replacement`] plans the replacement of a CA, and [`election`] elects the leader.
+//! [`ca_replacement`] plans the replacement of a CA, and [`election`] elects the leader. [`client_certificates`] signs
+//! the requests for Kafka clients that a person has approved.
 
 pub mod refusal;
 pub mod objects;
@@ -22,6 +23,7 @@ pub mod metrics;
 pub mod io;
 pub mod server;
 pub mod pod_certificates;
+pub mod client_certificates;
 pub mod ca_maintenance;
 
 use std::path::PathBuf;
@@ -85,6 +87,9 @@ pub struct SignerArgs {
     /// The longest lifetime of a pod's certificate; a request for a longer one is refused
     #[arg(long, env = "KRAFTLET_MAX_LEAF_LIFETIME", default_value = "90d", value_parser = parse_lifetime, value_name = "TIME")]
     max_leaf_lifetime: Duration,
+    /// The longest lifetime of a client's certificate; a longer one is shortened
+    #[arg(long, env = "KRAFTLET_MAX_CLIENT_LIFETIME", default_value = "365d", value_parser = parse_lifetime, value_name = "TIME")]
+    max_client_lifetime: Duration,
     /// Accept a pod's token from any address, not only the pod's; for networks that rewrite source addresses
     #[arg(long, env = "KRAFTLET_ANY_ADDRESS")]
     any_address: bool,
@@ -104,7 +109,7 @@ pub struct SignerArgs {
 /// A connection takes about 40 KiB with TLS; a pod closes it after one request.
 ///
 /// These bounds keep the signer below the 80Mi of manifests/chart/objects/signer.yaml, whatever tenants write: 10 MiB
-/// for the process, 7 for connections with their bodies, 16 for their buffers in the kernel, 27 to read and parse
+/// for the process, 7 for connections with their bodies, 16 for their buffers in the kernel, 29 to read and parse
 /// responses of the API server ([`crate::kubernetes::response::io`]), 6 for open requests of kubelets
 /// ([`pod_certificates`]), 5 for parsed settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
 pub const BOUNDS: ConnectionLimits =
@@ -156,8 +161,9 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
             () = stop => {}
             () = candidate.run() => {}
             () = renew_serving_certificate(&ca_store, &service_names, first, serving) => {}
-            () = ca_maintenance::run(&ca_store, leadership, schedule) => {}
-            () = pod_certificates::serve(service) => {}
+            () = ca_maintenance::run(&ca_store, leadership.clone(), schedule) => {}
+            () = pod_certificates::serve(Arc::clone(&service)) => {}
+            () = client_certificates::io::serve(&service, leadership, args.max_client_lifetime) => {}
             () = events_io::write_events(api, reporter, queued_events) => {}
         }
         candidate.release().await;

@@ -64,19 +64,25 @@ impl ClusterSigningPolicy {
             let message = format!("{found} names in one certificate are not permitted; want at most {MAX_NAMES}");
             return refused(Reason::NameLimitExceeded, message);
         }
-        if self.ca == CaOrigin::Brought && !self.allowed_names.iter().any(|entry| entry == common_name) {
-            let message = format!(
-                "the subject CN={common_name} is not permitted with a user-provided CA; want it in the annotation \
-                 {ALLOWED_NAMES} of the CA's Secret"
-            );
-            return refused(Reason::SubjectNotPermitted, message);
-        }
+        self.check_subject(common_name)?;
         if let Some(name) = hosts.iter().find(|host| !self.is_own_name(host, wanted) && !self.is_allowed_name(host)) {
             let message = format!(
                 "{name} is not a name of the pod's own Service and namespace (with a user-provided CA: a full name, \
                  with .svc); want it in the annotation {ALLOWED_NAMES} of the Secret with the cluster's CA"
             );
             return refused(Reason::NameNotPermitted, message);
+        }
+        Ok(())
+    }
+
+    /// Whether a pod or a client may have this common name.
+    pub fn check_subject(&self, common_name: &str) -> Result<(), SignerRefusal> {
+        if self.ca == CaOrigin::Brought && !self.allowed_names.iter().any(|entry| entry == common_name) {
+            let message = format!(
+                "the subject CN={common_name} is not permitted with a user-provided CA; want it in the annotation \
+                 {ALLOWED_NAMES} of the CA's Secret"
+            );
+            return Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::SubjectNotPermitted, message));
         }
         Ok(())
     }

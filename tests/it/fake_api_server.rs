@@ -116,7 +116,7 @@ impl FakeApiObjects {
         if path.contains("/selfsubject") {
             return (201, json!({"metadata": {"creationTimestamp": jiff::Timestamp::now().to_string()}}));
         }
-        let object = path.strip_suffix("/status").unwrap_or(path).to_owned();
+        let object = path.strip_suffix("/status").or(path.strip_suffix("/approval")).unwrap_or(path).to_owned();
         match *method {
             Method::GET if query.contains("watch=true") => {
                 let after: u64 = query
@@ -160,7 +160,8 @@ impl FakeApiObjects {
                 None => error_response(404, "not found"),
             },
             Method::POST => {
-                let name = body["metadata"]["name"].as_str().unwrap_or_default();
+                let generated = body["metadata"]["generateName"].as_str().map(|one| format!("{one}{}", state.version));
+                let name = body["metadata"]["name"].as_str().or(generated.as_deref()).unwrap_or_default();
                 let at = format!("{path}/{name}");
                 if state.objects.contains_key(&at) {
                     return error_response(409, "already exists");
@@ -168,6 +169,7 @@ impl FakeApiObjects {
                 let mut made = body.clone();
                 state.version += 1;
                 made["metadata"]["resourceVersion"] = json!(state.version.to_string());
+                made["metadata"]["name"] = json!(name);
                 made["metadata"]["uid"] = json!(format!("uid-{}", state.version));
                 state.objects.insert(at, made.clone());
                 (201, made)

@@ -32,6 +32,7 @@ use kraftlet::signer::objects::CaSecret;
 use crate::fake_kubectl_proxy;
 use crate::fake_kubectl_proxy::{FakeAgentResponses, FakeCluster};
 use crate::health::{LONG_TIMEOUT, healthy_snapshot, request, send_raw};
+use crate::signer::wait_for;
 
 /// Runs the script in KUBECTL_DOES. It is a file of the repository: a file that a test writes may still be open in a
 /// child that another test has just forked, and then it cannot be executed (ETXTBSY).
@@ -381,6 +382,31 @@ fn restart_evicts_one_pod_after_the_other() {
 }
 
 #[test]
+fn doctor_warns_of_an_old_ca_that_is_still_trusted() {
+    let proxied = cluster();
+    let mut snapshot = snapshot_of(&proxied, "events-1");
+    snapshot.certificates[0].trust.stage = Reason::OldCaRetained.into();
+    set_agent_status(&proxied, &snapshot);
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+    assert!(code == 0 && printed.contains("forget-old-trust --certificate node"), "{printed}{failed}");
+}
+
+#[test]
+fn old_ca_is_removed_from_all_pods_that_can_do_without_it() {
+    let proxied = cluster();
+    for (pod, state, reason) in [("events-0", "Refused", "OldCaInUse"), ("events-1", "Done", "OldCaRemoved")] {
+        let responses = [
+            ("/v1/forget-old-trust", (202, json!({"order": 7}))),
+            ("/v1/orders/7", (200, order(state, reason, "text"))),
+        ];
+        proxied.agents.lock().unwrap().get_mut(pod).unwrap().extend(responses);
+    }
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "forget-old-trust --certificate node");
+    assert_eq!((code, printed.as_str()), (2, "events-1: OldCaRemoved: text\n"), "{failed}");
+    assert!(failed.contains("events-0: text (OldCaInUse)"), "{failed}");
+}
+
+#[test]
 fn pods_are_selected_as_in_kubectl() {
     let proxied = cluster();
     for (line, code, want) in [
@@ -404,6 +430,19 @@ fn only_pending_waits_for_changed_settings() {
         let time = jiff::Timestamp::try_from(SystemTime::now() - Duration::from_secs(age_s)).unwrap().to_string();
         proxied.objects.put(CONFIG_MAP, json!({"metadata": {"managedFields": [{"time": time}]}}));
         let timeout = if code == 0 { "1m" } else { "1s" };
+        let (found, printed, failed) =
+            run_plugin(&proxied, PROXY_SCRIPT, &format!("restart --only-pending --timeout {timeout}"));
+        assert!(found == code && format!("{printed}{failed}").contains(want), "{printed}{failed}");
+    }
+}
+
+#[test]
+fn only_pending_needs_the_settings_unless_they_are_forbidden() {
+    let proxied = cluster();
+    for (status, timeout, code, want) in
+        [(500, "1s", 1, "refused by the test"), (403, "1m", 0, "no pod needs a restart")]
+    {
+        proxied.objects.set_refusal(CONFIG_MAP, status, "refused by the test");
         let (found, printed, failed) =
             run_plugin(&proxied, PROXY_SCRIPT, &format!("restart --only-pending --timeout {timeout}"));
         assert!(found == code && format!("{printed}{failed}").contains(want), "{printed}{failed}");
@@ -607,7 +646,7 @@ fn client_gets_a_certificate_and_its_configuration() {
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
     assert_eq!((code, printed.as_str()), (2, ""));
-    assert!(failed.starts_with("error: there is no Secret prod.events in namespace kraftlet-ca; want "), "{failed}");
+    assert!(failed.starts_with("error: the signer has published no CA of cluster events; want "), "{failed}");
 
     let (key, hour) = (generate_key(KeyAlgorithm::default()).unwrap(), Duration::from_secs(3600));
     let ca = CertificateAuthority::self_signed("CA", key, random_serial().unwrap(), hour, SystemTime::now()).unwrap();
@@ -615,7 +654,7 @@ fn client_gets_a_certificate_and_its_configuration() {
     proxied.objects.put("/api/v1/namespaces/kraftlet-ca/secrets/prod.events", ca_secret);
     let trust = certificate_pem(ca.certificate()).repeat(2);
     proxied.objects.put(TRUST, json!({"data": {"events.crt": trust}}));
-    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop --ca-secret kraftlet-ca/prod.events");
     assert_eq!((code, failed.contains(" User:CN=shop needs ACLs.")), (0, true), "{failed}");
     let manifest: Json = serde_saphyr::from_str(&printed).unwrap();
     let labels = json!({"kraftlet.dev/cluster": "events"});
@@ -648,6 +687,26 @@ fn client_gets_a_certificate_and_its_configuration() {
     ];
     let want = want.map(|(key, value)| (key.to_owned(), value));
     assert_eq!(BTreeMap::from_iter(found), BTreeMap::from(want));
+}
+
+#[test]
+fn client_prints_the_refusal_of_the_signer() {
+    const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
+    let proxied = cluster();
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
+    proxied.objects.put(TRUST, json!({"data": {"events.crt": ""}}));
+    let (code, printed, failed) = std::thread::scope(|scope| {
+        let command = scope.spawn(|| run_plugin(&proxied, PROXY_SCRIPT, "client shop"));
+        let is_approved = |request: &Json| request["status"]["conditions"][0]["type"] == "Approved";
+        let request = wait_for("an approval", || proxied.objects.objects_below(REQUESTS).into_iter().find(is_approved));
+        assert_eq!(request["spec"]["signerName"], "clients.kraftlet.dev/prod.events");
+        let refusal = json!([{"type": "Failed", "status": "True", "reason": "SubjectNotPermitted", "message": "no"}]);
+        let path = format!("{REQUESTS}/{}", request["metadata"]["name"].as_str().unwrap());
+        proxied.objects.edit(&path, |request| request["status"]["conditions"] = refusal);
+        command.join().unwrap()
+    });
+    let want = "error: the signer has refused the certificate: no (SubjectNotPermitted) [SignerRequestRejected]\n";
+    assert_eq!((code, printed.as_str(), failed.as_str()), (2, "", want));
 }
 
 #[test]
@@ -706,7 +765,7 @@ fn features_are_finalized_only_after_a_confirmation() {
     for line in ["upgrade", "upgrade --unblock", "upgrade --finalize --yes", "upgrade --dynamic-quorum --yes"] {
         let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
         assert_eq!((code, failed.as_str()), (0, ""));
-        assert_eq!(printed, format!("events-0: order 7 ...\nevents-0: FeaturesFinalized: {message}\n"));
+        assert_eq!(printed, format!("events-0: FeaturesFinalized: {message}\n"));
     }
     for line in ["upgrade --finalize", "upgrade --dynamic-quorum"] {
         let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);

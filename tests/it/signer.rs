@@ -10,9 +10,12 @@ use kraftlet::certificates::bundle::CertificateBundle;
 use kraftlet::certificates::leaf_spec::LeafSpec;
 use kraftlet::certificates::sources::BundleSource;
 use kraftlet::certificates::sources::signer::{FETCH_RETRY_TIMEOUT, SignerClient};
+use kraftlet::pki::certificate::ExtendedKeyUsage;
 use kraftlet::pki::io::generate_key;
 use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::{chain, csr};
+use kraftlet::signer::ca_secret::LEAVES_UNTIL;
+use kraftlet::signer::client_certificates::new_request;
 use rustls_pki_types::CertificateSigningRequestDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};
@@ -487,4 +490,42 @@ fn user_provided_ca_and_its_successor_are_published() {
     assert_eq!(bundle.anchors().len(), 2);
     let annotations = bench.objects.get(SECRET).unwrap()["metadata"]["annotations"].clone();
     assert_eq!(annotations.as_object().unwrap().len(), 1, "it is not ours to write: {annotations}");
+}
+
+#[test]
+fn approved_requests_of_clients_are_signed() {
+    let bench = SignerTestBench::start(&["--max-client-lifetime", "200d"]);
+    let bundle = bench.fetch().unwrap();
+    let path = |name: &str| format!("/apis/certificates.k8s.io/v1/certificatesigningrequests/{name}");
+    let (key, day) = (generate_key(KeyAlgorithm::default()).unwrap(), Duration::from_secs(86400));
+    let approved = json!([{"type": "Approved", "status": "True"}]);
+    bench.objects.set_refusal(&path("a-refused/status"), 403, "denied by a policy");
+    // The signer takes them in this order, and none may block the last one.
+    for (name, cluster, conditions) in [
+        ("A_invalid", "events", &approved),
+        ("a-pending", "events", &json!([])),
+        ("a-refused", "events", &approved),
+        ("b-unknown", "other", &approved),
+        ("c-shop", "events", &approved),
+    ] {
+        let mut request = new_request("prod", cluster, &csr::create_with_names(&key, name, &[]).unwrap(), 365 * day);
+        (request["metadata"]["name"], request["status"]) = (json!(name), json!({"conditions": conditions}));
+        bench.objects.put(&path(name), request);
+    }
+    let status = |name: &str| bench.objects.get(&path(name)).unwrap()["status"].clone();
+    let pem = wait_for("the certificate", || STANDARD.decode(status("c-shop")["certificate"].as_str()?).ok());
+    let leaf = chain::parse_pem(&pem).unwrap().remove(0);
+    assert_eq!((leaf.subject(), leaf.issuer(), key.matches(&leaf)), ("CN=c-shop", bundle.leaf().issuer(), true));
+    assert!(!leaf.allows(ExtendedKeyUsage::ServerAuth));
+    assert!((SystemTime::now() + 199 * day..=SystemTime::now() + 200 * day).contains(&leaf.not_after()));
+    let secret = bench.objects.get(SECRET).unwrap();
+    let until: jiff::Timestamp = secret["metadata"]["annotations"][LEAVES_UNTIL].as_str().unwrap().parse().unwrap();
+    assert!(
+        (leaf.not_after()..leaf.not_after() + 2 * day).contains(&SystemTime::from(until)),
+        "the CA is trusted until {until}"
+    );
+    assert_eq!(status("a-pending"), json!({"conditions": []}));
+    let conditions = &status("b-unknown")["conditions"];
+    assert_eq!([&conditions[0]["type"], &conditions[1]["reason"]], ["Approved", "CaSecretMissing"]);
+    assert_eq!(bench.objects.get("/api/v1/namespaces/system/secrets/prod.other"), None);
 }

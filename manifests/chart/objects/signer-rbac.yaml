@@ -43,6 +43,17 @@ rules:
 - apiGroups: [certificates.k8s.io]
   resources: [clustertrustbundles]
   verbs: [create, patch]
+# Certificates of Kafka clients. Each cluster has a signer name in this domain.
+- apiGroups: [certificates.k8s.io]
+  resources: [certificatesigningrequests]
+  verbs: [get, list, watch]
+- apiGroups: [certificates.k8s.io]
+  resources: [certificatesigningrequests/status]
+  verbs: [patch]
+- apiGroups: [certificates.k8s.io]
+  resources: [signers]
+  resourceNames: [clients.kraftlet.dev/*]
+  verbs: [sign]
 # Events for pods, certificate requests, trusted certificates, and the signer's own Lease.
 - apiGroups: [events.k8s.io]
   resources: [events]

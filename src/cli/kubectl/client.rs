@@ -1,7 +1,7 @@
 //! `kubectl kraftlet client`: issues a certificate to a Kafka client, and prints it as the manifest of a Secret.
 //!
-//! The certificate is signed on the person's machine, so only people who may read the CA's Secret can issue one. For
-//! a cluster with cert-manager, the command prints a Certificate instead, and needs no Secret.
+//! The key is created here, and [`super::client_signing`] gets its certificate. For a cluster with cert-manager, the
+//! command prints a Certificate instead.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, SystemTime};
@@ -10,9 +10,10 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use zeroize::Zeroizing;
 
+use crate::cli::kubectl::client_signing::{SignedCertificate, WantedCertificate, signing_failure};
+use crate::cli::kubectl::kubectl_arguments;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::cli::kubectl::settings::SettingsConfigMap;
-use crate::cli::kubectl::{kubectl_arguments, signer};
 use crate::cli::table::date;
 use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::listener::Listener;
@@ -20,27 +21,21 @@ use crate::doctor::checks::next_command::ShellQuoted;
 use crate::inject::annotations::CLUSTER;
 use crate::inject::yaml::write;
 use crate::kafka::properties;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::resource::ApiResource;
 use crate::operations::client_access::{
-    CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, librdkafka_config,
+    CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
+    librdkafka_config,
 };
 use crate::pki::certificate::Certificate;
-use crate::pki::io::{generate_key, random_hex, random_serial};
+use crate::pki::io::{generate_key, random_hex};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
-use crate::pki::sign::{CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, public_key_info};
 use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
-use crate::pod::name::is_dns_name;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::print_note;
 use crate::reason::Reason;
-use crate::signer::ca_secret;
-use crate::signer::ca_secret::IssuingCa;
-use crate::signer::objects::{CaOwner, CaSecret};
-use crate::signer::refusal::SignerRefusal;
+use crate::signer::client_certificates::parse_client_name;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
@@ -55,26 +50,23 @@ Run the command again before the certificate expires. Without --server-side, kub
 If the cluster has its certificates from cert-manager, the command prints a Certificate for the same issuer, \
 which cert-manager renews. The two configurations are then in a ConfigMap with the name of the Secret.
 
-Required permissions: list pods; get configmaps; without cert-manager, get the Secret of the CA (<namespace>.<cluster> in the \
-namespace kraftlet-ca).
+Required permissions: list pods; get configmaps; with the signer, create and get certificatesigningrequests, \
+patch certificatesigningrequests/approval, approve signers clients.kraftlet.dev/<namespace>.<cluster>.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub struct KubectlClientArgs {
     /// The name of the client; with the name shop, its principal is User:CN=shop
-    #[arg(value_parser = parse_name)]
+    #[arg(value_parser = parse_client_name)]
     name: String,
-    /// The lifetime of the certificate; shorter if the CA expires earlier
-    #[arg(long, value_name = "TIME", default_value = "365d", value_parser = parse_lifetime)]
+    /// The lifetime of the certificate; shorter if the CA expires earlier, or by the signer's limit
+    #[arg(long, value_name = "TIME", default_value = "365d", value_parser = parse_client_lifetime)]
     lifetime: Duration,
-    /// Another Secret with the CA, for example that of a CA issuer of cert-manager
+    /// Sign with the CA in this Secret, for a cluster without the signer
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse_secret)]
     ca_secret: Option<(String, String)>,
 }
 
 /// A key of the Secret, and its value.
 type SecretFile = (&'static str, Zeroizing<Vec<u8>>);
-
-/// The signer's `--ca-namespace` in manifests/chart/objects/signer.yaml.
-const CA_NAMESPACE: &str = "kraftlet-ca";
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(), CommandError> {
     let (manifest, note) =
@@ -89,12 +81,10 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(), Comman
     Ok(())
 }
 
-/// The name becomes part of the name of a Secret, and of the subject. Kafka escapes some other characters there.
-fn parse_name(text: &str) -> Result<String, String> {
-    if text.contains('.') || !is_dns_name(text) {
-        return Err("want lower-case letters, digits and '-', at most 63 of them".to_owned());
-    }
-    Ok(text.to_owned())
+/// The API server rejects a CertificateSigningRequest with a shorter one.
+fn parse_client_lifetime(text: &str) -> Result<Duration, String> {
+    let lifetime = parse_lifetime(text).ok().filter(|lifetime| *lifetime >= Duration::from_mins(10));
+    lifetime.ok_or_else(|| "want a time from 10m to 3650d".to_owned())
 }
 
 fn parse_secret(text: &str) -> Result<(String, String), String> {
@@ -148,18 +138,18 @@ async fn issue_secret(
     servers: &[String],
 ) -> Result<(Zeroizing<String>, SystemTime), CommandError> {
     let (cluster, namespace) = (&session.cluster, session.api.namespace());
-    let issuer = read_ca(session, args.ca_secret.as_ref()).await?;
-    let published = signer::published_data(session).await?.remove(&format!("{cluster}.crt"));
-    let trust = published.unwrap_or_else(|| issuer.anchors_pem());
-    let (key, leaf) = sign(&issuer.ca, args)
-        .map_err(|refusal| CommandError::from_error(Exit::ActionRequired, refusal.reason(), &refusal))?;
-    let stores = pkcs12_files(&key, &leaf, &issuer, &trust).map_err(|error| CommandError::from_reported(&error))?;
-    let (key, chain) = (key.to_pem(), issuer.chain_pem(&leaf));
-    let mut client = Zeroizing::new(String::new());
+    let key = generate_key(KeyAlgorithm::default()).map_err(signing_failure)?;
+    let wanted = WantedCertificate { key: &key, name: &args.name, lifetime: args.lifetime };
+    let signed = match &args.ca_secret {
+        Some(secret) => wanted.sign_with_secret(session, secret).await?,
+        None => wanted.request_from_signer(session).await?,
+    };
+    let stores = pkcs12_files(&key, &signed).map_err(|error| CommandError::from_reported(&error))?;
+    let (key, trust) = (key.to_pem(), signed.trust_pem);
+    let chain: String = signed.chain.iter().map(stores::certificate_pem).collect();
+    let mut client = Zeroizing::new(connection_lines(listener, servers));
     // With the certificates inline (KIP-651), the file does not depend on where it is mounted.
     for (property, value) in [
-        ("bootstrap.servers", servers.join(",").as_str()),
-        ("security.protocol", listener.security_protocol.to_string().as_str()),
         ("ssl.keystore.type", "PEM"),
         ("ssl.keystore.key", key.as_str()),
         ("ssl.keystore.certificate.chain", chain.as_str()),
@@ -187,66 +177,16 @@ async fn issue_secret(
         let value = Zeroizing::new(BASE64_STANDARD.encode(content));
         manifest.extend(["  ", file, ": ", value.as_str(), "\n"]);
     }
-    Ok((manifest, leaf.not_after()))
+    Ok((manifest, signed.chain.iter().map(Certificate::not_after).min().unwrap_or(SystemTime::UNIX_EPOCH)))
 }
 
 /// Keystore, truststore and their random password.
-fn pkcs12_files(
-    key: &PrivateKey,
-    leaf: &Certificate,
-    issuer: &IssuingCa,
-    trust_pem: &str,
-) -> Result<[SecretFile; 3], ReportedError> {
+fn pkcs12_files(key: &PrivateKey, signed: &SignedCertificate) -> Result<[SecretFile; 3], ReportedError> {
     let random = random_hex().map_err(|error| ReportedError::new(error.reason(), error.to_string()))?;
     let password = StorePassword::new(Zeroizing::new(random))?;
-    let keystore = stores::keystore_pkcs12(key, std::iter::once(leaf).chain(&issuer.intermediates), &password)?;
-    let truststore = stores::truststore_pkcs12(&chain::parse_pem(trust_pem.as_bytes())?, &password)?;
+    let keystore = stores::keystore_pkcs12(key, &signed.chain, &password)?;
+    let truststore = stores::truststore_pkcs12(&chain::parse_pem(signed.trust_pem.as_bytes())?, &password)?;
     let files =
         [("keystore.p12", keystore), ("truststore.p12", truststore), ("store.password", password.expose().into())];
     Ok(files.map(|(name, content)| (name, Zeroizing::new(content))))
-}
-
-/// Reads the CA of the cluster, or the one that the person has named.
-async fn read_ca(session: &ClusterSession, named: Option<&(String, String)>) -> Result<IssuingCa, CommandError> {
-    let owner = CaOwner::Cluster { namespace: session.api.namespace().to_owned(), cluster: session.cluster.clone() };
-    let (namespace, name) = named.cloned().unwrap_or_else(|| (CA_NAMESPACE.to_owned(), owner.to_string()));
-    let object = format!("Secret {name} in namespace {namespace}");
-    let failure = |error: ApiError| CommandAccess::Change.api_failure(&format!("cannot read {object}"), &error);
-    let path = ApiResource::SECRETS.named(&namespace, &name).map_err(failure)?;
-    let found = session.api.find::<CaSecret>(&path).await.map_err(failure)?;
-    let mut secret = found.ok_or_else(|| {
-        let want = "want the CA that the signer has created for the cluster, or another one with --ca-secret";
-        CommandError::new(Exit::ActionRequired, Reason::CaSecretMissing, format!("there is no {object}; {want}"))
-    })?;
-    if named.is_some() {
-        // The label marks the Secrets that the signer may use. Here the person has chosen the Secret.
-        secret.metadata.labels.insert(ca_secret::COMPONENT.to_owned(), ca_secret::COMPONENT_CA.to_owned());
-    }
-    ca_secret::parse(&secret).map_err(|error| CommandError::from_reported(&error))
-}
-
-fn sign(ca: &CertificateAuthority, args: &KubectlClientArgs) -> Result<(PrivateKey, Certificate), SignerRefusal> {
-    let key = generate_key(KeyAlgorithm::default())?;
-    let request = LeafRequest {
-        public_key_info: &public_key_info(&key)?,
-        common_name: &args.name,
-        hosts: &[],
-        lifetime: args.lifetime,
-        backdated_by: MAX_BACKDATED_BY,
-    };
-    let leaf = ca.sign(&request, random_serial()?, SystemTime::now())?;
-    Ok((key, leaf))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn name_is_one_dns_label() {
-        assert_eq!(parse_name("shop-2").as_deref(), Ok("shop-2"));
-        for name in ["", "Shop", "shop.eu", "shop,O=x", "-shop", "a".repeat(64).as_str()] {
-            assert!(parse_name(name).is_err(), "{name:?}");
-        }
-    }
 }

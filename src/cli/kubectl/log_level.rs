@@ -29,8 +29,7 @@ pub struct KubectlLogLevelArgs {
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlLogLevelArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
-        let pods = args.selection.select(&session).await?;
-        let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders.port)).collect();
+        let agents = args.selection.orders_ports(&session, &args.orders).await?;
         orders::send_to_each(&agents, &OrderKind::SetLogLevel(args.level), Some(RESPONSE_TIMEOUT), true).await
     })
 }

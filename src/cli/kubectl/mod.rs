@@ -16,8 +16,10 @@ pub mod doctor;
 pub mod check;
 pub mod explain;
 pub mod signer;
+pub mod client_signing;
 pub mod client;
 pub mod renew;
+pub mod forget_old_trust;
 pub mod log_level;
 pub mod upgrade;
 pub mod rebalance;
@@ -36,6 +38,7 @@ use crate::cli::kubectl::client::KubectlClientArgs;
 use crate::cli::kubectl::doctor::KubectlDoctorArgs;
 use crate::cli::kubectl::drain::KubectlDrainArgs;
 use crate::cli::kubectl::explain::KubectlExplainArgs;
+use crate::cli::kubectl::forget_old_trust::KubectlForgetOldTrustArgs;
 use crate::cli::kubectl::log_level::KubectlLogLevelArgs;
 use crate::cli::kubectl::rebalance::KubectlRebalanceArgs;
 use crate::cli::kubectl::renew::KubectlRenewArgs;
@@ -87,6 +90,8 @@ Required permissions: list pods; get and create pods/portforward.")]
     Check(KubectlCheckArgs),
     /// Have the agents fetch, install, reload and verify their certificates now, one after the other
     Renew(KubectlRenewArgs),
+    /// Have the agents remove the old CA from a truststore after a CA rotation
+    ForgetOldTrust(KubectlForgetOldTrustArgs),
     /// Restart the pods one at a time, each when its node can stop safely
     Restart(KubectlRestartArgs),
     /// Add or remove nodes, in the settings and in their StatefulSet
@@ -145,6 +150,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Doctor(args) => doctor::run(cluster, args),
         KubectlCommand::Check(args) => check::run(cluster, args),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::ForgetOldTrust(args) => forget_old_trust::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::LogLevel(args) => log_level::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Upgrade(args) => upgrade::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Explain(args) => explain::run(cluster, args).map(CommandOutput::from),

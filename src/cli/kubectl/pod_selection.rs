@@ -2,7 +2,8 @@
 
 use clap::Args;
 
-use crate::cli::kubectl::session::ClusterSession;
+use crate::cli::agents::SelectedAgent;
+use crate::cli::kubectl::session::{ClusterSession, OrdersPortArgs};
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::object_name::ObjectName;
 use crate::operations::pods::ClusterPod;
@@ -39,6 +40,15 @@ impl PodSelectionArgs {
             return Err(CommandError::new(Exit::Usage, Reason::PodNotFound, message));
         }
         Ok(pods)
+    }
+
+    /// The agents of the selected pods, at the port that accepts orders.
+    pub async fn orders_ports(
+        &self,
+        session: &ClusterSession,
+        orders: &OrdersPortArgs,
+    ) -> Result<Vec<SelectedAgent>, CommandError> {
+        Ok(self.select(session).await?.into_iter().map(|pod| session.orders_port(pod, orders.port)).collect())
     }
 }
 

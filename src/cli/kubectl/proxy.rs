@@ -20,7 +20,7 @@ use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
 
 /// The flags that are passed to kubectl, with the same names.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct KubeconfigArgs {
     /// The namespace, instead of the one in the context
     #[arg(short, long, global = true, value_name = "NAMESPACE")]
@@ -31,6 +31,9 @@ pub struct KubeconfigArgs {
     /// The kubeconfig file
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
+    /// The user to impersonate
+    #[arg(long = "as", global = true, value_name = "USER")]
+    pub impersonated_user: Option<String>,
 }
 
 pub struct KubectlProxy {
@@ -110,12 +113,14 @@ impl KubeconfigArgs {
         flags.extend(self.context.iter().map(|context| format!(" --context {}", ShellQuoted(context))));
         let file = self.kubeconfig.as_ref().map(|file| file.to_string_lossy());
         flags.extend(file.map(|file| format!(" --kubeconfig {}", ShellQuoted(&file))));
+        flags.extend(self.impersonated_user.iter().map(|user| format!(" --as {}", ShellQuoted(user))));
         flags
     }
 
     fn for_kubectl(&self) -> Vec<OsString> {
         let context = self.context.iter().map(|context| flag("--context=", context));
-        context.chain(self.kubeconfig.iter().map(|file| flag("--kubeconfig=", file))).collect()
+        let user = self.impersonated_user.iter().map(|user| flag("--as=", user));
+        context.chain(user).chain(self.kubeconfig.iter().map(|file| flag("--kubeconfig=", file))).collect()
     }
 }
 
@@ -145,11 +150,13 @@ mod tests {
     fn flags_can_be_pasted_into_a_shell() {
         let check = |context: Option<&str>, kubeconfig: Option<&str>, want: &str| {
             let (context, kubeconfig) = (context.map(str::to_owned), kubeconfig.map(PathBuf::from));
-            assert_eq!(KubeconfigArgs { namespace: None, context, kubeconfig }.flags("prod"), want);
+            assert_eq!(KubeconfigArgs { context, kubeconfig, ..KubeconfigArgs::default() }.flags("prod"), want);
         };
         check(None, None, " --namespace prod");
         check(Some("admin@moon"), Some("/etc/kube"), " --namespace prod --context admin@moon --kubeconfig /etc/kube");
         check(Some("a b"), None, " --namespace prod --context 'a b'");
         check(None, Some("/it's here; rm"), r" --namespace prod --kubeconfig '/it'\''s here; rm'");
+        let ann = KubeconfigArgs { impersonated_user: Some("Ann Lee".to_owned()), ..KubeconfigArgs::default() };
+        assert_eq!(ann.flags("prod"), " --namespace prod --as 'Ann Lee'");
     }
 }

@@ -48,9 +48,8 @@ pub struct KubectlRenewArgs {
 pub fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
     let order = OrderKind::Renew { certificate: args.certificate.as_ref().map(BoundedText::new) };
     with_cluster(cluster, CommandAccess::Change, async |session| {
-        let pods = args.selection.select(&session).await?;
-        let waits = args.wait || args.all || pods.len() > 1;
-        let agents: Vec<_> = pods.iter().map(|pod| session.orders_port(pod, args.orders.port)).collect();
+        let agents = args.selection.orders_ports(&session, &args.orders).await?;
+        let waits = args.wait || args.all || agents.len() > 1;
         orders::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
     })
 }

@@ -193,7 +193,7 @@ impl RollingRestart<'_> {
         }
         let others = self.session.pods.iter().filter(|pod| names.contains(pod.name()) && !pending.contains(pod.name()));
         if let Some(oldest) = others.min_by_key(|pod| pod.created_at())
-            && let Some(config_map) = self.settings_object(oldest).await
+            && let Some(config_map) = self.settings_object(oldest).await?
         {
             restart_order::check_settings_arrived(oldest, &config_map, SystemTime::now())?;
         }
@@ -201,9 +201,11 @@ impl RollingRestart<'_> {
     }
 
     /// `None` in attach mode, and without the permission to read it.
-    async fn settings_object(&self, pod: &ClusterPod) -> Option<Json> {
-        let (api, name) = (&self.session.api, pod.metadata.annotations.get(annotations::CLUSTER)?);
-        api.get(&ApiResource::CONFIG_MAPS.named(api.namespace(), name).ok()?).await.ok()
+    async fn settings_object(&self, pod: &ClusterPod) -> Result<Option<Json>, ApiError> {
+        let (api, name) = (&self.session.api, pod.metadata.annotations.get(annotations::CLUSTER));
+        let Some(name) = name else { return Ok(None) };
+        let found = api.find(&ApiResource::CONFIG_MAPS.named(api.namespace(), name)?).await;
+        found.or_else(|error| if error.is_forbidden() { Ok(None) } else { Err(error) })
     }
 
     async fn print_order(&self, mut remaining: BTreeSet<String>) -> Result<(), CommandError> {

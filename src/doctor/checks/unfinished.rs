@@ -1,7 +1,7 @@
 //! Names the changes of a cluster that were begun and are not finished. Kafka still serves, so each is a warning.
 
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::snapshot::{Snapshot, UnfinishedChanges};
+use crate::health::snapshot::{CertificateSnapshot, Snapshot, UnfinishedChanges};
 use crate::quorum::voters::join_ids;
 use crate::reason::Reason;
 
@@ -37,7 +37,19 @@ pub fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
         let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "broker").warning(Reason::BrokerRebalancing, cause);
         findings.push(found.with_next(NextCommand::Rebalance));
     }
+    findings.extend(snapshot.certificates.iter().filter_map(|certificate| retained_ca(pod, certificate)));
     findings
+}
+
+fn retained_ca(pod: &str, certificate: &CertificateSnapshot) -> Option<DoctorFinding> {
+    let name = &certificate.name;
+    let cause = format!(
+        "the old CA is still trusted after a rotation; when all clients have new certificates, run kubectl kraftlet \
+         forget-old-trust --certificate {name}"
+    );
+    let truststore = CheckedObject::of_pod(DoctorArea::Certificates, pod, "truststore");
+    (certificate.trust.stage == Reason::OldCaRetained)
+        .then(|| truststore.warning(Reason::OldCaRetained, cause).with_next(NextCommand::Status))
 }
 
 fn removal(pod: &str, snapshot: &Snapshot) -> Option<DoctorFinding> {

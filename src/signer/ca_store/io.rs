@@ -141,6 +141,15 @@ impl CaStore {
         Ok(self.insert_cached(owner, issuer))
     }
 
+    /// Refuses if there is no such CA. [`Self::issuing_ca`] would create one, which no node trusts.
+    pub async fn check_exists(&self, owner: &CaOwner) -> Result<(), SignerRefusal> {
+        let found = self.api.find::<IgnoredAny>(&self.secret_path(&owner.to_string())?).await;
+        found.map_err(SignerRefusal::api_error(CA_SECRET))?.map(drop).ok_or_else(|| {
+            let message = format!("the signer has no CA {owner}; want a cluster with certificates from the signer");
+            SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaSecretMissing, message)
+        })
+    }
+
     /// Performs the steps that are due for all CAs, and publishes the trust anchors of all of them, also of
     /// user-provided CAs. Only the leader may call this. Returns the resource version of the list of Secrets.
     pub async fn maintain_all(&self) -> Result<String, SignerRefusal> {

@@ -1,0 +1,120 @@
+//! The two ways in which `kubectl kraftlet client` gets a certificate: from the signer, or with the key of a named CA.
+
+use std::time::{Duration, SystemTime};
+
+use tokio::time::{Instant, sleep};
+
+use crate::cli::kubectl::session::{ClusterSession, CommandAccess};
+use crate::cli::kubectl::signer;
+use crate::kubernetes::error::ApiError;
+use crate::kubernetes::resource::ApiResource;
+use crate::pki::certificate::Certificate;
+use crate::pki::io::random_serial;
+use crate::pki::private_key::PrivateKey;
+use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY, public_key_info};
+use crate::pki::{chain, csr};
+use crate::program::command_error::{CommandError, Exit};
+use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
+use crate::signer::ca_secret;
+use crate::signer::client_certificates::{ClientRequest, new_request};
+use crate::signer::objects::CaSecret;
+use crate::signer::refusal::SignerRefusal;
+
+#[derive(Debug)]
+pub struct WantedCertificate<'a> {
+    pub key: &'a PrivateKey,
+    pub name: &'a str,
+    pub lifetime: Duration,
+}
+
+#[derive(Debug)]
+pub struct SignedCertificate {
+    /// The leaf and the intermediate CAs.
+    pub chain: Vec<Certificate>,
+    pub trust_pem: String,
+}
+
+/// Includes a change of the signer's leader.
+const SIGNER_TIMEOUT: Duration = Duration::from_secs(60);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+impl WantedCertificate<'_> {
+    /// Creates and approves a CertificateSigningRequest, and waits for the signer. Kubernetes deletes the request an
+    /// hour later.
+    pub async fn request_from_signer(&self, session: &ClusterSession) -> Result<SignedCertificate, CommandError> {
+        let (api, cluster, requests) = (&session.api, &session.cluster, ApiResource::CERTIFICATE_SIGNING_REQUESTS);
+        let trust_pem = published_trust(session).await?.ok_or_else(|| {
+            let want = "want certificates from the signer, or the Secret of their CA with --ca-secret";
+            let message = format!("the signer has published no CA of cluster {cluster}; {want}");
+            CommandError::new(Exit::ActionRequired, Reason::CaSecretMissing, message)
+        })?;
+        let csr_pem = csr::create_with_names(self.key, self.name, &[]).map_err(signing_failure)?;
+        let failure = |verb: &'static str| {
+            move |error: ApiError| {
+                session.access.api_failure(&format!("cannot {verb} a CertificateSigningRequest"), &error)
+            }
+        };
+        let new = new_request(api.namespace(), cluster, &csr_pem, self.lifetime);
+        let mut request: ClientRequest = api.create(&requests.all(), &new).await.map_err(failure("create"))?;
+        let path = requests.cluster_scoped(&request.metadata.name).map_err(failure("read"))?;
+        let approval = request.with_condition("Approved", "KubectlKraftlet", "by its creator");
+        api.patch(&path.subresource("approval"), &approval).await.map_err(failure("approve"))?;
+        let deadline = Instant::now() + SIGNER_TIMEOUT;
+        while request.status.certificate.expose().is_empty() {
+            if let Some((reason, cause)) = request.failure() {
+                let (reason, cause) = (BoundedText::new(reason), BoundedText::new(cause));
+                // The signer does not repeat a call that its API server has failed.
+                let exit = session.access.exit_code(reason.as_str().starts_with("ApiServer"));
+                let message = format!("the signer has refused the certificate: {cause} ({reason})");
+                return Err(CommandError::new(exit, Reason::SignerRequestRejected, message));
+            }
+            if Instant::now() > deadline {
+                let (name, seconds) = (&request.metadata.name, SIGNER_TIMEOUT.as_secs());
+                let message = format!("CertificateSigningRequest {name} has no certificate after {seconds} s");
+                let error = CommandError::new(Exit::Retryable, Reason::SignerNotResponding, message);
+                return Err(error.with_advice(&format!("kubectl kraftlet check{}", session.flags)));
+            }
+            sleep(POLL_INTERVAL).await;
+            request = api.get(&path).await.map_err(failure("read"))?;
+        }
+        let chain = chain::parse_pem(request.status.certificate.expose());
+        Ok(SignedCertificate { chain: chain.map_err(|error| CommandError::from_reported(&error))?, trust_pem })
+    }
+
+    /// Reads the CA from the Secret with this namespace and name, and signs in this process.
+    pub async fn sign_with_secret(
+        &self,
+        session: &ClusterSession,
+        (namespace, name): &(String, String),
+    ) -> Result<SignedCertificate, CommandError> {
+        let what = format!("cannot read Secret {name} in namespace {namespace}");
+        let failure = |error: ApiError| CommandAccess::Change.api_failure(&what, &error);
+        let path = ApiResource::SECRETS.named(namespace, name).map_err(failure)?;
+        let mut secret: CaSecret = session.api.get(&path).await.map_err(failure)?;
+        // The label marks the Secrets that the signer may use. Here the person has chosen the Secret.
+        secret.metadata.labels.insert(ca_secret::COMPONENT.to_owned(), ca_secret::COMPONENT_CA.to_owned());
+        let issuer = ca_secret::parse(&secret).map_err(|error| CommandError::from_reported(&error))?;
+        let request = LeafRequest {
+            public_key_info: &public_key_info(self.key).map_err(signing_failure)?,
+            common_name: self.name,
+            hosts: &[],
+            lifetime: self.lifetime,
+            backdated_by: MAX_BACKDATED_BY,
+        };
+        let serial = random_serial().map_err(signing_failure)?;
+        let leaf = issuer.ca.sign(&request, serial, SystemTime::now()).map_err(signing_failure)?;
+        let trust_pem = published_trust(session).await?.unwrap_or_else(|| issuer.anchors_pem());
+        Ok(SignedCertificate { chain: std::iter::once(leaf).chain(issuer.intermediates).collect(), trust_pem })
+    }
+}
+
+async fn published_trust(session: &ClusterSession) -> Result<Option<String>, CommandError> {
+    Ok(signer::published_data(session).await?.remove(&format!("{}.crt", session.cluster)))
+}
+
+pub fn signing_failure(error: impl Into<SignerRefusal>) -> CommandError {
+    let refusal = error.into();
+    CommandError::from_error(Exit::ActionRequired, refusal.reason(), &refusal)
+}

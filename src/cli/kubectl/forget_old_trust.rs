@@ -1,0 +1,33 @@
+//! `kubectl kraftlet forget-old-trust`: orders the agents of a cluster to remove the old CA from a truststore.
+
+use clap::Args;
+
+use crate::cli::kubectl::pod_selection::PodSelectionArgs;
+use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
+use crate::cli::orders;
+use crate::cli::orders::OldTrustArgs;
+use crate::program::command_error::CommandError;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  kubectl kraftlet forget-old-trust --namespace prod --certificate node
+
+After a CA rotation, the nodes trust the old CA until it expires, because clients may still have its certificates. \
+Run this command when none has. Without a pod, it applies to all pods. A CA that a node still needs is kept.
+Required permissions: list pods; get and create pods/portforward.
+Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub struct KubectlForgetOldTrustArgs {
+    #[command(flatten)]
+    selection: PodSelectionArgs,
+    #[command(flatten)]
+    trust: OldTrustArgs,
+    #[command(flatten)]
+    orders: OrdersPortArgs,
+}
+
+pub fn run(cluster: &ClusterArgs, args: &KubectlForgetOldTrustArgs) -> Result<(), CommandError> {
+    with_cluster(cluster, CommandAccess::Change, async |session| {
+        let agents = args.selection.orders_ports(&session, &args.orders).await?;
+        orders::send_to_each(&agents, &args.trust.order(), Some(args.trust.timeout), true).await
+    })
+}
