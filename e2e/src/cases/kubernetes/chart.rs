@@ -16,6 +16,9 @@ use crate::wait;
 /// The chart with the image of `e2e/kubernetes/install`.
 const CHART: &str = "manifests/chart --set image=localhost/kraftlet:test";
 
+/// The output of `helm template`. After an intended change, apply the difference that the case prints.
+const GOLDEN_FILE: &str = "e2e/kubernetes/chart-without-signer.yaml";
+
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let (context, cluster) = (kafka.context, &kafka.cluster);
     helm(kafka, &format!("lint --strict {CHART}"))?;
@@ -26,6 +29,13 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let found = write_objects(kafka, &context.folder, "found")?;
     let difference = output_of(Command::new("diff").arg("-U9").args([want, found]));
     context.verify_that("the chart has the same objects as the kustomization", difference)?;
+    let rendered = context.folder.join("without-signer.yaml");
+    fs::write(
+        &rendered,
+        helm(kafka, &format!("template kraftlet {CHART} --set signer=false"))?.trim().to_owned() + "\n",
+    )?;
+    let difference = output_of(Command::new("diff").arg("-u").arg(repository().join(GOLDEN_FILE)).arg(rendered));
+    context.verify_that("the chart without the signer equals its golden file", difference)?;
 
     helm(kafka, &format!("install kraftlet {CHART} --take-ownership --wait"))?;
     cluster.kubectl(&["-n", "kraftlet-ca", "create", "secret", "generic", "chart"])?;

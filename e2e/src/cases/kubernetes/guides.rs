@@ -7,14 +7,16 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use serde_json::json;
+use regex::Regex;
+use serde_json::{Value, json};
 
 use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
-use crate::process::{append_to, output_of};
+use crate::kubernetes::node::NODE_IP;
+use crate::process::{ChildProcess, append_to, output_of};
 use crate::testbed::programs::retried;
 use crate::testbed::repository;
 
@@ -22,16 +24,16 @@ const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.2";
 
 /// The guides use the cluster of "Getting started", so they come before its last step.
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let page = fs::read_to_string(repository().join("docs/getting-started.md"))?;
-    let (start, removal) = page.split_once("## 6. Remove everything").context("the page has no step 6")?;
+    let (start, removal) = split_page("getting-started.md", "## 6. Remove everything")?;
     create_volumes(kafka)?;
     create_volume(kafka, "audit-0")?;
     let reader = PageReader::new(kafka)?;
     symlink(python_client(kafka)?, reader.folder.join("python"))?;
     // The reader begins with an empty Kubernetes.
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
-    reader.follow_text(start)?;
+    reader.follow_text(&start)?;
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
+    reader.follow("how-to/client-permissions.md")?;
     reader.follow("how-to/rotate-ca.md")?;
     use_load_balancers(kafka, &reader)?;
     reader.follow("how-to/external-access.md")?;
@@ -46,7 +48,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow("how-to/resize.md")?;
     reader.follow("how-to/own-statefulset.md")?;
     reader.run("kubectl delete -f audit.yaml; kubectl delete pod audit-0 --grace-period=1 --ignore-not-found\n", "")?;
-    reader.follow_text(removal)?;
+    reader.follow_text(&removal)?;
     // The page ends with the removal of webhook and signer, which the next cases need.
     kafka.cluster.install(kafka.context)
 }
@@ -83,6 +85,13 @@ pub(super) fn upgrade_chart(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.stop_clients()
 }
 
+/// The texts of a page in docs before and after a heading.
+fn split_page(page: &str, heading: &str) -> Result<(String, String)> {
+    let text = fs::read_to_string(repository().join("docs").join(page))?;
+    let (before, after) = text.split_once(heading).with_context(|| format!("{page} has no heading {heading:?}"))?;
+    Ok((before.to_owned(), after.to_owned()))
+}
+
 fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
     kafka.context.testbed.cache.entry(CONFLUENT_KAFKA, |folder| {
         let mut pip = Command::new("pip3");
@@ -93,9 +102,8 @@ fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
 
 /// Does the work of the cloud and of DNS after the Services are created. kube-proxy then serves their addresses.
 fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    let page = fs::read_to_string(repository().join("docs/how-to/load-balancers.md"))?;
-    let (services, listener) = page.split_once("## 3. ").context("the page has no step 3")?;
-    reader.follow_text(services)?;
+    let (services, listener) = split_page("how-to/load-balancers.md", "## 3. ")?;
+    reader.follow_text(&services)?;
     for ordinal in 0..kafka.pods.len() {
         // The node has a route to these addresses, and Kubernetes assigns them last (KEP-3070).
         let ip = format!("10.96.0.{}", 100 + ordinal);
@@ -110,14 +118,38 @@ fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<
         ])?;
         writeln!(append_to(&reader.folder.join("hosts"))?, "{ip} events-{ordinal}.kafka.example.com")?;
     }
-    reader.follow_text(listener)
+    let (listener, routes) = listener.split_once("## One gateway").context("the page has no gateway")?;
+    reader.follow_text(listener)?;
+    use_gateway(kafka, reader, routes)
+}
+
+/// Applies the routes, and consumes through a proxy that follows them. Only that proxy listens on the node's address.
+fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, routes: &str) -> Result<()> {
+    let (node, folder) = (&kafka.cluster.node, repository().join("e2e/kubernetes"));
+    // cert-manager depends on this module, so its go.sum has the checksum.
+    let mut download = Command::new("go");
+    download.args(["mod", "download", "-json", "sigs.k8s.io/gateway-api"]).current_dir(folder.join("cert-manager"));
+    let module: Value = serde_json::from_str(&retried(|| output_of(&mut download))?)?;
+    let module = module["Dir"].as_str().context("the module has no folder")?;
+    let crd = format!("{module}/config/crd/standard/gateway.networking.k8s.io_tlsroutes.yaml");
+    kafka.cluster.kubectl(&["apply", "--server-side", "-f", &crd])?;
+    kafka.cluster.kubectl(&["wait", "--for=condition=Established", "-f", &crd, "--timeout=60s"])?;
+    reader.follow_text(routes)?;
+    let mut python = node.in_network("python3".as_ref());
+    python.arg(folder.join("gateway.py")).args([NODE_IP, "9094"]).arg(node.binaries.join("kubectl"));
+    python.env("KUBECONFIG", reader.folder.join("kubeconfig"));
+    let _gateway = ChildProcess::start("gateway", &mut python, &kafka.context.folder.join("gateway.log"))?;
+    let hosts = fs::read_to_string(reader.folder.join("hosts"))?;
+    fs::write(reader.folder.join("hosts"), Regex::new(r"10\.96\.0\.\d+")?.replace_all(&hosts, NODE_IP).as_ref())?;
+    let consume =
+        "cd shop; kcat -F librdkafka.conf -X bootstrap.servers=events-0.kafka.example.com:9094 -C -t orders -e\n";
+    kafka.context.eventually("a client consumes through the gateway", || reader.run(consume, "first order"))
 }
 
 /// Deletes the CA between the backup and the restore.
 fn restore_ca(reader: &PageReader<'_>) -> Result<()> {
-    let page = fs::read_to_string(repository().join("docs/how-to/back-up-ca.md"))?;
-    let (backup, restore) = page.split_once("## Restore").context("the page has no restore")?;
-    reader.follow_text(backup)?;
+    let (backup, restore) = split_page("how-to/back-up-ca.md", "## Restore")?;
+    reader.follow_text(&backup)?;
     let stop = "kubectl scale deployment kraftlet-signer -n kraftlet-system --replicas=0\n\
                 kubectl wait pods -n kraftlet-system -l kraftlet.dev/component=signer --for=delete --timeout=5m\n";
     reader.follow_text(&format!("```sh\n{stop}kubectl delete secret default.events -n kraftlet-ca\n```{restore}"))
