@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The paths of the Kubernetes programs and of the images.
+# The paths of the Kubernetes programs.
 #
 # To be sourced. It only defines functions and variables.
 
@@ -16,5 +16,3 @@ hash_of() {
 
 # shellcheck disable=SC2034  # read by the scripts that source this file
 KUBERNETES_BIN="$CACHE_DIR/kubernetes-$KUBERNETES_VERSION-$(hash_of "$KUBERNETES_DIR/module")"
-# shellcheck disable=SC2034  # read by the scripts that source this file
-IMAGES="$CACHE_DIR/images"

@@ -15,8 +15,8 @@ spec:
   - name: load
     image: localhost/apache/kafka:4.4.0
     imagePullPolicy: Never
-    command: [/opt/java/bin/java, -Xmx160m, -Xms32m, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-              "-Dlog4j2.configurationFile=/opt/kafka/config/log4j2.properties", -cp, "/opt/tests/clients.jar:/opt/kafka/libs/*",
+    command: [/opt/java/bin/java, -Xmx160m, -Xms32m, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", -Dkeystore.pkcs12.keyPbeIterationCount=1,
+              "-Dlog4j2.configurationFile=/opt/kafka/config/log4j2.properties", -cp, "/opt/kafka/libs/*:/opt/tests/clients.jar",
               LoadClient, /load/load.properties, load, "50", /tmp/load.tsv]
     volumeMounts:
     - {name: load, mountPath: /load, readOnly: true}

@@ -1,4 +1,4 @@
-# manifests/install with the images that images.sh has built.
+# manifests/install with the images of e2e/src/kubernetes/images.rs.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -42,7 +42,8 @@ pub fn cases() -> Vec<TestCase> {
 fn one_node_cluster(context: &CaseContext<'_>, folder: &str, reload: ReloadFlag) -> Result<TestCluster> {
     let spec = ClusterSpec::new(RELEASE, NodeLayout::Combined).replicas(1).reload(reload);
     let mut cluster = TestCluster::from_spec(context.testbed, &context.folder.join(folder), &spec)?;
-    cluster.programs.kraftlet = bench::build_release_binary(&[])?;
+    cluster.release.has_fast_keystores = false;
+    cluster.programs.kraftlet = context.testbed.release_binary()?;
     // Recent kernels cache the linker's output in large folios, and count each as resident at its first use. That adds
     // 2.5 MB. So the file is read from the disk again.
     let binary = File::open(&cluster.programs.kraftlet)?;

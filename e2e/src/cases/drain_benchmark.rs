@@ -56,7 +56,7 @@ pub fn cases() -> Vec<TestCase> {
 fn run(context: &CaseContext<'_>) -> Result<()> {
     let spec = ClusterSpec::new("4.4.0", NodeLayout::Dedicated).replicas(2);
     let cluster = &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?;
-    cluster.programs.kraftlet = bench::build_release_binary(&[])?;
+    cluster.programs.kraftlet = context.testbed.release_binary()?;
     bring_up(cluster)?;
     cluster.client()?.call(&["fill", TOPIC, "0", &PARTITIONS.to_string(), "20", "100000"])?;
     let tool_s = move_with_tool(context, cluster)?;

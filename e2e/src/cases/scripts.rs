@@ -5,7 +5,6 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::bench;
 use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
 use crate::process::output_of;
 use crate::testbed::programs::{cargo, retried};
@@ -53,7 +52,7 @@ fn script(tag: CaseTag, name: &str, weight: u32, file: &'static str, arguments: 
 /// The release binary must run in an empty root file system: no libc, no /etc, no /proc.
 fn release_binary(context: &CaseContext<'_>) -> Result<()> {
     let root = &context.folder;
-    let bytes = fs::copy(bench::build_release_binary(&[])?, root.join("kraftlet"))?;
+    let bytes = fs::copy(context.testbed.release_binary()?, root.join("kraftlet"))?;
     fs::create_dir_all(root.join("usr/share/kraftlet"))?;
     fs::copy(&context.testbed.programs()?.engine_jar, root.join("usr/share/kraftlet/ssl-engine.jar"))?;
     let run = |line: &str| {

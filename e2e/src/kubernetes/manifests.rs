@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use regex::{Captures, Regex};
 use serde_json::{Value, json};
 
-const HEAP_OPTIONS: &str = "-Xms128m -Xmx320m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData";
+const HEAP_OPTIONS: &str = "-Xms128m -Xmx320m";
 
 const SET_BY_API_SERVER: [&str; 7] = [
     "terminationMessagePath",

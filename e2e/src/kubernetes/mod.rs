@@ -2,6 +2,7 @@
 
 pub mod node;
 pub mod certificates;
+pub mod images;
 pub mod manifests;
 pub mod kafka;
 pub mod pet_set;
@@ -47,18 +48,14 @@ impl KubernetesCluster {
     /// Builds binaries and images, starts the cluster and installs kraftlet.
     pub fn start(context: &CaseContext<'_>) -> Result<Self> {
         context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
-        let kraftlet = crate::bench::build_release_binary(&[])?;
-        build_images(context, &kraftlet, KAFKA_VERSION)?;
+        let kraftlet = context.testbed.release_binary()?;
         let node = KubernetesNode::start(context)?;
+        node.import_image(&images::pause(context, &node.binaries)?)?;
+        node.import_image(&images::kraftlet(context)?)?;
+        node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;
         let cluster = Self { node, kraftlet };
         cluster.install(context)?;
         Ok(cluster)
-    }
-
-    /// Adds the image `localhost/apache/kafka` with the tag `version`.
-    pub fn add_kafka_image(&self, context: &CaseContext<'_>, version: &str) -> Result<()> {
-        build_images(context, &self.kraftlet, version)?;
-        self.node.import_images(context)
     }
 
     /// Applies manifests/install and waits until its Deployments are available.
@@ -158,13 +155,6 @@ impl SharedKubernetes {
         *slot = Some(cluster);
         Ok(())
     }
-}
-
-fn build_images(context: &CaseContext<'_>, kraftlet: &Path, kafka_version: &str) -> Result<()> {
-    let kafka = context.testbed.release(kafka_version)?;
-    let mut images = Command::new(repository().join("e2e/kubernetes/images.sh"));
-    images.env("KAFKA", kafka_version).env("KAFKA_LIBS", &kafka.libs).env("KAFKA_CLIENTS", &kafka.classes);
-    context.run(images.env("KRAFTLET", kraftlet))
 }
 
 fn write_file(folder: &Path, name: &str, text: &str) -> Result<PathBuf> {

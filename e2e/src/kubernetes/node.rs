@@ -70,7 +70,7 @@ impl KubernetesNode {
         node.start_api()?;
         node.start_controllers()?;
         node.start_dns()?;
-        node.start_containerd(context)?;
+        node.start_containerd()?;
         node.configure_kubelet()?;
         node.start_kubelet()?;
         node.start_proxy()?;
@@ -85,6 +85,8 @@ impl KubernetesNode {
     pub fn in_network(&self, program: &Path) -> Command {
         let mut command = Command::new("nsenter");
         command.args([&format!("--net=/run/netns/{}", self.namespace), "--"]).arg(program);
+        // Go's programs then collect garbage less often.
+        command.env("GOGC", "400");
         command
     }
 
@@ -99,6 +101,10 @@ impl KubernetesNode {
         let mut command = Command::new("ctr");
         command.arg("--address").arg(self.socket()).args(["--namespace", "k8s.io"]).args(arguments);
         command
+    }
+
+    pub fn import_image(&self, archive: &Path) -> Result<()> {
+        output_of(self.ctr(&["images", "import", "--no-unpack"]).arg(archive)).map(drop)
     }
 
     /// The new process takes over the running containers.
@@ -221,7 +227,7 @@ impl KubernetesNode {
         self.start_process("coredns", &format!("-conf {}", corefile.display()))
     }
 
-    fn start_containerd(&mut self, context: &CaseContext<'_>) -> Result<()> {
+    fn start_containerd(&mut self) -> Result<()> {
         let (folder, etc) = (self.folder.display().to_string(), self.folder.join("etc"));
         fs::create_dir_all(etc.join("cni"))?;
         let ipam =
@@ -235,19 +241,7 @@ impl KubernetesNode {
         let template = include_str!("../../kubernetes/containerd.toml");
         let config = write_file(&etc, "containerd.toml", &template.replace('@', &folder))?;
         self.start_process("containerd", &format!("--config {} --log-level warn", config.display()))?;
-        self.wait_for("containerd responds", self.ctr(&["version"]))?;
-        self.import_images(context)
-    }
-
-    /// Imports all images that `e2e/kubernetes/images.sh` has built.
-    pub fn import_images(&self, context: &CaseContext<'_>) -> Result<()> {
-        for image in fs::read_dir(context.testbed.cache.folder("images"))? {
-            let image = image?.path();
-            if image.extension().is_some_and(|extension| extension == "tar") {
-                output_of(self.ctr(&["images", "import", "--no-unpack"]).arg(image))?;
-            }
-        }
-        Ok(())
+        self.wait_for("containerd responds", self.ctr(&["version"]))
     }
 
     fn configure_kubelet(&self) -> Result<()> {

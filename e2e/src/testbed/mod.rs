@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{Result, anyhow};
 
+use crate::bench::build_release_binary;
 use crate::kubernetes::SharedKubernetes;
 use crate::testbed::cache::TestCache;
 use crate::testbed::programs::Programs;
@@ -28,6 +29,7 @@ pub struct Testbed {
     /// The Kubernetes cluster that the cases share.
     pub kubernetes: SharedKubernetes,
     programs: OnceLock<Result<Programs, String>>,
+    release_binary: OnceLock<Result<PathBuf, String>>,
     releases: Mutex<BTreeMap<String, Arc<ReleaseSlot>>>,
 }
 
@@ -42,6 +44,7 @@ impl Testbed {
             run_folder,
             kubernetes: SharedKubernetes::default(),
             programs: OnceLock::new(),
+            release_binary: OnceLock::new(),
             releases: Mutex::new(BTreeMap::new()),
         })
     }
@@ -53,6 +56,12 @@ impl Testbed {
             .programs
             .get_or_init(|| Programs::build(&self.cache, &self.run_folder).map_err(|error| format!("{error:#}")));
         programs.as_ref().map_err(|error| anyhow!("{error}"))
+    }
+
+    /// The path of kraftlet's release binary, built by the first call. A build error is returned by each call.
+    pub fn release_binary(&self) -> Result<PathBuf> {
+        let path = self.release_binary.get_or_init(|| build_release_binary(&[]).map_err(|error| format!("{error:#}")));
+        path.clone().map_err(|error| anyhow!("{error}"))
     }
 
     /// A release of Kafka, fetched and prepared by the first call. An error is returned by each call.
@@ -67,7 +76,7 @@ impl Testbed {
 
     fn prepare(&self, version: &str) -> Result<KafkaRelease> {
         let release = KafkaRelease::prepare(&self.cache, version, &self.run_folder)?;
-        let key = format!("kafka-{version}-archive-{}", training::archive_key(&release)?);
+        let key = format!("kafka-{version}-class-archive-{}", training::archive_key(&release)?);
         let archive = self.cache.entry(&key, |folder| training::train(self, &release, folder))?;
         Ok(release.with_archive(ClassArchive::Used(archive)))
     }

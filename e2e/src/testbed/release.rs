@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use crate::process::{output_of, run_with_log};
 use crate::testbed::cache::{TestCache, hash_of};
@@ -18,6 +18,10 @@ use crate::testbed::repository;
 
 /// For small JVMs that start fast. Several share two cores, and none runs long enough for the second compiler.
 const JVM: [&str; 4] = ["-Xms64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
+
+/// Kafka converts a PEM keystore to PKCS12 in memory, for each channel and each client. By default, that derives a key
+/// with 10,000 iterations (`sun.security.pkcs12.PKCS12KeyStore`), which takes longer than a handshake.
+const FAST_KEYSTORES: &str = "-Dkeystore.pkcs12.keyPbeIterationCount=1";
 
 /// 256 MB are not enough, because a broker's log cleaner alone uses 128 MB by default.
 const NODE_HEAP: &str = "-Xmx512m";
@@ -36,6 +40,8 @@ pub struct KafkaRelease {
     pub libs: PathBuf,
     /// The folder with `clients.jar`, which contains the harness's Java programs.
     pub classes: PathBuf,
+    /// Whether JVMs load keystores faster than by default. Benchmarks turn that off.
+    pub has_fast_keystores: bool,
     archive: ClassArchive,
 }
 
@@ -60,7 +66,7 @@ impl KafkaRelease {
         let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
         let key = format!("kafka-{version}-clients-{}", hash_of(&parts));
         let classes = cache.entry(&key, |folder| compile(&libs, folder))?;
-        Ok(Self { version: version.to_owned(), libs, classes, archive: ClassArchive::Unused })
+        Ok(Self { version: version.to_owned(), libs, classes, has_fast_keystores: true, archive: ClassArchive::Unused })
     }
 
     #[must_use]
@@ -82,15 +88,26 @@ impl KafkaRelease {
         command
     }
 
-    /// A command that runs a class of `kafka-tools`, whose jar is fetched if it is not in the cache.
-    pub fn tool(&self, cache: &TestCache, class: &str) -> Result<Command> {
-        let tools = cache.entry(&format!("kafka-{}-tool-jars", self.version), |folder| {
+    /// The file with the names of the classes that a node loads.
+    pub fn class_list(&self) -> Result<PathBuf> {
+        let ClassArchive::Used(folder) = &self.archive else { bail!("Kafka {} has no class archive", self.version) };
+        Ok(folder.join("node.jsa.classes"))
+    }
+
+    /// The folder with the jar of `kafka-tools`, which is fetched if it is not in the cache.
+    pub fn tool_jars(&self, cache: &TestCache) -> Result<PathBuf> {
+        cache.entry(&format!("kafka-{}-tool-jars", self.version), |folder| {
             let mut maven = Command::new("mvn");
             maven.args(["--batch-mode", "-f"]).arg(repository().join("e2e/java/pom.xml")).arg("dependency:copy");
             maven.arg(format!("-Dartifact=org.apache.kafka:kafka-tools:{}", self.version));
             maven.arg(format!("-DoutputDirectory={}", folder.display()));
             retried(|| output_of(&mut maven).map(drop))
-        })?;
+        })
+    }
+
+    /// A command that runs a class of `kafka-tools`.
+    pub fn tool(&self, cache: &TestCache, class: &str) -> Result<Command> {
+        let tools = self.tool_jars(cache)?;
         let mut command = self.java(CLIENT_HEAP, "client.jsa");
         command.arg(self.silent_logging()).args([
             "-cp",
@@ -109,11 +126,12 @@ impl KafkaRelease {
 
     fn java(&self, heap: &str, archive: &str) -> Command {
         let mut command = Command::new("java");
-        command.arg(heap).args(JVM);
+        command.arg(heap).args(JVM).args(self.has_fast_keystores.then_some(FAST_KEYSTORES));
         match &self.archive {
             ClassArchive::Unused => {}
             ClassArchive::Written(folder) => {
                 command.arg(format!("-XX:ArchiveClassesAtExit={}/{archive}", folder.display()));
+                command.arg(format!("-XX:DumpLoadedClassList={}/{archive}.classes", folder.display()));
             }
             ClassArchive::Used(folder) => {
                 command.arg(format!("-XX:SharedArchiveFile={}/{archive}", folder.display()));

@@ -6,9 +6,9 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 
 use crate::cluster::settings::dynamic_quorum_settings;
-use crate::kubernetes::KAFKA_VERSION;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document, with_anonymous_clients, with_setting};
+use crate::kubernetes::{KAFKA_VERSION, images};
 use crate::process::output_of;
 use crate::wait;
 
@@ -24,7 +24,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Two more rounds with `kubectl scale`. In each, the leader is killed and a disk is lost.
 pub(super) fn three_rounds(kafka: &mut KafkaPods<'_>, release: &str) -> Result<()> {
-    kafka.cluster.add_kafka_image(kafka.context, release)?;
+    kafka.cluster.node.import_image(&images::kafka(kafka.context, release)?)?;
     let settings = first_round(kafka, release)?;
     round_with_faults(kafka, &settings, kill_leader, destroy_disk)?;
     round_with_faults(kafka, &settings, destroy_disk, kill_leader)?;

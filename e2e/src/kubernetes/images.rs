@@ -1,0 +1,127 @@
+//! The images of the test cluster: pause, kraftlet's release image, and Kafka with the file layout of Apache's image.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::cluster::files::walk;
+use crate::harness::case::CaseContext;
+use crate::process::output_of;
+use crate::testbed::cache::hash_of;
+use crate::testbed::release::KafkaRelease;
+use crate::testbed::repository;
+
+/// The modules that Kafka needs. A runtime with only these has a fifth of the size of the JDK.
+const JAVA_MODULES: &str = "java.base,java.logging,java.management,java.naming,java.security.jgss,java.security.sasl,\
+    java.sql,java.xml,jdk.unsupported,jdk.crypto.ec,jdk.management,jdk.security.jgss,jdk.zipfs,java.instrument,\
+    java.desktop";
+
+/// Files of the checkout, and their paths in the image.
+const FILES: [(&str, &str); 2] = [
+    ("e2e/kubernetes/kafka-image/kafka-server-start.sh", "/opt/kafka/bin/kafka-server-start.sh"),
+    ("e2e/java/log4j2.properties", "/opt/kafka/config/log4j2.properties"),
+];
+
+/// The image has it under the name of each tool.
+const TOOL_SCRIPT: &str = "e2e/kubernetes/kafka-image/kafka-tool.sh";
+const TOOLS: [&str; 7] =
+    ["acls", "cluster", "configs", "console-consumer", "console-producer", "get-offsets", "topics"];
+
+/// Returns the archive of `localhost/pause:1`. `binaries` has the programs of Kubernetes.
+pub fn pause(context: &CaseContext<'_>, binaries: &Path) -> Result<PathBuf> {
+    let (image, file) = (context.folder.join("pause.tar"), format!("{}/pause=/pause", binaries.display()));
+    context.run(archive_command(&image, "localhost/pause:1").args(["--entrypoint", "/pause", &file]))?;
+    Ok(image)
+}
+
+/// Returns the archive of `localhost/kraftlet:test`, with the release binary.
+pub fn kraftlet(context: &CaseContext<'_>) -> Result<PathBuf> {
+    let (image, mut build) = (context.folder.join("kraftlet.tar"), Command::new(repository().join("images/build.sh")));
+    build.env("KRAFTLET", context.testbed.release_binary()?);
+    context.run(build.arg(&image).arg("localhost/kraftlet:test"))?;
+    Ok(image)
+}
+
+/// Returns the archive of `localhost/apache/kafka:<version>`, from the cache if its sources are unchanged.
+pub fn kafka(context: &CaseContext<'_>, version: &str) -> Result<PathBuf> {
+    let release = context.testbed.release(version)?;
+    // The path of the class list changes with the JDK and with the test clients.
+    let mut sources = release.class_list()?.display().to_string() + include_str!("images.rs");
+    for file in FILES.map(|(source, _)| source).into_iter().chain([TOOL_SCRIPT, "images/archive.py"]) {
+        sources += &fs::read_to_string(repository().join(file))?;
+    }
+    let key = format!("kafka-{version}-image-{}", hash_of(&[sources.as_bytes()]));
+    let entry =
+        context.testbed.cache.entry(&key, |folder| build_kafka(context, &release, &folder.join("kafka.tar")))?;
+    Ok(entry.join("kafka.tar"))
+}
+
+fn build_kafka(context: &CaseContext<'_>, release: &KafkaRelease, image: &Path) -> Result<()> {
+    let opt = tempfile::tempdir()?;
+    let (opt, source) = (opt.path(), repository().display());
+    let mut jlink = Command::new("jlink");
+    jlink.args(["--add-modules", JAVA_MODULES, "--strip-debug", "--no-header-files", "--no-man-pages", "--output"]);
+    context.run(jlink.arg(opt.join("java")))?;
+    add_jars(context, release, &opt.join("kafka"))?;
+    add_class_archive(release, opt)?;
+    let mut archive = archive_command(image, &format!("localhost/apache/kafka:{}", release.version));
+    archive.args(["--cmd", "/opt/kafka/bin/kafka-server-start.sh,/opt/kafka/config/server.properties"]);
+    archive.args(["--user", "1000:1000", "--env", "JAVA_HOME=/opt/java", "--env", "PATH=/bin:/opt/java/bin"]);
+    archive.args(["--folder", "/tmp", "--folder", "/opt/kafka/logs", "/bin/bash=/bin/bash"]);
+    let tools = release.tool_jars(&context.testbed.cache)?;
+    for (folder, target) in [(opt, "/opt"), (&release.classes, "/opt/tests"), (&tools, "/opt/kafka/tools")] {
+        archive.arg(format!("{}={target}", folder.display()));
+    }
+    archive.args(FILES.map(|(file, target)| format!("{source}/{file}={target}")));
+    archive.args(TOOLS.map(|tool| format!("{source}/{TOOL_SCRIPT}=/opt/kafka/bin/kafka-{tool}.sh")));
+    archive.args(["busybox", "sh", "sed", "rm"].map(|name| format!("/bin/busybox=/bin/{name}")));
+    for library in shared_libraries(&opt.join("java"))? {
+        archive.arg(format!("{}={library}", fs::canonicalize(&library)?.display()));
+    }
+    context.run(&mut archive)
+}
+
+/// A class archive is valid for one order of the jars, but the order of `libs/*` depends on the file system. So `libs`
+/// has a single jar, whose manifest lists the others.
+fn add_jars(context: &CaseContext<'_>, release: &KafkaRelease, kafka: &Path) -> Result<()> {
+    fs::create_dir_all(kafka.join("libs"))?;
+    fs::create_dir(kafka.join("jars"))?;
+    let mut manifest = String::from("Class-Path:");
+    for jar in walk(std::slice::from_ref(&release.libs))?.into_keys().filter(|path| path.is_file()) {
+        let copy = Path::new("jars").join(jar.strip_prefix(&release.libs)?);
+        fs::copy(jar, kafka.join(&copy))?;
+        // The first space of a line continues the line before it.
+        manifest += &format!("  ../{}\n", copy.display());
+    }
+    fs::write(kafka.join("MANIFEST.MF"), manifest)?;
+    let create = ["--create", "--file", "libs/kafka.jar", "--manifest", "MANIFEST.MF"];
+    context.run(Command::new("jar").current_dir(kafka).args(create))
+}
+
+/// Writes the default class data sharing archive of the runtime. Each JVM whose class path starts with Kafka's jars
+/// uses it. The archive records paths and times of the jars, so both must be those in the image.
+fn add_class_archive(release: &KafkaRelease, opt: &Path) -> Result<()> {
+    let script = "touch -d @0 kafka/*/*.jar && mount --bind . /opt && \
+                  /opt/java/bin/java -Xshare:dump -XX:SharedClassListFile=\"$0\" -cp '/opt/kafka/libs/*'";
+    let mut unshare = Command::new("unshare");
+    output_of(unshare.current_dir(opt).args(["--mount", "sh", "-c", script]).arg(release.class_list()?)).map(drop)
+}
+
+/// The libraries of the machine that Java and bash need, under the names that the dynamic linker searches for.
+fn shared_libraries(java: &Path) -> Result<BTreeSet<String>> {
+    let mut ldd = Command::new("ldd");
+    ldd.current_dir(java).args(["/bin/bash", "bin/java", "lib/server/libjvm.so"]);
+    ldd.args(["java", "net", "nio", "zip", "jli", "management"].map(|name| format!("lib/lib{name}.so")));
+    let is_library = |word: &&str| word.starts_with("/lib") || word.starts_with("/usr/lib");
+    Ok(output_of(&mut ldd)?.split_whitespace().filter(is_library).map(str::to_owned).collect())
+}
+
+fn archive_command(image: &Path, name: &str) -> Command {
+    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    let mut command = Command::new("python3");
+    command.arg(repository().join("images/archive.py")).arg(image).args([name, "--architecture", architecture]);
+    command
+}
