@@ -23,12 +23,13 @@ mapfile -t ALL < <(find "$FUZZ/fuzz_targets" -name '*.rs' -printf '%f\n' | sed '
 
 usage() {
     cat <<TEXT
-usage: e2e/fuzz.sh [--seconds N] [TARGET...]
+usage: e2e/fuzz.sh [--seconds N | --build] [TARGET...]
 
 Runs each target for N seconds, two at a time, and prints a line for each: the number of inputs, and the number of code
 regions that they covered. The exit code is 1 if a target failed. The input that caused it is kept; after the fix, add it
 to fuzz/seeds/TARGET.
   --seconds N  the time for each target (default $SECONDS_EACH)
+  --build      only build the targets
   TARGET       the targets to run (default all): ${ALL[*]}
 TEXT
 }
@@ -41,6 +42,7 @@ read_arguments() {
                 SECONDS_EACH="$2"
                 shift
                 ;;
+            --build) SECONDS_EACH=0 ;;
             --help) usage && exit 0 ;;
             *)
                 [[ " ${ALL[*]} " == *" $1 "* ]] || die 64 "unknown target \"$1\"; want one of: ${ALL[*]}"
@@ -119,6 +121,7 @@ main() {
     # libFuzzer is written in C++.
     command -v c++ >/dev/null || install_packages g++
     build
+    ((SECONDS_EACH > 0)) || return 0
     trap 'kill "${running[@]}" 2>/dev/null || true; exit 130' INT TERM
     for target in "${TARGETS[@]}"; do
         run_target "$target" &

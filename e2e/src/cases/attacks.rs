@@ -7,14 +7,14 @@ use anyhow::{Context, Result, ensure};
 
 use crate::bench;
 use crate::bench::BenchmarkFigure;
-use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
+use crate::harness::case::{CaseContext, TestCase};
 use crate::process::output_of;
 
 /// Three quarters of the memory limit of a sidecar, 64 MiB. Those of webhook and signer are higher.
 const MAX_MEMORY_KB: f64 = 48.0 * 1024.0;
 
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Bench, "bench/attacks", WHOLE_MACHINE, connections).only_in_all()]
+    vec![TestCase::benchmark("bench/attacks", connections)]
 }
 
 /// During each attack, 99 of 100 valid requests must get a response. The response time depends on the machine and is

@@ -15,7 +15,7 @@ use crate::agent_poller::{AgentPoller, PodSelection};
 use crate::bench::{BenchmarkFigure, percentile};
 use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, ReloadFlag};
-use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
+use crate::harness::case::{CaseContext, TestCase};
 use crate::process::{output_of, resident_kb};
 use crate::testbed::release::ClassArchive;
 use crate::workload::Workload;
@@ -27,15 +27,12 @@ const RELEASE: &str = "4.4.0";
 const SIDECAR_MEMORY_KB: f64 = 10.0 * 1024.0;
 
 pub fn cases() -> Vec<TestCase> {
-    let case = |name: &str, body: fn(&CaseContext<'_>) -> Result<()>| {
-        TestCase::standalone(CaseTag::Bench, name, WHOLE_MACHINE, body).only_in_all()
-    };
     vec![
-        case("bench/init", init),
-        case("bench/kafka-start", kafka_start),
-        case("bench/renewals", renewals),
-        case("bench/probes", probes),
-        case("bench/fleet", fleet),
+        TestCase::benchmark("bench/init", init),
+        TestCase::benchmark("bench/kafka-start", kafka_start),
+        TestCase::benchmark("bench/renewals", renewals),
+        TestCase::benchmark("bench/probes", probes),
+        TestCase::benchmark("bench/fleet", fleet),
     ]
 }
 

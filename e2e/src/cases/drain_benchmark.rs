@@ -17,7 +17,7 @@ use crate::cases::drain::throttle;
 use crate::cluster::TestCluster;
 use crate::cluster::files::walk;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
-use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
+use crate::harness::case::{CaseContext, TestCase};
 use crate::kraftlet_client::KraftletClient;
 use crate::process::{output_of, resident_kb};
 use crate::{bench, wait};
@@ -50,7 +50,7 @@ impl ProgressSample {
 }
 
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Bench, "bench/drain", WHOLE_MACHINE, run).only_on_request()]
+    vec![TestCase::benchmark("bench/drain", run).only_on_request()]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

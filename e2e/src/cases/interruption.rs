@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::Result;
 use nix::sys::signal::Signal;
 
-use crate::harness::case::{CaseContext, CaseTag, KUBERNETES, TestCase};
+use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, TestCase};
 use crate::process::ChildProcess;
 use crate::supervisor::RUN_FOLDER;
 use crate::wait;
@@ -25,7 +25,12 @@ const RUNS: [(&[&str], u64, u64); 3] = [
 ];
 
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "harness/interrupted", 8, run).exclusive(KUBERNETES).only_in_all()]
+    vec![
+        TestCase::standalone(CaseTag::Kafka, "harness/interrupted", 8, run)
+            .exclusive(KUBERNETES)
+            .exclusive(CARGO)
+            .only_in_all(),
+    ]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -33,20 +33,46 @@ pub fn build_cases() -> Vec<TestCase> {
 
 /// Cases that take too long for the default run.
 pub fn long_cases() -> Vec<TestCase> {
-    let cases = [
-        script(CaseTag::Source, "source/fuzzing", WHOLE_MACHINE, "fuzz.sh", &["--seconds", "10"]),
-        TestCase::standalone(CaseTag::Source, "source/bans-licences-advisories", 6, deny).exclusive(CARGO),
-        TestCase::standalone(CaseTag::Source, "source/arm64", 6, arm64).exclusive(CARGO),
-        script(CaseTag::Source, "source/bare-machine", 6, "bare-machine.sh", &["--brief"]),
-    ];
-    cases.map(TestCase::only_in_all).into()
+    vec![
+        TestCase::background(CaseTag::Build, "build/benchmarks", |context| {
+            context.run_in_background(script(context, "release.sh").arg("fleet"))
+        }),
+        TestCase::background(CaseTag::Source, "source/simulations", simulations),
+        TestCase::background(CaseTag::Source, "source/bans-licences-advisories", deny),
+        TestCase::background(CaseTag::Source, "source/arm64", arm64),
+        // libFuzzer has a timeout for each input, so only its build can run in the background.
+        TestCase::background(CaseTag::Build, "build/fuzz-targets", |context| {
+            context.run_in_background(script(context, "fuzz.sh").arg("--build"))
+        }),
+        TestCase::standalone(CaseTag::Source, "source/fuzzing", WHOLE_MACHINE, |context| {
+            context.run(script(context, "fuzz.sh").args(["--seconds", "10"]))
+        })
+        .exclusive(CARGO)
+        .only_in_all(),
+    ]
 }
 
-fn script(tag: CaseTag, name: &str, weight: u32, file: &'static str, arguments: &'static [&'static str]) -> TestCase {
-    TestCase::standalone(tag, name, weight, move |context| {
-        let mut script = Command::new(repository().join("e2e").join(file));
-        context.run(script.env("TMPDIR", &context.folder).args(arguments))
-    })
+pub fn bare_machine_cases() -> Vec<TestCase> {
+    let run = |context: &CaseContext<'_>| context.run(script(context, "bare-machine.sh").arg("--brief"));
+    vec![TestCase::standalone(CaseTag::Source, "source/bare-machine", 6, run).only_in_all()]
+}
+
+fn script(context: &CaseContext<'_>, file: &str) -> Command {
+    let mut script = Command::new(repository().join("e2e").join(file));
+    script.env("TMPDIR", &context.folder);
+    script
+}
+
+/// The simulations at their full size; the log gets their seeds. Only kraftlet is optimised, so its dependencies are
+/// not compiled again.
+fn simulations(context: &CaseContext<'_>) -> Result<()> {
+    let mut test = cargo(&["test", "--test", "simulation"]);
+    for option in ["opt-level=2", "debug=false", "debug-assertions=false", "incremental=false"] {
+        test.arg(format!("--config=profile.dev.package.kraftlet.{option}"));
+    }
+    context
+        .run_in_background(test.args(["--", "--nocapture", "--test-threads=2"]).env("KRAFTLET_SIMULATION", "full"))?;
+    context.run_in_background(cargo(&["test", "--test", "it", "any_pod_is_answered"]).env("PROPTEST_CASES", "2000"))
 }
 
 /// The release binary must run in an empty root file system: no libc, no /etc, no /proc.
@@ -78,7 +104,7 @@ fn deny(context: &CaseContext<'_>) -> Result<()> {
         // The dev profile compiles minutes faster, and cargo-deny runs only for a second.
         install.args(["install", "--quiet", "--locked", "--debug", "--root"]).arg(folder);
         install.arg(format!("cargo-deny@{VERSION}"));
-        retried(|| context.run(&mut install))
+        retried(|| context.run_in_background(&mut install))
     })?;
     let deny = |arguments: &[&str]| {
         let mut command = Command::new(entry.join("bin/cargo-deny"));
@@ -97,5 +123,5 @@ fn arm64(context: &CaseContext<'_>) -> Result<()> {
     let target = "aarch64-unknown-linux-gnu";
     context.run(Command::new("rustup").current_dir(repository()).args(["target", "add", target]))?;
     let mut check = cargo(&["check", "-p", "kraftlet", "--target", target]);
-    context.run(check.env("CC_aarch64_unknown_linux_gnu", "aarch64-linux-gnu-gcc"))
+    context.run_in_background(check.env("CC_aarch64_unknown_linux_gnu", "aarch64-linux-gnu-gcc"))
 }

@@ -28,22 +28,6 @@ pub fn cases() -> Vec<TestCase> {
             context.run(&mut cargo(&["build", "-p", "kraftlet", "-p", "kraftlet-e2e", "--bin", "kraftlet"]))?;
             context.run(&mut cargo(&["test", "--no-fail-fast", "-p", "kraftlet-e2e"]))
         }),
-        cargo_case("source/simulations", |context| {
-            let test = |name: &str| {
-                let mut command = cargo(&["test", "--release", "--test", "it", name]);
-                // Optimising across crates takes longer than the tests.
-                command.env("CARGO_PROFILE_RELEASE_LTO", "off").env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
-                // The release profile optimises for size.
-                command.args(["--config", "profile.release.package.kraftlet.opt-level=3"]);
-                command
-            };
-            // The log gets the seeds. With more threads, the load keeps other cases from starting.
-            context.run(
-                test("simulation").args(["--", "--nocapture", "--test-threads=1"]).env("KRAFTLET_SIMULATION", "full"),
-            )?;
-            context.run(test("any_pod_is_answered").env("PROPTEST_CASES", "2000"))
-        })
-        .only_in_all(),
         TestCase::standalone(CaseTag::Source, "source/format", 1, |context| {
             context.run(Command::new("cargo").current_dir(repository()).args(["fmt", "--all", "--check"]))
         }),

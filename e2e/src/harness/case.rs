@@ -100,6 +100,17 @@ impl TestCase {
         Self { body, ..Self::standalone(CaseTag::Kafka, name, weight, |_| Ok(())) }
     }
 
+    /// A case of `--all` that only compiles and computes. It uses [`CaseContext::run_in_background`], so it
+    /// needs no capacity.
+    pub fn background(tag: CaseTag, name: &str, body: fn(&CaseContext<'_>) -> Result<()>) -> Self {
+        Self::standalone(tag, name, 0, body).exclusive(CARGO).only_in_all()
+    }
+
+    /// A case of `--all` that has the machine for itself. Its resource excludes the cases in the background.
+    pub fn benchmark(name: &str, body: fn(&CaseContext<'_>) -> Result<()>) -> Self {
+        Self::standalone(CaseTag::Bench, name, WHOLE_MACHINE, body).exclusive(CARGO).only_in_all()
+    }
+
     /// The case may leave the shared cluster unusable. The next case gets a new one.
     pub fn breaks_cluster(self) -> Self {
         Self { breaks_cluster: true, ..self }
@@ -191,5 +202,17 @@ impl<'a> CaseContext<'a> {
     /// Runs a command that must succeed, and appends its output to the log of the case.
     pub fn run(&self, command: &mut Command) -> Result<()> {
         run_with_log(command, &self.log_path)
+    }
+
+    /// As [`Self::run`], but the command gets only the CPU time that other cases leave.
+    ///
+    /// A nice value counts only within a scheduling group, and pods have groups of their own. So the command gets a new
+    /// group with that value too, if the kernel has autogroups (sched(7)).
+    pub fn run_in_background(&self, command: &mut Command) -> Result<()> {
+        let script = "echo 19 >/proc/self/autogroup; exec nice -n 19 \"$0\" \"$@\"";
+        let mut setsid = Command::new("setsid");
+        setsid.args(["--wait", "sh", "-c", script]).arg(command.get_program()).args(command.get_args());
+        setsid.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        self.run(setsid.current_dir(command.get_current_dir().unwrap_or(Path::new("."))))
     }
 }

@@ -52,6 +52,9 @@ const MAX_OVERTAKEN: u32 = 4;
 /// With this many threads for each core that run or wait for one, no core is idle.
 const MAX_RUNNABLE_PER_CORE: usize = 2;
 
+/// Threads in the background are always runnable. If they get this share of the CPU time, the others leave it unused.
+const MIN_BACKGROUND_PERCENT: u64 = 15;
+
 /// The samples of one measurement span two seconds. By then the JVMs of the last job are starting.
 const LOAD_SAMPLES: usize = 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -76,20 +79,33 @@ pub fn run(jobs: Vec<ScheduledJob<'_>>, capacity: MachineCapacity, mut has_spare
     });
 }
 
-/// Whether few threads wait for a core, on average over two seconds.
+/// Whether few threads wait for a core, on average over two seconds, or only threads in the background.
 ///
 /// The weights alone are not enough: cases need more CPU in some phases than in others, and other programs may use the
 /// machine too. With a core less, the full capacity made a Kafka node wait for seconds, and its agent reported that.
 pub fn has_spare_cpu() -> bool {
+    let before = read_stat();
     let (cores, runnable): (Vec<usize>, Vec<usize>) = load_samples().into_iter().unzip();
     runnable.iter().sum::<usize>() <= MAX_RUNNABLE_PER_CORE * cores.iter().sum::<usize>()
+        || background_percent(&before, &read_stat()) >= MIN_BACKGROUND_PERCENT
+}
+
+fn read_stat() -> String {
+    fs::read_to_string("/proc/stat").unwrap_or_default()
+}
+
+/// The share of the CPU time between two texts of `/proc/stat` that threads with a positive nice value have used.
+fn background_percent(before: &str, after: &str) -> u64 {
+    let ticks = |stat: &str| Vec::from_iter(stat.split_whitespace().skip(1).map_while(|one| one.parse::<u64>().ok()));
+    let used = Vec::from_iter(ticks(after).into_iter().zip(ticks(before)).map(|(new, old)| new.saturating_sub(old)));
+    100 * used.get(1).unwrap_or(&0) / used.iter().sum::<u64>().max(1)
 }
 
 /// The cores of the machine, and the threads that run or wait for one.
 fn load_samples() -> Vec<(usize, usize)> {
     let sample = |_| {
         wait::pause(SAMPLE_INTERVAL);
-        cores_and_runnable(&fs::read_to_string("/proc/stat").unwrap_or_default())
+        cores_and_runnable(&read_stat())
     };
     (0..LOAD_SAMPLES).map(sample).collect()
 }
@@ -185,6 +201,8 @@ mod tests {
     fn load_is_read_from_proc_stat() {
         assert_eq!(cores_and_runnable("cpu  9 9\ncpu0 4 4\ncpu1 5 5\nprocs_running 7\nprocs_blocked 1\n"), (2, 6));
         assert_eq!(cores_and_runnable(""), (0, 0));
+        assert_eq!(background_percent("cpu  10 10 10 10\ncpu0 1 1", "cpu  110 60 50 20\ncpu0 9 9"), 25);
+        assert_eq!(background_percent("", ""), 0);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use kraftlet::cluster::settings::ReloadSetting;
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::reason::Reason;
 
-use crate::simulation::{SeededRandom, is_full_size, seeds};
+use super::{SeededRandom, is_full_size, seeds};
 
 /// A CA's certificate. Two with the same key are two anchors for the same leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,7 +17,7 @@ use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::pki::validity::{RenewPoint, Validity};
 use kraftlet::reason::Reason;
 
-use crate::simulation::{SeededRandom, is_full_size, seeds};
+use super::{SeededRandom, is_full_size, seeds};
 
 const SECOND: u64 = 1000;
 const MINUTE: u64 = 60 * SECOND;

@@ -12,7 +12,7 @@ use kraftlet::kafka::node_id::NodeId;
 use kraftlet::kafka::uuid::Uuid;
 use kraftlet::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner, WantedController};
 
-use crate::simulation::{SeededRandom, is_full_size, seeds};
+use super::{SeededRandom, is_full_size, seeds};
 
 const NODES: usize = 7;
 const SECOND: u64 = 1000;

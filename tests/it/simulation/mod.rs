@@ -1,10 +1,7 @@
 //! Simulates years of renewals, CA rotations and changes of voters, without clock, disk or network.
 //!
 //! Seeds are fixed and printed; `KRAFTLET_SEED=<number>` adds one. `KRAFTLET_SIMULATION=full` runs all seeds and every
-//! fleet
-//! at its full size. That needs an optimised build: `KRAFTLET_SIMULATION=full cargo test --release --test it
-//! simulation`.
-//! `e2e/test.sh --all` runs it.
+//! fleet at its full size. That needs an optimised build: `e2e/test.sh --only simulations`.
 
 mod fleet;
 mod ca_rotation;
