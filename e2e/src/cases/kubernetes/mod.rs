@@ -53,7 +53,7 @@ pub fn cases() -> Vec<TestCase> {
         case("pod-certificates", COMBINED_PODS, pod_certificates::run).only_in_all(),
         case("cert-manager", COMBINED_PODS, cert_manager::certificate_requests).only_in_all(),
         case("cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).only_in_all(),
-        TestCase { weight: WHOLE_MACHINE, ..case("fleet", &[], fleet::run) }.only_on_request(),
+        TestCase { weight: WHOLE_MACHINE, ..case("fleet", &[], fleet::run) }.only_in_all(),
     ]
 }
 
