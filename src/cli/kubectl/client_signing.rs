@@ -79,6 +79,8 @@ impl WantedCertificate<'_> {
             sleep(POLL_INTERVAL).await;
             request = api.get(&path).await.map_err(failure("read"))?;
         }
+        // The signer may have replaced an expired CA for this request.
+        let trust_pem = published_trust(session).await?.unwrap_or(trust_pem);
         let chain = chain::parse_pem(request.status.certificate.expose());
         Ok(SignedCertificate { chain: chain.map_err(|error| CommandError::from_reported(&error))?, trust_pem })
     }
