@@ -207,7 +207,8 @@ impl<'a> CaseContext<'a> {
     /// As [`Self::run`], but the command gets only the CPU time that other cases leave.
     ///
     /// A nice value counts only within a scheduling group, and pods have groups of their own. So the command gets a new
-    /// group with that value too, if the kernel has autogroups (sched(7)).
+    /// group with that value too, if the kernel has autogroups (sched(7)). It thereby leaves the process group; if it
+    /// hangs, the supervisor ends it.
     pub fn run_in_background(&self, command: &mut Command) -> Result<()> {
         let script = "echo 19 >/proc/self/autogroup; exec nice -n 19 \"$0\" \"$@\"";
         let mut setsid = Command::new("setsid");
