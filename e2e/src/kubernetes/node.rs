@@ -257,6 +257,7 @@ impl KubernetesNode {
              webhook: {{enabled: true}}\nauthorization: {{mode: Webhook}}\ntlsCertFile: {pki}/kubelet-serving.crt\n\
              tlsPrivateKeyFile: {pki}/kubelet-serving.key\nclusterDNS: [{DNS_IP}]\nclusterDomain: cluster.local\n\
              resolvConf: {}\nsyncFrequency: 2s\nimageGCHighThresholdPercent: 100\n\
+             crashLoopBackOff: {{maxContainerRestartPeriod: 10s}}\n\
              evictionHard: {{memory.available: 100Mi, nodefs.available: 1Gi, nodefs.inodesFree: \"1%\", \
              imagefs.available: 1Gi, imagefs.inodesFree: \"1%\"}}\n\
              podLogsDir: {folder}/pod-logs\nvolumePluginDir: {folder}/volume-plugins\nmaxPods: 110\n",
