@@ -31,7 +31,8 @@ impl MachineCapacity {
 }
 
 pub struct ScheduledJob<'a> {
-    /// In units of one Kafka node's JVM. A job that exceeds the capacity runs alone.
+    /// In units of one Kafka node's JVM. A job that exceeds the capacity runs alone. A job without weight runs in
+    /// the background: it needs only its resources.
     pub weight: u32,
     /// Jobs with a resource in common do not run at the same time.
     pub exclusive: BTreeSet<&'static str>,
@@ -52,8 +53,9 @@ const MAX_OVERTAKEN: u32 = 4;
 /// With this many threads for each core that run or wait for one, no core is idle.
 const MAX_RUNNABLE_PER_CORE: usize = 2;
 
-/// Threads in the background are always runnable. If they get this share of the CPU time, the others leave it unused.
-const MIN_BACKGROUND_PERCENT: u64 = 15;
+/// The runnable threads alone overstate the load: those in the background are always runnable, and those of JVMs wake
+/// up in bursts. With this share of the CPU time unused, there is room for another job.
+const MIN_UNUSED_PERCENT: u64 = 15;
 
 /// The samples of one measurement span two seconds. By then the JVMs of the last job are starting.
 const LOAD_SAMPLES: usize = 20;
@@ -70,16 +72,16 @@ pub fn run(jobs: Vec<ScheduledJob<'_>>, capacity: MachineCapacity, mut has_spare
             for (_, weight, exclusive) in running.extract_if(.., |(thread, ..)| thread.is_finished()) {
                 state.release(weight.min(capacity.0), &exclusive);
             }
-            if (has_spare_cpu || running.is_empty())
-                && let Some(ScheduledJob { weight, exclusive, run }) = state.take_job(capacity)
-            {
+            let may_add_load = has_spare_cpu || state.free == capacity.0;
+            let job = state.take_background_job().or_else(|| may_add_load.then(|| state.take_job(capacity))?);
+            if let Some(ScheduledJob { weight, exclusive, run }) = job {
                 running.push((scope.spawn(run), weight, exclusive));
             }
         }
     });
 }
 
-/// Whether few threads wait for a core, on average over two seconds, or only threads in the background.
+/// Whether few threads wait for a core, on average over two seconds, or the cases leave CPU time unused.
 ///
 /// The weights alone are not enough: cases need more CPU in some phases than in others, and other programs may use the
 /// machine too. With a core less, the full capacity made a Kafka node wait for seconds, and its agent reported that.
@@ -87,18 +89,19 @@ pub fn has_spare_cpu() -> bool {
     let before = read_stat();
     let (cores, runnable): (Vec<usize>, Vec<usize>) = load_samples().into_iter().unzip();
     runnable.iter().sum::<usize>() <= MAX_RUNNABLE_PER_CORE * cores.iter().sum::<usize>()
-        || background_percent(&before, &read_stat()) >= MIN_BACKGROUND_PERCENT
+        || unused_percent(&before, &read_stat()) >= MIN_UNUSED_PERCENT
 }
 
 fn read_stat() -> String {
     fs::read_to_string("/proc/stat").unwrap_or_default()
 }
 
-/// The share of the CPU time between two texts of `/proc/stat` that threads with a positive nice value have used.
-fn background_percent(before: &str, after: &str) -> u64 {
+/// The share of the CPU time between two texts of `/proc/stat` in the columns `nice` and `idle`.
+fn unused_percent(before: &str, after: &str) -> u64 {
     let ticks = |stat: &str| Vec::from_iter(stat.split_whitespace().skip(1).map_while(|one| one.parse::<u64>().ok()));
     let used = Vec::from_iter(ticks(after).into_iter().zip(ticks(before)).map(|(new, old)| new.saturating_sub(old)));
-    100 * used.get(1).unwrap_or(&0) / used.iter().sum::<u64>().max(1)
+    let [_, nice, _, idle, ..] = used[..] else { return 0 };
+    100 * (nice + idle) / used.iter().sum::<u64>().max(1)
 }
 
 /// The cores of the machine, and the threads that run or wait for one.
@@ -119,15 +122,28 @@ fn cores_and_runnable(stat: &str) -> (usize, usize) {
 
 impl<'a> SchedulerState<'a> {
     fn take_job(&mut self, capacity: MachineCapacity) -> Option<ScheduledJob<'a>> {
-        let has_resource = |job: &ScheduledJob<'_>| job.exclusive.is_disjoint(&self.resources_in_use);
-        let fits = |job: &ScheduledJob<'_>| job.weight.min(capacity.0) <= self.free && has_resource(job);
-        let (first, index) = (self.waiting.iter().position(has_resource)?, self.waiting.iter().position(fits)?);
+        let is_candidate = |job: &ScheduledJob<'_>| job.weight > 0 && job.exclusive.is_disjoint(&self.resources_in_use);
+        let fits = |job: &ScheduledJob<'_>| job.weight.min(capacity.0) <= self.free && is_candidate(job);
+        let (first, index) = (self.waiting.iter().position(is_candidate)?, self.waiting.iter().position(fits)?);
         if index != first && self.overtaken == MAX_OVERTAKEN {
             return None;
         }
         self.overtaken = if index == first { 0 } else { self.overtaken + 1 };
         let job = self.waiting.remove(index);
         self.free -= job.weight.min(capacity.0);
+        self.resources_in_use.extend(&job.exclusive);
+        Some(job)
+    }
+
+    /// Earlier jobs get their resources first, because a job in the background can hold them for a long time.
+    fn take_background_job(&mut self) -> Option<ScheduledJob<'a>> {
+        let mut taken = self.resources_in_use.clone();
+        let index = self.waiting.iter().position(|job| {
+            let is_free = job.exclusive.is_disjoint(&taken);
+            taken.extend(&job.exclusive);
+            job.weight == 0 && is_free
+        })?;
+        let job = self.waiting.remove(index);
         self.resources_in_use.extend(&job.exclusive);
         Some(job)
     }
@@ -193,6 +209,16 @@ mod tests {
     }
 
     #[test]
+    fn background_job_waits_only_for_its_resource() {
+        let job = |(weight, resource)| ScheduledJob { weight, exclusive: [resource].into(), run: Box::new(|| {}) };
+        let waiting = [(3, "cargo"), (0, "cargo"), (0, "go"), (0, "go")].map(job).into();
+        let mut state = SchedulerState { waiting, overtaken: 0, free: 0, resources_in_use: BTreeSet::new() };
+        assert!(state.take_job(MachineCapacity(3)).is_none());
+        assert_eq!(state.take_background_job().map(|job| job.exclusive), Some(["go"].into()));
+        assert!(state.take_background_job().is_none());
+    }
+
+    #[test]
     fn jobs_run_in_sequence_on_a_busy_machine() {
         check_with_load(&[1; 40], 4, None, false, 1);
     }
@@ -201,8 +227,8 @@ mod tests {
     fn load_is_read_from_proc_stat() {
         assert_eq!(cores_and_runnable("cpu  9 9\ncpu0 4 4\ncpu1 5 5\nprocs_running 7\nprocs_blocked 1\n"), (2, 6));
         assert_eq!(cores_and_runnable(""), (0, 0));
-        assert_eq!(background_percent("cpu  10 10 10 10\ncpu0 1 1", "cpu  110 60 50 20\ncpu0 9 9"), 25);
-        assert_eq!(background_percent("", ""), 0);
+        assert_eq!(unused_percent("cpu  10 10 10 10\ncpu0 1 1", "cpu  110 60 50 20\ncpu0 9 9"), 30);
+        assert_eq!(unused_percent("", ""), 0);
     }
 
     #[test]
