@@ -67,8 +67,11 @@ import org.apache.kafka.common.serialization.IntegerSerializer;
 public final class LoadClient {
     private static final int PARTITIONS = 3;
     private static final int TIMEOUT_MS = 5_000;
-    /** For records in flight after the producers have stopped: twice the session timeout of a stopped broker. */
-    private static final Duration FLUSH_TIMEOUT = Duration.ofSeconds(20);
+    /**
+     * For records in flight after the producers have stopped. It only ends a hang: within the 120 s of delivery.timeout.ms,
+     * a producer reports each record as acknowledged or failed.
+     */
+    private static final Duration FLUSH_TIMEOUT = Duration.ofSeconds(150);
 
     private final Properties properties;
     private final String topic;
