@@ -327,8 +327,8 @@ fn probe_figures(state: &str, output: &str) -> Result<Vec<BenchmarkFigure>> {
 /// Measures how many requests webhook and signer process in one second of CPU time, the duration of an admission
 /// review, and the memory of both.
 ///
-/// Each figure is the highest of three runs. Other guests of a shared host lower the rates of a run by up to a fifth,
-/// and those of a day by up to half. So the limits of the rates are shares of a reference rate from the same runs.
+/// Each figure is the highest of three runs. Other guests of a shared host lower the rates by up to half. So each rate
+/// has a limit for its ratio to a reference, about two thirds of the usual ratio.
 fn fleet(context: &CaseContext<'_>) -> Result<()> {
     let fleet = bench::build_release_binary(&["fleet"])?;
     let runs = (0..3).map(|_| output_of(Command::new(&fleet).args(["10000", "10"])));
@@ -338,14 +338,15 @@ fn fleet(context: &CaseContext<'_>) -> Result<()> {
         let values = output.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok());
         values.reduce(f64::max).with_context(|| format!("the output has no figure {name:?}"))
     };
-    let at_least = |name, goal, limit| highest(name).map(|found| BenchmarkFigure::at_least(name, found, goal, limit));
+    let at_least = |name, goal, least_ratio: f64| {
+        let (rate, ratio) = (highest(name)?, highest(&format!("{name}, ratio to the reference"))?);
+        anyhow::Ok(BenchmarkFigure::at_least(name, rate, goal, rate * least_ratio / ratio))
+    };
     let at_most = |name, goal, limit| highest(name).map(|found| BenchmarkFigure::at_most(name, found, goal, limit));
-    let parses = highest("JSON parses per CPU second")?;
-    let signatures = highest("pairs of signature and verification per CPU second")?;
     let figures = [
-        at_least("reviews per CPU second", 8000.0, 0.2 * parses)?,
-        at_least("certificates per CPU second, reused connections", 5000.0, 0.3 * signatures)?,
-        at_least("certificates per CPU second, new connections", 2500.0, 0.2 * signatures)?,
+        at_least("reviews per CPU second", 8000.0, 0.2)?,
+        at_least("certificates per CPU second, reused connections", 5000.0, 0.2)?,
+        at_least("certificates per CPU second, new connections", 2500.0, 0.11)?,
         at_most("p99 ms of a review at 300 a second", 1.0, 20.0)?,
         at_most("peak memory of the webhook, KB", 15_000.0, 15_000.0)?,
         at_most("peak memory of the signer, KB", 15_000.0, 15_000.0)?,

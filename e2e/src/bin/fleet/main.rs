@@ -35,9 +35,7 @@ async fn run(arguments: &[&str]) -> Result<()> {
         }
         [count, seconds] => {
             webhook::measure(count.parse()?, seconds.parse()?).await?;
-            reference::measure_json(&webhook::valid_request().body, count.parse()?)?;
-            signer::measure(count.parse()?).await?;
-            reference::measure_signatures(count.parse()?)
+            signer::measure(count.parse()?).await
         }
         _ => bail!("{USAGE}"),
     }

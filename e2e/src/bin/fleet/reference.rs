@@ -1,7 +1,9 @@
-//! Work that webhook and signer cannot avoid, measured alone. Compared with it, their rates do not depend on the speed
-//! of the machine.
+//! Compares the rates of webhook and signer with work that they cannot avoid.
+//!
+//! The speed of a virtual machine changes by half within seconds. So both are measured at the same time.
 
 use std::hint::black_box;
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -10,26 +12,38 @@ use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair, UnparsedPublicKey,
 };
 use nix::time::{ClockId, clock_gettime};
-use serde_json::Value;
 
-/// Parses the JSON of a review `count` times, and prints the rate.
-pub(crate) fn measure_json(review: &[u8], count: usize) -> Result<()> {
-    print_rate("JSON parses", count, || Ok(serde_json::from_slice::<Value>(review)?))
+/// The reference then uses about a tenth of a core.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(30);
+const CALLS_PER_SAMPLE: u32 = 20;
+
+/// Prints the result of `rate`, in requests per CPU second, and its ratio to the rate of `reference`.
+pub(crate) async fn print_rate<T>(
+    name: &str,
+    rate: impl Future<Output = Result<f64>>,
+    reference: impl Fn() -> Result<T> + Send + 'static,
+) -> Result<()> {
+    let (measuring, has_ended) = channel::<()>();
+    let reference_rate = tokio::task::spawn_blocking(move || {
+        let cpu_time = || clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map(Duration::from);
+        let (before, mut calls) = (cpu_time()?, 0);
+        while calls == 0 || has_ended.recv_timeout(SAMPLE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            (0..CALLS_PER_SAMPLE).try_for_each(|_| reference().map(black_box).map(drop))?;
+            calls += CALLS_PER_SAMPLE;
+        }
+        anyhow::Ok(f64::from(calls) / (cpu_time()? - before).as_secs_f64())
+    });
+    let rate = rate.await?;
+    drop(measuring);
+    println!("{name}\t{rate:.0}\n{name}, ratio to the reference\t{:.3}", rate / reference_rate.await??);
+    Ok(())
 }
 
-/// For each certificate, the signer verifies the signature of the request and creates one. Prints the rate of that.
-pub(crate) fn measure_signatures(count: usize) -> Result<()> {
+/// For each certificate, the signer verifies the signature of the request and creates one.
+pub(crate) fn signatures() -> Result<impl Fn() -> Result<()>> {
     let (key, message) = (EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING)?, [0; 512]);
-    print_rate("pairs of signature and verification", count, || {
+    Ok(move || {
         let signature = key.sign(&SystemRandom::new(), &message)?;
         Ok(UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key.public_key()).verify(&message, signature.as_ref())?)
     })
-}
-
-fn print_rate<T>(what: &str, count: usize, work: impl Fn() -> Result<T>) -> Result<()> {
-    let cpu_time = || clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map(Duration::from);
-    let before = cpu_time()?;
-    (0..count).try_for_each(|_| work().map(black_box).map(drop))?;
-    println!("{what} per CPU second\t{:.0}", count as f64 / (cpu_time()? - before).as_secs_f64());
-    Ok(())
 }

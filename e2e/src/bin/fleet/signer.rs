@@ -15,8 +15,8 @@ use kraftlet::signer::io::{SignerRateLimits, SigningService};
 use kraftlet::signer::server::handle_request;
 use serde_json::{Value, json};
 
-use crate::server_process;
 use crate::server_process::{ServerProcess, UNLIMITED, ValidRequest};
+use crate::{reference, server_process};
 
 /// The settings of a cluster with certificates from the signer.
 pub(crate) const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
@@ -84,10 +84,11 @@ pub(crate) async fn measure(count: usize) -> Result<()> {
     let (signer, request) = (ServerProcess::start("signer")?, valid_request()?);
     // Fills the signer's caches.
     signer.send_many(&request, CONNECTIONS, CONNECTIONS * 20, 10).await?;
-    let reused = signer.requests_per_cpu_second(&request, CONNECTIONS, count, REQUESTS_PER_CONNECTION).await?;
-    println!("certificates per CPU second, reused connections\t{reused:.0}");
-    let new = signer.requests_per_cpu_second(&request, CONNECTIONS, count, 1).await?;
-    println!("certificates per CPU second, new connections\t{new:.0}");
+    for (kind, per_connection) in [("reused", REQUESTS_PER_CONNECTION), ("new", 1)] {
+        let name = format!("certificates per CPU second, {kind} connections");
+        let rate = signer.requests_per_cpu_second(&request, CONNECTIONS, count, per_connection);
+        reference::print_rate(&name, rate, reference::signatures()?).await?;
+    }
     println!("peak memory of the signer, KB\t{}", signer.peak_memory_kb()?);
     Ok(())
 }
