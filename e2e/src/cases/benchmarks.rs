@@ -347,7 +347,7 @@ fn fleet(context: &CaseContext<'_>) -> Result<()> {
         at_least("reviews per CPU second", 8000.0, 0.2)?,
         at_least("certificates per CPU second, reused connections", 5000.0, 0.2)?,
         at_least("certificates per CPU second, new connections", 2500.0, 0.11)?,
-        at_most("p99 ms of a review at 300 a second", 1.0, 20.0)?,
+        at_most("p99 ms of a review at 300 a second", 1.0, 20.0 + highest("p99 ms of the machine's delay")?)?,
         at_most("peak memory of the webhook, KB", 15_000.0, 15_000.0)?,
         at_most("peak memory of the signer, KB", 15_000.0, 15_000.0)?,
     ];

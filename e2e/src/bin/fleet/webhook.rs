@@ -9,8 +9,9 @@ use http::{Request, request};
 use hyper::body::Bytes;
 use kraftlet::inject::agent_containers::InjectionConfig;
 use kraftlet::webhook::io::{BOUNDS, REVIEW_PATH, Webhook};
+use kraftlet_e2e::wait::pause;
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
 use crate::server_process::{ServerProcess, ValidRequest};
@@ -61,14 +62,31 @@ pub(crate) async fn measure(count: usize, seconds: u32) -> Result<()> {
     let rate = webhook.requests_per_cpu_second(&request, CONNECTIONS, count, usize::MAX);
     let body = request.body.clone();
     reference::print_rate("reviews per CPU second", rate, move || Ok(serde_json::from_slice::<Value>(&body)?)).await?;
-    let mut times = send_at_fixed_rate(&webhook, &request, seconds).await?;
+    let machine_delays = spawn_blocking(move || measure_machine_delay(seconds));
+    let times = send_at_fixed_rate(&webhook, &request, seconds).await?;
+    print_percentiles(&format!("a review at {REVIEWS_PER_SECOND} a second"), times);
+    print_percentiles("the machine's delay", machine_delays.await?);
+    println!("peak memory of the webhook, KB\t{}", webhook.peak_memory_kb()?);
+    Ok(())
+}
+
+fn print_percentiles(name: &str, mut times: Vec<Duration>) {
     times.sort_unstable();
     for percent in [50, 99] {
         let time = times.get(times.len() * percent / 100).copied().unwrap_or_default();
-        println!("p{percent} ms of a review at {REVIEWS_PER_SECOND} a second\t{:.2}", time.as_secs_f64() * 1000.0);
+        println!("p{percent} ms of {name}\t{:.2}", time.as_secs_f64() * 1000.0);
     }
-    println!("peak memory of the webhook, KB\t{}", webhook.peak_memory_kb()?);
-    Ok(())
+}
+
+/// How late a thread wakes up that follows the schedule of the reviews but sends none. The webhook does not cause that.
+fn measure_machine_delay(seconds: u32) -> Vec<Duration> {
+    let first_at = Instant::now();
+    let delay = |number| {
+        let planned_at = first_at + Duration::from_secs(1) / REVIEWS_PER_SECOND * number;
+        pause(planned_at.saturating_duration_since(Instant::now()));
+        planned_at.elapsed()
+    };
+    (0..REVIEWS_PER_SECOND * seconds).map(delay).collect()
 }
 
 pub(crate) fn valid_request() -> ValidRequest {
