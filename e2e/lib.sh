@@ -77,7 +77,8 @@ engine_jar() {
         if [[ ! -e "$jar" || "$(cat "$target/source.sha256" 2>/dev/null)" != "$hash" ]]; then
             log "building the SSL engine ..."
             mkdir -p "$target"
-            retry run_maven -f "$source/pom.xml" -Dmaven.test.skip=true clean package >"$target.log" 2>&1 || {
+            retry mvn --quiet --batch-mode --no-transfer-progress "-Dbuild.folder=$CACHE_DIR/ssl-engine" \
+                -f "$source/pom.xml" -Dmaven.test.skip=true clean package >"$target.log" 2>&1 || {
                 tail -n 15 "$target.log" >&2
                 die 2 "the build of the SSL engine failed; the full log is $target.log"
             }
@@ -85,10 +86,6 @@ engine_jar() {
         fi
     fi
     printf '%s' "$jar"
-}
-
-run_maven() {
-    mvn --quiet --batch-mode --no-transfer-progress "-Dbuild.folder=$CACHE_DIR/ssl-engine" "$@"
 }
 
 # Builds the release binary and sets RELEASE_BINARY. The binary is static, so that it runs in an image without a libc.

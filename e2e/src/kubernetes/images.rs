@@ -41,6 +41,7 @@ pub fn pause(context: &CaseContext<'_>, binaries: &Path) -> Result<PathBuf> {
 pub fn kraftlet(context: &CaseContext<'_>) -> Result<PathBuf> {
     let (image, mut build) = (context.folder.join("kraftlet.tar"), Command::new(repository().join("images/build.sh")));
     build.env("KRAFTLET", context.testbed.release_binary()?);
+    build.env("KRAFTLET_ENGINE_JAR", &context.testbed.programs()?.engine_jar);
     context.run(build.arg(&image).arg("localhost/kraftlet:test"))?;
     Ok(image)
 }
