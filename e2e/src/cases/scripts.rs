@@ -21,7 +21,7 @@ const MAX_BINARY_BYTES: u64 = 9_500_000;
 pub fn build_cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Build, "build/kubernetes", KUBERNETES_BUILD_WEIGHT, |context| {
-            context.run(Command::new("nice").args(["-n", "19"]).arg(repository().join("e2e/kubernetes/build.sh")))
+            context.run_in_background(&mut script(context, "kubernetes/build.sh"))
         })
         .exclusive(KUBERNETES),
         // It has its own target folder, so it does not block the tests. The last step uses one core for minutes. The
