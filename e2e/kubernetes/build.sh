@@ -18,7 +18,7 @@ install_runtime() {
     ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
 }
 
-# Only the standard library is optimised: the programs spend most of their time there, and the build is a fifth shorter.
+# Only the standard library is optimised, to shorten the build.
 go_build() {
     CGO_ENABLED=0 GOGC=400 go build -buildvcs=false -trimpath "-gcflags=all=-N -l -dwarf=false" -gcflags=std=-dwarf=false "$@"
 }

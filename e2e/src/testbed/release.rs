@@ -40,7 +40,7 @@ pub struct KafkaRelease {
     pub libs: PathBuf,
     /// The folder with `clients.jar`, which contains the harness's Java programs.
     pub classes: PathBuf,
-    /// Whether JVMs load keystores faster than by default. Benchmarks turn that off.
+    /// Whether JVMs load keystores faster than by default. Benchmarks that compare with Kafka turn that off.
     pub has_fast_keystores: bool,
     archive: ClassArchive,
 }
