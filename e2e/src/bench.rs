@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anstream::adapter::strip_str;
 use anyhow::{Result, ensure};
@@ -11,6 +12,7 @@ use crate::harness::case::CaseContext;
 use crate::process::{BUILD_DEADLINE, output_within};
 use crate::testbed::programs::{cargo, target_folder};
 use crate::testbed::repository;
+use crate::wait::pause;
 
 /// Whether a figure must not be larger or must not be smaller than its goal and limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +85,17 @@ pub fn build_release_binary(arguments: &[&str]) -> Result<PathBuf> {
 pub fn build_program(context: &CaseContext<'_>, name: &str) -> Result<PathBuf> {
     context.run(&mut cargo(&["build", "-p", "kraftlet-e2e", "--bin", name]))?;
     Ok(target_folder().join("debug").join(name))
+}
+
+/// How late a thread wakes up that follows a schedule but does no work. The program under test does not cause that.
+pub fn measure_machine_delay(per_second: u32, seconds: u32) -> Vec<Duration> {
+    let first_at = Instant::now();
+    let delay = |number| {
+        let planned_at = first_at + Duration::from_secs(1) * number / per_second;
+        pause(planned_at.saturating_duration_since(Instant::now()));
+        planned_at.elapsed()
+    };
+    (1..=per_second * seconds).map(delay).collect()
 }
 
 /// The nearest-rank percentile (0 to 100).

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use kraftlet_e2e::bench::{measure_machine_delay, percentile};
 use kraftlet_e2e::http_client::BlockingHttpClient;
 use kraftlet_e2e::wait::pause;
 
@@ -44,42 +45,30 @@ fn main() -> Result<()> {
     let schedule = ProbeSchedule { starts_at: Instant::now() + Duration::from_millis(100), per_second, seconds };
     let all: Vec<ProbeMeasurement> = thread::scope(|scope| {
         let clients = (0..CLIENTS).map(|client| scope.spawn(move || send_probes(address, schedule, client)));
-        let mut threads: Vec<_> = clients.collect();
-        threads.push(scope.spawn(move || measure_machine_delay(schedule)));
+        let threads: Vec<_> = clients.collect();
+        print_row("machine", 0, measure_machine_delay(per_second / CLIENTS, seconds));
         threads.into_iter().flat_map(|thread| thread.join().unwrap_or_default()).collect()
     });
-    for path in PATHS.into_iter().chain(["machine"]) {
+    for path in PATHS {
         let of_path = all.iter().filter(|one| one.path == path);
-        let errors = of_path.clone().filter(|one| !one.succeeded).count();
-        let mut times: Vec<u128> = of_path.map(|one| one.response_time.as_micros()).collect();
-        times.sort_unstable();
-        let last = times.len().saturating_sub(1);
-        let percentile = |percent: usize| times.get((times.len() * percent / 100).min(last)).unwrap_or(&0);
-        println!("{path}\t{}\t{errors}\t{}\t{}\t{}", times.len(), percentile(50), percentile(99), percentile(100));
+        print_row(path, of_path.clone().filter(|one| !one.succeeded).count(), of_path.map(|one| one.response_time));
     }
     Ok(())
 }
 
-/// The numbers and the planned times of a client's requests. Each call of `next` returns at the planned time.
-fn planned_requests(schedule: ProbeSchedule, client: u32) -> impl Iterator<Item = (usize, Instant)> {
-    (client..schedule.per_second * schedule.seconds).step_by(CLIENTS as usize).map(move |number| {
-        let planned_at = schedule.starts_at + Duration::from_secs(1) * number / schedule.per_second;
-        pause(planned_at.saturating_duration_since(Instant::now()));
-        (number as usize, planned_at)
-    })
-}
-
-/// Measures the delays of a thread that sends no requests. The agent does not cause them.
-fn measure_machine_delay(schedule: ProbeSchedule) -> Vec<ProbeMeasurement> {
-    let delays = planned_requests(schedule, 0).map(|(_, planned_at)| planned_at.elapsed());
-    delays.map(|delay| ProbeMeasurement { path: "machine", response_time: delay, succeeded: true }).collect()
+fn print_row(path: &str, errors: usize, times: impl IntoIterator<Item = Duration>) {
+    let times_us: Vec<f64> = times.into_iter().map(|time| time.as_secs_f64() * 1e6).collect();
+    let [p50, p99, maximum] = [50, 99, 100].map(|percent| percentile(&times_us, percent));
+    println!("{path}\t{}\t{errors}\t{p50:.0}\t{p99:.0}\t{maximum:.0}", times_us.len());
 }
 
 fn send_probes(address: SocketAddr, schedule: ProbeSchedule, client: u32) -> Vec<ProbeMeasurement> {
     let mut agent = BlockingHttpClient::new(address, TIMEOUT);
     let mut measurements = Vec::new();
-    for (number, planned_at) in planned_requests(schedule, client) {
-        let path = PATHS[number % PATHS.len()];
+    for number in (client..schedule.per_second * schedule.seconds).step_by(CLIENTS as usize) {
+        let planned_at = schedule.starts_at + Duration::from_secs(1) * number / schedule.per_second;
+        pause(planned_at.saturating_duration_since(Instant::now()));
+        let path = PATHS[number as usize % PATHS.len()];
         let response = if client == 0 { agent.get_on_new_connection(path) } else { agent.get(path) };
         let response_time = planned_at.elapsed();
         let succeeded = response.is_ok_and(|one| one.status == 200 || (one.status == 503 && path != "/livez"));

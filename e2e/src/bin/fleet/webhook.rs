@@ -9,7 +9,7 @@ use http::{Request, request};
 use hyper::body::Bytes;
 use kraftlet::inject::agent_containers::InjectionConfig;
 use kraftlet::webhook::io::{BOUNDS, REVIEW_PATH, Webhook};
-use kraftlet_e2e::wait::pause;
+use kraftlet_e2e::bench::{measure_machine_delay, percentile};
 use serde_json::{Value, json};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
@@ -62,31 +62,19 @@ pub(crate) async fn measure(count: usize, seconds: u32) -> Result<()> {
     let rate = webhook.requests_per_cpu_second(&request, CONNECTIONS, count, usize::MAX);
     let body = request.body.clone();
     reference::print_rate("reviews per CPU second", rate, move || Ok(serde_json::from_slice::<Value>(&body)?)).await?;
-    let machine_delays = spawn_blocking(move || measure_machine_delay(seconds));
+    let machine_delays = spawn_blocking(move || measure_machine_delay(REVIEWS_PER_SECOND, seconds));
     let times = send_at_fixed_rate(&webhook, &request, seconds).await?;
-    print_percentiles(&format!("a review at {REVIEWS_PER_SECOND} a second"), times);
-    print_percentiles("the machine's delay", machine_delays.await?);
+    print_percentiles(&format!("a review at {REVIEWS_PER_SECOND} a second"), &times);
+    print_percentiles("the machine's delay", &machine_delays.await?);
     println!("peak memory of the webhook, KB\t{}", webhook.peak_memory_kb()?);
     Ok(())
 }
 
-fn print_percentiles(name: &str, mut times: Vec<Duration>) {
-    times.sort_unstable();
+fn print_percentiles(name: &str, times: &[Duration]) {
+    let times_ms: Vec<f64> = times.iter().map(|time| time.as_secs_f64() * 1000.0).collect();
     for percent in [50, 99] {
-        let time = times.get(times.len() * percent / 100).copied().unwrap_or_default();
-        println!("p{percent} ms of {name}\t{:.2}", time.as_secs_f64() * 1000.0);
+        println!("p{percent} ms of {name}\t{:.2}", percentile(&times_ms, percent));
     }
-}
-
-/// How late a thread wakes up that follows the schedule of the reviews but sends none. The webhook does not cause that.
-fn measure_machine_delay(seconds: u32) -> Vec<Duration> {
-    let first_at = Instant::now();
-    let delay = |number| {
-        let planned_at = first_at + Duration::from_secs(1) / REVIEWS_PER_SECOND * number;
-        pause(planned_at.saturating_duration_since(Instant::now()));
-        planned_at.elapsed()
-    };
-    (0..REVIEWS_PER_SECOND * seconds).map(delay).collect()
 }
 
 pub(crate) fn valid_request() -> ValidRequest {
