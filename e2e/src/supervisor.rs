@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -78,21 +78,29 @@ async fn run(folder: &Path, interruption: impl Future<Output = ()>) -> Result<u8
     fs::create_dir(&temporary)?;
     fs::set_permissions(&temporary, fs::Permissions::from_mode(0o1777))?;
     command.env("TMPDIR", temporary);
-    let mut run = command.spawn().context("cannot start the run")?;
+    let run = command.spawn().context("cannot start the run")?;
     let pid = Pid::from_raw(run.id().cast_signed());
-    let mut ended = tokio::task::spawn_blocking(move || run.wait());
+    let mut ended = tokio::task::spawn_blocking(move || reap_until(pid));
     tokio::select! {
-        status = &mut ended => {
-            let status = status??;
-            let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
-            return Ok(u8::try_from(code).unwrap_or(1));
-        }
+        code = &mut ended => return Ok(u8::try_from(code??).unwrap_or(1)),
         () = interruption => {}
     }
     eprintln!("interrupted; stopping all processes of the run ...");
     let _ = kill(pid, Signal::SIGKILL);
     let _ = ended.await;
     Ok(130)
+}
+
+/// Reaps children, also orphaned ones, until `run` has ended. Returns its exit code, or 128 plus the signal number.
+fn reap_until(run: Pid) -> Result<i32> {
+    loop {
+        match waitpid(None, None) {
+            Ok(WaitStatus::Exited(pid, code)) if pid == run => return Ok(code),
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == run => return Ok(128 + signal as i32),
+            Err(Errno::ECHILD) => bail!("the run has ended with an unknown status"),
+            _ => {}
+        }
+    }
 }
 
 /// Kills the children of this process until there are none. Orphaned processes become its children too.
