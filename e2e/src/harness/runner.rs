@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
@@ -45,7 +46,8 @@ pub fn run(options: &RunOptions, mut cases: Vec<TestCase>, run_folder: PathBuf) 
         reports: String::new(),
         started_at: Instant::now(),
     };
-    let run = TestRun { options, testbed: &testbed, passed, senders, progress: Mutex::new(progress) };
+    let kubernetes_cases = remaining.iter().filter(|case| case.tag == CaseTag::Kubernetes).count().into();
+    let run = TestRun { options, testbed: &testbed, passed, senders, kubernetes_cases, progress: Mutex::new(progress) };
     let arguments = Arguments { list: options.list, test_threads: Some(trials.len().max(1)), ..Arguments::default() };
     let conclusion = thread::scope(|scope| {
         if !options.list {
@@ -94,6 +96,8 @@ struct TestRun<'a> {
     testbed: &'a Testbed,
     passed: Option<PassedCases>,
     senders: BTreeMap<String, Sender<CaseOutcome>>,
+    /// The number of cases on Kubernetes that have not ended.
+    kubernetes_cases: AtomicUsize,
     progress: Mutex<RunProgress>,
 }
 
@@ -123,13 +127,13 @@ impl<'a> TestRun<'a> {
     fn run_group(&self, cases: &[TestCase]) {
         let mut shared = SharedSlot::default();
         for case in cases {
-            // Its control plane uses CPU also between cases.
-            if case.tag == CaseTag::Bench {
-                self.testbed.kubernetes.stop();
-            }
             let started_at = Instant::now();
             self.progress.lock().unwrap_or_else(PoisonError::into_inner).running.insert(case.name.clone());
             let failure = self.run_case(case, &mut shared).err().map(|error| format!("{error:#}"));
+            // The control plane uses CPU also without a case.
+            if case.tag == CaseTag::Kubernetes && self.kubernetes_cases.fetch_sub(1, Ordering::Relaxed) == 1 {
+                self.testbed.kubernetes.stop();
+            }
             self.end(CaseOutcome { name: case.name.clone(), took: started_at.elapsed(), failure });
         }
         if let Err(error) = shared.end() {
