@@ -9,9 +9,9 @@ KUBERNETES_DIR="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 
 KUBERNETES_VERSION="$(sed -n 's/^\tk8s.io\/kubernetes v//p' "$KUBERNETES_DIR/module/go.mod")"
 
-# hash_of FOLDER: a hash of all files. The folder of the built programs is named after the hash of their Go module.
+# hash_of FOLDER: the cache key of the programs of a Go module. It covers build.sh, which has their list and the compiler flags.
 hash_of() {
-    (cd "$1" && find . -type f | sort | xargs sha256sum | sha256sum | cut -c1-16)
+    (cd "$1" && find . -type f | sort | xargs sha256sum ../build.sh | sha256sum | cut -c1-16)
 }
 
 # shellcheck disable=SC2034  # read by the scripts that source this file
