@@ -1,7 +1,10 @@
 //! Benchmark figures: the measured value, the goal on an idle machine, and the limit on any machine.
 
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anstream::adapter::strip_str;
@@ -87,15 +90,24 @@ pub fn build_program(context: &CaseContext<'_>, name: &str) -> Result<PathBuf> {
     Ok(target_folder().join("debug").join(name))
 }
 
-/// How late a thread wakes up that follows a schedule but does no work. The program under test does not cause that.
-pub fn measure_machine_delay(per_second: u32, seconds: u32) -> Vec<Duration> {
+/// The response times of a server that only echoes a byte, counted from the planned time of each request.
+///
+/// A busy host delays each wake-up of a thread, and a request needs three: client, server, client. The delay of a timer
+/// alone would cover only the first.
+pub fn measure_machine_delay(per_second: u32, seconds: u32) -> Result<Vec<Duration>> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let mut client = TcpStream::connect(listener.local_addr()?)?;
+    let (mut server, _) = listener.accept()?;
+    thread::spawn(move || while server.read_exact(&mut [0]).and_then(|()| server.write_all(&[0])).is_ok() {});
     let first_at = Instant::now();
-    let delay = |number| {
+    let response_time = |number| {
         let planned_at = first_at + Duration::from_secs(1) * number / per_second;
         pause(planned_at.saturating_duration_since(Instant::now()));
-        planned_at.elapsed()
+        client.write_all(&[0])?;
+        client.read_exact(&mut [0])?;
+        Ok(planned_at.elapsed())
     };
-    (1..=per_second * seconds).map(delay).collect()
+    (1..=per_second * seconds).map(response_time).collect()
 }
 
 /// The nearest-rank percentile (0 to 100).

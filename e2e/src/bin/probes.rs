@@ -14,7 +14,7 @@ use kraftlet_e2e::wait::pause;
 
 const USAGE: &str = "usage: probes ADDRESS:PORT PER_SECOND SECONDS
 Prints a line for each path: path, requests, errors, and the 50th percentile, the 99th percentile and the maximum of the
-response times in microseconds. The line `machine` has the delays of a thread that sends no requests.";
+response times in microseconds. The line `machine` has those of a server that only echoes a byte.";
 
 const PATHS: [&str; 3] = ["/livez", "/readyz", "/startupz"];
 
@@ -43,12 +43,10 @@ fn main() -> Result<()> {
     let address: SocketAddr = address.parse()?;
     let (per_second, seconds) = (per_second.parse()?, seconds.parse()?);
     let schedule = ProbeSchedule { starts_at: Instant::now() + Duration::from_millis(100), per_second, seconds };
-    let all: Vec<ProbeMeasurement> = thread::scope(|scope| {
-        let clients = (0..CLIENTS).map(|client| scope.spawn(move || send_probes(address, schedule, client)));
-        let threads: Vec<_> = clients.collect();
-        print_row("machine", 0, measure_machine_delay(per_second / CLIENTS, seconds));
-        threads.into_iter().flat_map(|thread| thread.join().unwrap_or_default()).collect()
-    });
+    let clients = (0..CLIENTS).map(|client| thread::spawn(move || send_probes(address, schedule, client)));
+    let threads: Vec<_> = clients.collect();
+    print_row("machine", 0, measure_machine_delay(per_second / CLIENTS, seconds)?);
+    let all: Vec<ProbeMeasurement> = threads.into_iter().flat_map(|thread| thread.join().unwrap_or_default()).collect();
     for path in PATHS {
         let of_path = all.iter().filter(|one| one.path == path);
         print_row(path, of_path.clone().filter(|one| !one.succeeded).count(), of_path.map(|one| one.response_time));

@@ -303,7 +303,7 @@ fn probes(context: &CaseContext<'_>) -> Result<()> {
 }
 
 /// Reads the output of the program `probes`. Its columns are path, requests, errors, and the p50, p99 and maximum in
-/// microseconds. The row `machine` is the delay of a thread that sends no requests, and is added to the limit.
+/// microseconds. The row `machine` is from [`bench::measure_machine_delay`], and is added to the limit.
 fn probe_figures(state: &str, output: &str) -> Result<Vec<BenchmarkFigure>> {
     let rows: Vec<Vec<&str>> = output.lines().map(|line| line.split('\t').collect()).collect();
     let number =

@@ -65,7 +65,7 @@ pub(crate) async fn measure(count: usize, seconds: u32) -> Result<()> {
     let machine_delays = spawn_blocking(move || measure_machine_delay(REVIEWS_PER_SECOND, seconds));
     let times = send_at_fixed_rate(&webhook, &request, seconds).await?;
     print_percentiles(&format!("a review at {REVIEWS_PER_SECOND} a second"), &times);
-    print_percentiles("the machine's delay", &machine_delays.await?);
+    print_percentiles("the machine's delay", &machine_delays.await??);
     println!("peak memory of the webhook, KB\t{}", webhook.peak_memory_kb()?);
     Ok(())
 }
