@@ -63,7 +63,8 @@ start_program() {
     cd "$REPO_DIR" || exit
     retry cargo fetch --quiet --locked || die 1 "cargo could not fetch crates"
     # Also builds kraftlet, which the program needs; see Programs::build in e2e/src/testbed/programs.rs.
-    cargo build --quiet --locked -p kraftlet -p kraftlet-e2e --bin kraftlet --bin "$1" \
+    # There are no examples. The option selects the features of the tests, so that they reuse this build.
+    cargo build --quiet --locked --workspace --examples --bin kraftlet --bin "$1" \
         || die 2 "kraftlet or $1 of e2e/src/bin does not build"
     exec "$CARGO_TARGET_DIR/debug/$1" "${@:2}"
 }

@@ -13,7 +13,7 @@ use kraftlet::cli::table::{Cell, render};
 
 use crate::harness::case::CaseContext;
 use crate::process::{BUILD_DEADLINE, output_within};
-use crate::testbed::programs::{cargo, target_folder};
+use crate::testbed::programs::{cargo_build, target_folder};
 use crate::testbed::repository;
 use crate::wait::pause;
 
@@ -86,7 +86,7 @@ pub fn build_release_binary(arguments: &[&str]) -> Result<PathBuf> {
 }
 
 pub fn build_program(context: &CaseContext<'_>, name: &str) -> Result<PathBuf> {
-    context.run(&mut cargo(&["build", "-p", "kraftlet-e2e", "--bin", name]))?;
+    context.run(&mut cargo_build(name))?;
     Ok(target_folder().join("debug").join(name))
 }
 

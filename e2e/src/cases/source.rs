@@ -18,15 +18,11 @@ pub fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Source, name, COMPILATION_WEIGHT, body).exclusive(CARGO)
     };
     vec![
-        cargo_case("source/tests", |context| context.run(&mut cargo(&["test", "--no-fail-fast"]))),
+        cargo_case("source/tests", |context| context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast"]))),
         cargo_case("source/lints", |context| {
             context.run(cargo(&["clippy", "--workspace", "--all-targets"]).args(["--", "-D", "warnings"]))?;
-            context.run(cargo(&["doc", "--no-deps", "--lib"]).env("RUSTDOCFLAGS", "-D warnings"))
-        }),
-        cargo_case("source/tests-of-e2e", |context| {
-            // One of the tests runs the binary.
-            context.run(&mut cargo(&["build", "-p", "kraftlet", "-p", "kraftlet-e2e", "--bin", "kraftlet"]))?;
-            context.run(&mut cargo(&["test", "--no-fail-fast", "-p", "kraftlet-e2e"]))
+            // With `--examples`, the dependencies have the same features as for clippy.
+            context.run(cargo(&["doc", "--no-deps", "--lib", "--examples"]).env("RUSTDOCFLAGS", "-D warnings"))
         }),
         TestCase::standalone(CaseTag::Source, "source/format", 1, |context| {
             context.run(Command::new("cargo").current_dir(repository()).args(["fmt", "--all", "--check"]))

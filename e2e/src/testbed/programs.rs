@@ -33,10 +33,7 @@ impl Programs {
     pub fn build(cache: &TestCache, run_folder: &Path) -> Result<Self> {
         let folder = run_folder.join("programs");
         fs::create_dir_all(&folder)?;
-        // Builds with both packages selected, so that cargo enables the same features of the dependencies as for the
-        // harness and does not compile them twice.
-        let build = ["build", "-p", "kraftlet", "-p", "kraftlet-e2e", "--bin", "kraftlet"];
-        run_with_log(&mut cargo(&build), &folder.join("cargo.log"))?;
+        run_with_log(&mut cargo_build("kraftlet"), &folder.join("cargo.log"))?;
         let kraftlet = copy(&target_folder().join("debug/kraftlet"), &folder)?;
         let engine_jar = engine_jar(cache, &folder.join("maven.log"))?;
         Ok(Self { kraftlet, engine_jar })
@@ -48,6 +45,11 @@ pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new("cargo");
     command.current_dir(repository()).args(arguments).args(["--quiet", "--locked"]);
     command
+}
+
+/// Builds a program with the options of `start_program` in e2e/lib.sh, so that no dependency is compiled again.
+pub fn cargo_build(program: &str) -> Command {
+    cargo(&["build", "--workspace", "--examples", "--bin", program])
 }
 
 pub fn target_folder() -> PathBuf {
