@@ -14,7 +14,7 @@ use crate::process::{ProcessOutput, run_command};
 
 /// One case, which tests one fault after another. Each is repaired before the next.
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/doctor", 4, run)]
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/doctor", 4, run).only_in_all()]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -55,7 +55,7 @@ pub fn cases() -> Vec<TestCase> {
             });
         case.only_in_all()
     };
-    vec![case("4.4.0"), rebalance("4.4.0"), rebalance("3.9.2")]
+    vec![case("4.4.0").only_in_all(), rebalance("4.4.0"), rebalance("3.9.2")]
 }
 
 /// A line for the settings.
