@@ -125,7 +125,7 @@ pub struct KafkaClient<'a> {
 impl KafkaClient<'_> {
     /// Sends a request. The inner error is the error text of the request, the outer error means that the JVM has ended
     /// or does not respond.
-    pub fn attempt(&self, arguments: &[&str]) -> Result<Result<ResponseRows>> {
+    fn attempt(&self, arguments: &[&str]) -> Result<Result<ResponseRows>> {
         self.java.attempt(&self.properties, arguments)
     }
 

@@ -5,7 +5,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use crate::cluster::TestCluster;
 use crate::cluster::files::files_with;
@@ -75,9 +75,14 @@ fn escaped(text: &str) -> String {
 }
 
 fn expect_login_rejected(context: &CaseContext<'_>, client: &KafkaClient<'_>) -> Result<()> {
-    let response = client.attempt(&["wait", "1", "3"])?;
-    let rejected = response.as_ref().is_err_and(|error| error.to_string().contains("SaslAuthenticationException"));
-    context.verify_observed("Kafka rejects a wrong login", rejected, format_args!("{response:?}"))
+    let claim = "Kafka rejects a wrong login";
+    // An attempt without a response proves nothing, and is repeated. A successful login fails the case at once.
+    let rejected = wait::poll(wait::DEADLINE, claim, || match client.brokers_registered(1)? {
+        Ok(()) => bail!("the login has succeeded"),
+        Err(error) if error.to_string().contains("SaslAuthenticationException") => Ok(Ok(())),
+        Err(error) => Ok(Err(error)),
+    });
+    context.verify_that(claim, rejected)
 }
 
 fn secrets(context: &CaseContext<'_>, release: &str) -> Result<()> {
