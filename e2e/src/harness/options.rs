@@ -13,7 +13,7 @@ use crate::harness::case::CaseSuite;
   e2e/test.sh --list                # the cases, with their tags
   e2e/test.sh --only renewals       # cases of the whole matrix with `renewals` in their names
   e2e/test.sh --only sick --keep    # keeps the folder of a failed case, with disks and logs
-  e2e/test.sh --all                 # every release and mode, benchmarks, fuzzing: two to three hours
+  e2e/test.sh --all                 # every release and mode, benchmarks, fuzzing: about three hours
   e2e/test.sh --all --resume        # after an interruption: skips what has passed with this work tree
 
 The exit code is 1 if a case failed. The log of each case is in ${XDG_CACHE_HOME:-~/.cache}/kraftlet/logs."
