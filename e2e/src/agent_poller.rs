@@ -165,11 +165,12 @@ impl AgentPoller {
     }
 
     /// Verifies that faulty pods did not affect the probes of others. Since observation `from`, no `livez` has
-    /// failed, and `readyz` has failed only for faulty pods. No agent has refused connections more often than
+    /// failed, and `readyz` has begun to fail only for faulty pods. No agent has refused connections more often than
     /// [`Self::allow_outage`] permits.
     pub fn verify_others_unaffected(&self, from: usize) -> Result<()> {
         let mut mismatches = String::new();
         let mut outages: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut readiness: BTreeMap<&str, &str> = BTreeMap::new();
         let log = self.log();
         for (index, one) in log.observations.iter().enumerate() {
             let failed = one.value != "200" && one.value != UNREACHABLE && index >= from;
@@ -180,7 +181,11 @@ impl AgentPoller {
                     *count > self.allowed_outages.get(&one.pod).copied().unwrap_or_default()
                 }
                 "livez" => failed,
-                "readyz" => failed && !self.faulty.contains(&one.pod),
+                "readyz" => {
+                    // A pod that is still starting reports one reason after another. That is no new failure.
+                    let was_failing = readiness.insert(&one.pod, &one.value).is_some_and(|old| old.starts_with("503"));
+                    failed && !was_failing && !self.faulty.contains(&one.pod)
+                }
                 _ => false,
             };
             if unexpected {
