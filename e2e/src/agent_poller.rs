@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use std::{io, thread};
+use std::{io, mem, thread};
 
 use anyhow::{Context, Error, Result, ensure};
 use regex::Regex;
@@ -67,6 +67,8 @@ pub struct AgentPoller {
     controllers: BTreeSet<String>,
     /// The pods whose Kafka the case has made faulty.
     pub faulty: BTreeSet<String>,
+    /// A pod that may still be starting. Its `readyz` may change from one reason to another, but not begin to fail.
+    pub starting: Option<String>,
     /// How many times each agent may refuse connections, because the case restarts it.
     allowed_outages: BTreeMap<String, usize>,
 }
@@ -101,7 +103,8 @@ impl AgentPoller {
         // An agent may be polled before it listens.
         let allowed_outages = cluster.pods().into_iter().map(|pod| (pod, 1)).collect();
         let controllers = cluster.controllers()?.into_iter().collect();
-        Ok(Self { log, stopped, threads, pods: cluster.pods(), controllers, faulty: BTreeSet::new(), allowed_outages })
+        let (pods, faulty) = (cluster.pods(), BTreeSet::new());
+        Ok(Self { log, stopped, threads, pods, controllers, faulty, starting: None, allowed_outages })
     }
 
     pub fn set_faulty<'a>(&mut self, pods: impl IntoIterator<Item = &'a String>) {
@@ -165,12 +168,12 @@ impl AgentPoller {
     }
 
     /// Verifies that faulty pods did not affect the probes of others. Since observation `from`, no `livez` has
-    /// failed, and `readyz` has begun to fail only for faulty pods. No agent has refused connections more often than
+    /// failed, and `readyz` has failed only for faulty pods. No agent has refused connections more often than
     /// [`Self::allow_outage`] permits.
     pub fn verify_others_unaffected(&self, from: usize) -> Result<()> {
         let mut mismatches = String::new();
         let mut outages: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut readiness: BTreeMap<&str, &str> = BTreeMap::new();
+        let mut starting_is_ready = false;
         let log = self.log();
         for (index, one) in log.observations.iter().enumerate() {
             let failed = one.value != "200" && one.value != UNREACHABLE && index >= from;
@@ -181,11 +184,11 @@ impl AgentPoller {
                     *count > self.allowed_outages.get(&one.pod).copied().unwrap_or_default()
                 }
                 "livez" => failed,
-                "readyz" => {
-                    // A pod that is still starting reports one reason after another. That is no new failure.
-                    let was_failing = readiness.insert(&one.pod, &one.value).is_some_and(|old| old.starts_with("503"));
-                    failed && !was_failing && !self.faulty.contains(&one.pod)
+                "readyz" if self.starting.as_ref() == Some(&one.pod) => {
+                    let was_ready = mem::replace(&mut starting_is_ready, one.value == "200");
+                    failed && was_ready
                 }
+                "readyz" => failed && !self.faulty.contains(&one.pod),
                 _ => false,
             };
             if unexpected {

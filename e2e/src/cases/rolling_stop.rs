@@ -100,6 +100,8 @@ fn two_simultaneous_stops(
     expect_safe_to_stop(context, second, &response)?;
     let unfenced = times_unfenced(cluster, first)? > before;
     context.verify(&format!("the broker of {first} was unfenced before {second} got its response"), unfenced)?;
+    // The other agents can observe that the broker is unfenced before its own agent does.
+    agents.starting = Some(first.clone());
     replace_pod(context, cluster, agents, second)
 }
 
