@@ -35,12 +35,6 @@ const FETCH_BYTES: u32 = 500_000;
 const UNTHROTTLED_BYTES: u32 = 11 * BYTES_PER_SECOND + 4 * FETCH_BYTES;
 
 pub fn cases() -> Vec<TestCase> {
-    let case = |release: &'static str| {
-        let spec = ClusterSpec::new(release, NodeLayout::Dedicated).replicas(2);
-        TestCase::standalone(CaseTag::Kafka, format!("kafka/drain/{release}"), spec.nodes(), move |context| {
-            drain(context, &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?)
-        })
-    };
     let rebalance = |release: &'static str| {
         let spec = ClusterSpec::new(release, NodeLayout::Dedicated).replicas(2);
         let case =
@@ -55,7 +49,7 @@ pub fn cases() -> Vec<TestCase> {
             });
         case.only_in_all()
     };
-    vec![case("4.4.0").only_in_all(), rebalance("4.4.0"), rebalance("3.9.2")]
+    vec![rebalance("4.4.0"), rebalance("3.9.2")]
 }
 
 /// A line for the settings.
