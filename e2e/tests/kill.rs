@@ -1,8 +1,8 @@
 //! Kills `kraftlet init` at every system call that changes the disk, and runs it again. The result must be the same as
 //! that of one complete run.
 //!
-//! strace kills the process when it enters the n-th of these calls, for every n until a run completes. The state after
-//! a call is the same as before the next call, so all states are tested.
+//! strace kills the process when it enters a system call for the n-th time. It counts each system call separately, so each
+//! has its own series of runs. The state after a change is the same as before the next one, so all states are tested.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,8 +16,9 @@ use kraftlet::pki::stores;
 use kraftlet_e2e::cluster::files::walk;
 use kraftlet_e2e::testbed::programs::target_folder;
 
-/// The system calls that change files, or that decide whether the process may change them.
-const CALLS: &str = "mkdir,mkdirat,openat,write,chmod,fchmod,fchmodat,fsync,rename,renameat,renameat2,flock,close";
+/// The system calls that change files. `fsync` makes no difference for a killed process. With `?`, strace accepts a name
+/// that this processor does not have.
+const CALLS: [&str; 5] = ["?mkdir,mkdirat", "openat", "write", "fchmod", "?rename,renameat"];
 
 /// More calls than a run of init makes.
 const MAX_CALLS: usize = 2_000;
@@ -41,17 +42,19 @@ impl TestNodeFolder {
         node
     }
 
-    /// Runs init, which strace kills at this call. Returns whether init has succeeded.
-    fn init(&self, killed_at: Option<usize>) -> bool {
+    /// Runs init, which strace kills at the system call with this name and number. Returns whether init has succeeded.
+    fn init(&self, killed_at: Option<(&str, usize)>) -> bool {
         let binary = target_folder().join("debug/kraftlet");
         assert!(binary.exists(), "{} does not exist; want `cargo build` first", binary.display());
         let mut command = Command::new(if killed_at.is_some() { Path::new("strace") } else { &binary });
-        if let Some(call) = killed_at {
-            command.args(["-f", "-qq", "-o", "/dev/null", "-e", &format!("trace={CALLS}")]);
-            command.args(["-e", &format!("inject={CALLS}:signal=SIGKILL:when={call}")]).arg(&binary);
+        if let Some((call, number)) = killed_at {
+            command.args(["-f", "-qq", "-o", "/dev/null", "-e", &format!("trace={call}")]);
+            command.args(["-e", &format!("inject={call}:signal=SIGKILL:when={number}")]).arg(&binary);
         }
         command.args(["init", "--settings"]).arg(self.path("cluster.yaml"));
         command.env("KRAFTLET_ENGINE_JAR", self.path("engine.jar")).env("POD_NAME", "kafka-0");
+        // With cargo's search path, the dynamic linker tries to open many files that do not exist.
+        command.env_remove("LD_LIBRARY_PATH");
         let output = command.output().expect("strace is not installed; e2e/test.sh installs it");
         let succeeded = output.status.success();
         assert!(succeeded || killed_at.is_some(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -104,23 +107,23 @@ fn check(settings: &str) {
     let complete = TestNodeFolder::new(settings);
     complete.init(None);
     let want = complete.content();
-    for call in 1..MAX_CALLS {
+    let completes = |call: &str, number: usize| {
         let node = TestNodeFolder::new(settings);
         // All runs use the same CA, so that the truststores are equal.
         fs::create_dir(node.path("ca")).unwrap();
         for name in ["ca/ca.key", "ca/ca.crt"] {
             fs::copy(complete.path(name), node.path(name)).unwrap();
         }
-        let completed = node.init(Some(call));
+        let completed = node.init(Some((call, number)));
         node.init(None);
-        assert_eq!(node.content(), want, "killed at call {call}");
-        if completed {
-            println!("killed at each of {} calls", call - 1);
-            assert!(call > 40, "strace has counted only {call} calls; want more than 40");
-            return;
-        }
+        assert_eq!(node.content(), want, "killed at {call} number {number}");
+        completed
+    };
+    for call in CALLS {
+        let kills = (1..=MAX_CALLS).take_while(|number| !completes(call, *number)).count();
+        println!("killed at each of {kills} calls of {call}");
+        assert!((5..MAX_CALLS).contains(&kills), "killed at {kills} calls of {call}; want 5 to {MAX_CALLS}");
     }
-    panic!("init makes more than {MAX_CALLS} calls");
 }
 
 #[test]
