@@ -30,6 +30,8 @@ jobs:
       - run: cargo doc --locked --no-deps
         env:
           RUSTDOCFLAGS: -D warnings
+      # The default run makes no release build.
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" ./e2e/test.sh --only release-binary
 
   # Real Kafka and Kubernetes. The cases in pods need root and Go.
   clusters:

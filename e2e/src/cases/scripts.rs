@@ -27,7 +27,8 @@ pub fn build_cases() -> Vec<TestCase> {
         // It has its own target folder, so it does not block the tests. The last step uses one core for minutes. The
         // weight leaves capacity for the tests and one cluster of `kafka/renewals`.
         TestCase::standalone(CaseTag::Build, "build/release-binary-in-empty-root", 7, release_binary)
-            .exclusive(RELEASE_BUILD),
+            .exclusive(RELEASE_BUILD)
+            .only_in_all(),
     ]
 }
 

@@ -1,6 +1,7 @@
-//! The images of the test cluster: pause, kraftlet's release image, and Kafka with the file layout of Apache's image.
+//! The images of the test cluster: pause, kraftlet, and Kafka with the file layout of Apache's image.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,6 +14,8 @@ use crate::process::output_of;
 use crate::testbed::cache::hash_of;
 use crate::testbed::release::KafkaRelease;
 use crate::testbed::repository;
+
+const KRAFTLET_IMAGE: &str = "localhost/kraftlet:test";
 
 /// The modules that Kafka needs. A runtime with only these has a fifth of the size of the JDK.
 const JAVA_MODULES: &str = "java.base,java.logging,java.management,java.naming,java.security.jgss,java.security.sasl,\
@@ -37,12 +40,25 @@ pub fn pause(context: &CaseContext<'_>, binaries: &Path) -> Result<PathBuf> {
     Ok(image)
 }
 
-/// Returns the archive of `localhost/kraftlet:test`, with the release binary.
-pub fn kraftlet(context: &CaseContext<'_>) -> Result<PathBuf> {
+/// Returns the archive of kraftlet's image, built as for a release.
+pub fn kraftlet_release(context: &CaseContext<'_>) -> Result<PathBuf> {
     let (image, mut build) = (context.folder.join("kraftlet.tar"), Command::new(repository().join("images/build.sh")));
     build.env("KRAFTLET", context.testbed.release_binary()?);
     build.env("KRAFTLET_ENGINE_JAR", &context.testbed.programs()?.engine_jar);
-    context.run(build.arg(&image).arg("localhost/kraftlet:test"))?;
+    context.run(build.arg(&image).arg(KRAFTLET_IMAGE))?;
+    Ok(image)
+}
+
+/// Returns the archive of an image from the same Dockerfile, with the binary of the dev profile and its shared libraries.
+pub fn kraftlet_dev(context: &CaseContext<'_>) -> Result<PathBuf> {
+    let (programs, folder) = (context.testbed.programs()?, &context.folder);
+    context.run(Command::new("strip").arg(&programs.kraftlet).arg("-o").arg(folder.join("kraftlet")))?;
+    fs::copy(&programs.engine_jar, folder.join("ssl-engine.jar"))?;
+    let image = folder.join("kraftlet.tar");
+    let mut archive = archive_command(&image, KRAFTLET_IMAGE);
+    archive.arg("--dockerfile").arg(repository().join("images/Dockerfile"));
+    archive.args(["--build-arg", "VERSION=test", "--context"]).arg(folder);
+    context.run(archive.args(shared_libraries(folder, ["./kraftlet"])?))?;
     Ok(image)
 }
 
@@ -79,10 +95,9 @@ fn build_kafka(context: &CaseContext<'_>, release: &KafkaRelease, image: &Path) 
     archive.args(FILES.map(|(file, target)| format!("{source}/{file}={target}")));
     archive.args(TOOLS.map(|tool| format!("{source}/{TOOL_SCRIPT}=/opt/kafka/bin/kafka-{tool}.sh")));
     archive.args(["busybox", "sh", "sed", "rm"].map(|name| format!("/bin/busybox=/bin/{name}")));
-    for library in shared_libraries(&opt.join("java"))? {
-        archive.arg(format!("{}={library}", fs::canonicalize(&library)?.display()));
-    }
-    context.run(&mut archive)
+    let libraries = ["java", "net", "nio", "zip", "jli", "management"].map(|name| format!("lib/lib{name}.so"));
+    let programs = ["/bin/bash", "bin/java", "lib/server/libjvm.so"].map(str::to_owned);
+    context.run(archive.args(shared_libraries(&opt.join("java"), programs.iter().chain(&libraries))?))
 }
 
 /// A class archive is valid for one order of the jars, but the order of `libs/*` depends on the file system. So `libs`
@@ -111,13 +126,12 @@ fn add_class_archive(release: &KafkaRelease, opt: &Path) -> Result<()> {
     output_of(unshare.current_dir(opt).args(["--mount", "sh", "-c", script]).arg(release.class_list()?)).map(drop)
 }
 
-/// The libraries of the machine that Java and bash need, under the names that the dynamic linker searches for.
-fn shared_libraries(java: &Path) -> Result<BTreeSet<String>> {
-    let mut ldd = Command::new("ldd");
-    ldd.current_dir(java).args(["/bin/bash", "bin/java", "lib/server/libjvm.so"]);
-    ldd.args(["java", "net", "nio", "zip", "jli", "management"].map(|name| format!("lib/lib{name}.so")));
-    let is_library = |word: &&str| word.starts_with("/lib") || word.starts_with("/usr/lib");
-    Ok(output_of(&mut ldd)?.split_whitespace().filter(is_library).map(str::to_owned).collect())
+/// The libraries of the machine that these files need, as arguments of `archive.py`. In the image they have the names
+/// that the dynamic linker searches for.
+fn shared_libraries(folder: &Path, files: impl IntoIterator<Item: AsRef<OsStr>>) -> Result<BTreeSet<String>> {
+    let output = output_of(Command::new("ldd").current_dir(folder).args(files))?;
+    let libraries = output.split_whitespace().filter(|word| word.starts_with("/lib") || word.starts_with("/usr/lib"));
+    libraries.map(|library| Ok(format!("{}={library}", fs::canonicalize(library)?.display()))).collect()
 }
 
 fn archive_command(image: &Path, name: &str) -> Command {

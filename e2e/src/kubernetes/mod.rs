@@ -40,7 +40,7 @@ pub struct MemoryUse {
 #[derive(Debug)]
 pub struct KubernetesCluster {
     pub node: KubernetesNode,
-    /// The release binary under test, which is also in the image.
+    /// The binary under test, which is also in the image.
     pub kraftlet: PathBuf,
 }
 
@@ -48,10 +48,14 @@ impl KubernetesCluster {
     /// Builds binaries and images, starts the cluster and installs kraftlet.
     pub fn start(context: &CaseContext<'_>) -> Result<Self> {
         context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
-        let kraftlet = context.testbed.release_binary()?;
+        let (kraftlet, image) = if context.testbed.has_release_in_pods {
+            (context.testbed.release_binary()?, images::kraftlet_release(context)?)
+        } else {
+            (context.testbed.programs()?.kraftlet.clone(), images::kraftlet_dev(context)?)
+        };
         let node = KubernetesNode::start(context)?;
         node.import_image(&images::pause(context, &node.binaries)?)?;
-        node.import_image(&images::kraftlet(context)?)?;
+        node.import_image(&image)?;
         node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;
         let cluster = Self { node, kraftlet };
         cluster.install(context)?;
