@@ -7,11 +7,11 @@ use std::{fs, thread};
 
 use crate::wait;
 
+/// A Kafka node uses seconds of CPU to start, and little afterwards. With twelve on a core, controller events took up to
+/// 6 s, and Kafka's own timeouts expired. With fewer, cores would be idle while cases wait for certificates to expire.
+const JVMS_PER_CORE: usize = 8;
+
 /// The total weight of jobs that run at the same time, in units of one Kafka node's JVM.
-///
-/// Eight for each core: a Kafka node uses two seconds of CPU to start, and little afterwards. With more, nodes would
-/// start so slowly that Kafka's own timeouts expire. With fewer, cores would be idle while cases wait for
-/// certificates to expire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MachineCapacity(pub u32);
 
@@ -21,12 +21,12 @@ impl MachineCapacity {
         Self::of(thread::available_parallelism().map_or(1, std::num::NonZero::get), &load_samples())
     }
 
-    /// A core that another program keeps busy counts half. [`has_spare_cpu`] is not enough for that: cases that wait
-    /// for minutes start together, and then all restart their nodes at the same time.
+    /// A core that another program keeps busy does not count, unless it is the last one. [`has_spare_cpu`] is not enough
+    /// for that: cases that wait for minutes start together, and then all restart their nodes at the same time.
     fn of(cores: usize, samples: &[(usize, usize)]) -> Self {
-        let full = cores * 8;
-        let taken = samples.iter().map(|(all, runnable)| full * runnable.min(all) / all.max(&1) / 2).min();
-        Self(u32::try_from(full - taken.unwrap_or_default()).unwrap_or(u32::MAX))
+        let full = cores * JVMS_PER_CORE;
+        let taken = samples.iter().map(|(all, runnable)| full * runnable.min(all) / all.max(&1)).min();
+        Self(u32::try_from(JVMS_PER_CORE.max(full - taken.unwrap_or_default())).unwrap_or(u32::MAX))
     }
 }
 
@@ -242,8 +242,8 @@ mod tests {
     }
 
     #[test]
-    fn core_that_is_always_busy_counts_half() {
-        for (runnable, want) in [([0, 0], 16), ([0, 3], 16), ([1, 2], 12), ([9, 9], 8)] {
+    fn core_that_is_always_busy_does_not_count() {
+        for (runnable, want) in [([0, 0], 16), ([0, 3], 16), ([1, 2], 8), ([9, 9], 8)] {
             let samples = runnable.map(|threads| (2, threads));
             assert_eq!(MachineCapacity::of(2, &samples), MachineCapacity(want), "{runnable:?}");
         }
