@@ -16,9 +16,15 @@ use kraftlet::pki::stores;
 use kraftlet_e2e::cluster::files::walk;
 use kraftlet_e2e::testbed::programs::target_folder;
 
-/// The system calls that change files. `fsync` makes no difference for a killed process. With `?`, strace accepts a name
-/// that this processor does not have.
-const CALLS: [&str; 5] = ["?mkdir,mkdirat", "openat", "write", "fchmod", "?rename,renameat"];
+/// The system calls that change files, grouped by effect. `fsync` makes no difference for a killed process. With `?`,
+/// strace accepts a name that this processor does not have.
+const CALLS: [&[&str]; 5] = [
+    &["?mkdir", "mkdirat"],
+    &["openat"],
+    &["write"],
+    &["?chmod", "fchmod", "fchmodat"],
+    &["?rename", "?renameat", "renameat2"],
+];
 
 /// More calls than a run of init makes.
 const MAX_CALLS: usize = 2_000;
@@ -119,11 +125,11 @@ fn check(settings: &str) {
         assert_eq!(node.content(), want, "killed at {call} number {number}");
         completed
     };
-    for call in CALLS {
-        let kills = (1..=MAX_CALLS).take_while(|number| !completes(call, *number)).count();
-        println!("killed at each of {kills} calls of {call}");
-        assert!((5..MAX_CALLS).contains(&kills), "killed at {kills} calls of {call}; want 5 to {MAX_CALLS}");
-    }
+    let kills_at =
+        |call: &&str| (1..=MAX_CALLS).position(|number| completes(call, number)).expect("init never completes");
+    let kills: [usize; 5] = CALLS.map(|group| group.iter().map(kills_at).sum());
+    let is_enough = kills.iter().all(|count| *count >= 5) && kills.iter().sum::<usize>() >= 100;
+    assert!(is_enough, "killed at {kills:?} calls of {CALLS:?}; want at least 5 in each group, and 100 in all");
 }
 
 #[test]
