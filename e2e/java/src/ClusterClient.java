@@ -205,9 +205,9 @@ public final class ClusterClient {
         properties.put(AdminClientConfig.REQUEST_TIMEOUT_MS_CONFIG, "2000");
         properties.put(AdminClientConfig.RECONNECT_BACKOFF_MAX_MS_CONFIG, "200");
         long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
-        String last = "no response";
+        String last;
         try (Admin admin = Admin.create(properties)) {
-            while (System.nanoTime() < deadline) {
+            do {
                 try {
                     last = condition.check(admin);
                     if (last == null) {
@@ -217,7 +217,7 @@ public final class ClusterClient {
                     last = String.valueOf(failed.getCause());
                 }
                 Thread.sleep(200);
-            }
+            } while (System.nanoTime() < deadline);
         }
         printError(failure + " after " + seconds + " s; last observed: " + last);
         return 1;

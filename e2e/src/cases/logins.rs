@@ -76,12 +76,11 @@ fn escaped(text: &str) -> String {
 
 fn expect_login_rejected(context: &CaseContext<'_>, client: &KafkaClient<'_>) -> Result<()> {
     let claim = "Kafka rejects a wrong login";
-    let is_timeout = |error: &str| error.contains("no response") || error.contains("TimeoutException");
     // An attempt without a response proves nothing, and is repeated. Any other result ends the wait.
     let rejected = wait::poll(wait::DEADLINE, claim, || match client.brokers_registered(1)? {
         Ok(()) => bail!("the login has succeeded"),
         Err(error) if error.to_string().contains("SaslAuthenticationException") => Ok(Ok(())),
-        Err(error) if is_timeout(&error.to_string()) => Ok(Err(error)),
+        Err(error) if error.to_string().contains("TimeoutException") => Ok(Err(error)),
         Err(error) => Err(error),
     });
     context.verify_that(claim, rejected)
