@@ -168,8 +168,8 @@ impl AgentPoller {
     }
 
     /// Verifies that faulty pods did not affect the probes of others. Since observation `from`, no `livez` has
-    /// failed, and `readyz` has failed only for faulty pods. No agent has refused connections more often than
-    /// [`Self::allow_outage`] permits.
+    /// failed, and `readyz` has failed only for faulty pods, or for [`Self::starting`] until it was ready. No agent has
+    /// refused connections more often than [`Self::allow_outage`] permits.
     pub fn verify_others_unaffected(&self, from: usize) -> Result<()> {
         let mut mismatches = String::new();
         let mut outages: BTreeMap<&str, usize> = BTreeMap::new();

@@ -100,7 +100,7 @@ fn two_simultaneous_stops(
     expect_safe_to_stop(context, second, &response)?;
     let unfenced = times_unfenced(cluster, first)? > before;
     context.verify(&format!("the broker of {first} was unfenced before {second} got its response"), unfenced)?;
-    // The other agents can observe that the broker is unfenced before its own agent does.
+    // The hook has waited until the broker is unfenced, not until its pod is ready.
     agents.starting = Some(first.clone());
     replace_pod(context, cluster, agents, second)
 }
