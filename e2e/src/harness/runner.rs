@@ -14,7 +14,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 
 use crate::cluster::TestCluster;
 use crate::cluster::spec::ClusterSpec;
-use crate::harness::case::{CaseBody, CaseContext, CaseSuite, CaseTag, TestCase};
+use crate::harness::case::{CaseBody, CaseContext, CaseTag, TestCase};
 use crate::harness::options::RunOptions;
 use crate::harness::passed::PassedCases;
 use crate::harness::report::CaseOutcome;
@@ -25,15 +25,13 @@ use crate::testbed::Testbed;
 
 /// Runs the selected cases and returns the exit code.
 pub fn run(options: &RunOptions, mut cases: Vec<TestCase>, run_folder: PathBuf) -> Result<u8> {
-    let mut testbed = Testbed::new(run_folder)?;
+    let testbed = Testbed::new(run_folder)?;
     let passed = PassedCases::of_tree(&testbed.cache);
     // Outside a git checkout there is no tree hash, so a run cannot be resumed.
     let passed = if options.resume { Some(passed?) } else { passed.ok() };
     let passed_before = passed.as_ref().filter(|_| options.resume).map(PassedCases::read).unwrap_or_default();
     cases.retain(|case| options.selects(&case.name, case.suite));
     ensure!(!cases.is_empty(), "no case name contains one of {:?}", options.patterns());
-    // The release build takes 14 minutes of CPU time with empty caches, and half of that after any change.
-    testbed.has_release_in_pods = cases.iter().any(|case| case.suite != CaseSuite::Default);
     if !options.list {
         // Builds the programs first, because some cases lock cargo's target folder for minutes. An error is ignored
         // here: each case that needs the programs reports it.

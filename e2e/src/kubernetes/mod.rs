@@ -37,27 +37,35 @@ pub struct MemoryUse {
     pub limit_mib: f64,
 }
 
+/// The cargo profile of the binary that the pods run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BuildProfile {
+    Dev,
+    /// The build takes 14 minutes of CPU time with empty caches, and half of that after any change.
+    Release,
+}
+
 #[derive(Debug)]
 pub struct KubernetesCluster {
     pub node: KubernetesNode,
     /// The binary under test, which is also in the image.
     pub kraftlet: PathBuf,
+    profile: BuildProfile,
 }
 
 impl KubernetesCluster {
     /// Builds binaries and images, starts the cluster and installs kraftlet.
-    pub fn start(context: &CaseContext<'_>) -> Result<Self> {
+    pub fn start(context: &CaseContext<'_>, profile: BuildProfile) -> Result<Self> {
         context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
-        let (kraftlet, image) = if context.testbed.has_release_in_pods {
-            (context.testbed.release_binary()?, images::kraftlet_release(context)?)
-        } else {
-            (context.testbed.programs()?.kraftlet.clone(), images::kraftlet_dev(context)?)
+        let (kraftlet, image) = match profile {
+            BuildProfile::Dev => (context.testbed.programs()?.kraftlet.clone(), images::kraftlet_dev(context)?),
+            BuildProfile::Release => (context.testbed.release_binary()?, images::kraftlet_release(context)?),
         };
         let node = KubernetesNode::start(context)?;
         node.import_image(&images::pause(context, &node.binaries)?)?;
         node.import_image(&image)?;
         node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;
-        let cluster = Self { node, kraftlet };
+        let cluster = Self { node, kraftlet, profile };
         cluster.install(context)?;
         Ok(cluster)
     }
@@ -144,16 +152,17 @@ impl SharedKubernetes {
         *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Runs a case with the cluster. If the case fails, the next one gets a new cluster.
+    /// Runs a case with the cluster. The cluster is replaced if it has another profile, or if the last case has failed.
     pub fn with(
         &self,
         context: &CaseContext<'_>,
+        profile: BuildProfile,
         case: impl FnOnce(&mut KubernetesCluster) -> Result<()>,
     ) -> Result<()> {
         let mut slot = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut cluster = match slot.take() {
+        let mut cluster = match slot.take().filter(|cluster| cluster.profile == profile) {
             Some(cluster) => cluster,
-            None => KubernetesCluster::start(context)?,
+            None => KubernetesCluster::start(context, profile)?,
         };
         case(&mut cluster)?;
         *slot = Some(cluster);

@@ -28,8 +28,6 @@ pub struct Testbed {
     pub run_folder: PathBuf,
     /// The Kubernetes cluster that the cases share.
     pub kubernetes: SharedKubernetes,
-    /// Whether pods run the release binary. Otherwise they run that of [`Self::programs`].
-    pub has_release_in_pods: bool,
     programs: OnceLock<Result<Programs, String>>,
     release_binary: OnceLock<Result<PathBuf, String>>,
     releases: Mutex<BTreeMap<String, Arc<ReleaseSlot>>>,
@@ -45,7 +43,6 @@ impl Testbed {
             cache: TestCache::of_user()?,
             run_folder,
             kubernetes: SharedKubernetes::default(),
-            has_release_in_pods: true,
             programs: OnceLock::new(),
             release_binary: OnceLock::new(),
             releases: Mutex::new(BTreeMap::new()),

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use kraftlet_e2e::harness::case::CaseContext;
+use kraftlet_e2e::kubernetes::BuildProfile;
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
 use kraftlet_e2e::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
 use kraftlet_e2e::wait;
@@ -14,7 +15,7 @@ const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 /// set, it then prints renewals until Ctrl-C.
 pub(crate) fn run_demo(context: &CaseContext<'_>, once: bool) -> Result<()> {
     print_event("building Kubernetes and the images, then kubectl apply -k manifests/install");
-    context.testbed.kubernetes.with(context, |cluster| {
+    context.testbed.kubernetes.with(context, BuildProfile::Release, |cluster| {
         let kafka = KafkaPods::new(context, cluster, "demo", &PODS)?;
         print_event("kubectl apply -k manifests/examples/combined, with leaves that are valid for four minutes");
         let example = kafka.example("combined", KafkaVolumes::EmptyDir)?;

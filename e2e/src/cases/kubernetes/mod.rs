@@ -20,8 +20,8 @@ mod signer;
 use anyhow::Result;
 
 use crate::harness::case::{CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
-use crate::kubernetes::MemoryUse;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::{BuildProfile, MemoryUse};
 
 /// Three JVMs and the control plane. This is also the weight of the build of the release binary, so that the first case
 /// can start as soon as that build ends.
@@ -29,10 +29,10 @@ const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
-/// The case of the default run covers injection, signer, renewal and a restart.
+/// The case of the default run covers injection, signer, renewal and a restart. That run has no time for a release build.
 pub fn cases() -> Vec<TestCase> {
     vec![
-        case("signer", signer::PODS, signer::run),
+        case_with(BuildProfile::Dev, "signer", signer::PODS, signer::run),
         case("chart", &[], chart::run).only_in_all(),
         case("upgrade-chart", COMBINED_PODS, guides::upgrade_chart).only_in_all(),
         case("guides", COMBINED_PODS, guides::run).only_in_all(),
@@ -57,12 +57,18 @@ pub fn cases() -> Vec<TestCase> {
     ]
 }
 
-fn case(name: &'static str, pods: &'static [&'static str], body: fn(&mut KafkaPods<'_>) -> Result<()>) -> TestCase {
+type PodsCaseBody = fn(&mut KafkaPods<'_>) -> Result<()>;
+
+fn case(name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
+    case_with(BuildProfile::Release, name, pods, body)
+}
+
+fn case_with(profile: BuildProfile, name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
     // All pods are in one cgroup, which gets one of two cores while another case is busy. Six JVMs that start at once
     // need about 1.4. That is the likely cause of a run in which their controllers did not respond for 15 s.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::standalone(CaseTag::Kubernetes, format!("kubernetes/{name}"), weight, move |context| {
-        context.testbed.kubernetes.with(context, |cluster| {
+        context.testbed.kubernetes.with(context, profile, |cluster| {
             let mut kafka = KafkaPods::new(context, cluster, name, pods)?;
             if let Err(error) = body(&mut kafka).and_then(|()| verify_system_memory(&kafka)) {
                 context.note(kafka.cluster.pods_and_logs(name));
