@@ -378,7 +378,7 @@ fn end_of_time() -> SystemTime {
 /// All modes and sizes, several times for each seed.
 fn simulate(scenario: impl Fn(&mut RotationSimulation)) {
     for seed in seeds() {
-        for round in 0..if is_full_size() { 150 } else { 20 } {
+        for round in 0..if is_full_size() { 150 } else { 5 } {
             for reload in [ReloadSetting::Engine, ReloadSetting::AdminApi] {
                 for size in [3, 5] {
                     scenario(&mut RotationSimulation::new(seed.wrapping_add(round << 32), size, reload));

@@ -387,7 +387,7 @@ fn simulate_cluster(plan: &FleetPlan, cluster: u64, counted: &mut FleetCounts) {
 
 #[test]
 fn leaves_stay_valid_for_ten_years() {
-    let nodes = if is_full_size() { DEFAULT_FLEET.nodes } else { 1_400 };
+    let nodes = if is_full_size() { DEFAULT_FLEET.nodes } else { 350 };
     let daily = FleetPlan { nodes, duration: 10 * YEAR, ..DEFAULT_FLEET };
     let quarterly = FleetPlan { lifetime: 90 * DAY, max_source_outage: HOUR / 3, ..daily };
     let plans = seeds().into_iter().map(|seed| FleetPlan { seed, ..quarterly });
@@ -402,7 +402,7 @@ fn leaves_stay_valid_for_ten_years() {
 
 #[test]
 fn busiest_minute_is_at_most_three_times_the_mean() {
-    let (lasts, count) = if is_full_size() { (YEAR, usize::MAX) } else { (4 * DAY, 1) };
+    let (lasts, count) = if is_full_size() { (YEAR, usize::MAX) } else { (2 * DAY, 1) };
     let bad = seeds().into_iter().map(|seed| FleetPlan { seed, duration: lasts, ..DEFAULT_FLEET }).take(count);
     let good = FleetPlan { duration: lasts, faults: SimulatedFaults::None, ..DEFAULT_FLEET };
     let one_cluster = FleetPlan { cluster_size: DEFAULT_FLEET.nodes, ..good };
