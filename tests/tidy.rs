@@ -117,7 +117,9 @@ struct CratePaths(Vec<Vec<String>>);
 impl CratePaths {
     fn of(source: &Source) -> Vec<Vec<String>> {
         let mut paths = Self::default();
-        paths.visit_file(&syn::parse_file(&source.text).unwrap());
+        // The tests end a file (clippy::items_after_test_module), and parsing them takes seconds.
+        let code = source.text.split("\n#[cfg(test)]\nmod tests {").next().unwrap();
+        paths.visit_file(&syn::parse_file(code).unwrap());
         paths.0
     }
 

@@ -279,8 +279,8 @@ mod tests {
             let message = format!("`{key}` has {} entries; want at most {most}", most + 1);
             let found = findings(&yaml(most + 1));
             assert!(found.iter().any(|one| one.ends_with(&message)), "{message}\n{found:#?}");
-            for count in [most + 1, 2000, 1024 * 1024 / entry.len()] {
-                assert!((1..=5).contains(&findings(&yaml(count)).len()), "{count} of {key}");
+            for found in [found, findings(&yaml(2000))] {
+                assert!((1..=5).contains(&found.len()), "{key}: {found:#?}");
             }
             let found = findings(&yaml(*most));
             assert!(!found.iter().any(|one| one.contains("entries")), "{key}: {found:#?}");

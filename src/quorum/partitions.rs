@@ -265,11 +265,16 @@ mod tests {
         assert_eq!((isr.count, isr.sole_in_sync.to_string()), (1, "1 partition (here-1)".to_owned()));
     }
 
+    /// Up to 300 characters of any width. A short text is repeated, because each generated character is slow.
+    fn any_topic() -> impl Strategy<Value = String> {
+        (".{1,5}", 0..=60usize).prop_map(|(text, count)| text.repeat(count))
+    }
+
     proptest! {
         #[test]
         fn memory_is_bounded_and_each_partition_is_counted_once(
             partitions in prop::collection::vec(
-                (".{0,300}", any::<i32>(), prop::collection::vec(0i32..5, 0..6), prop::collection::vec(0i32..5, 0..6), any::<u32>()),
+                (any_topic(), any::<i32>(), prop::collection::vec(0i32..5, 0..6), prop::collection::vec(0i32..5, 0..6), any::<u32>()),
                 0..60,
             ),
         ) {

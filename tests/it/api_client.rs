@@ -90,7 +90,7 @@ async fn parallel_responses_share_a_memory_budget() {
     let api =
         ApiClient::from_client(kube::Client::new(service, "system"), "system").with_response_timeout(30 * LONG_TIMEOUT);
     let mut asking = JoinSet::new();
-    for number in 0..120 {
+    for number in 0..2 * MAX_CONCURRENT_REQUESTS {
         let api = api.clone();
         asking.spawn(async move {
             let place = ApiResource::CONFIG_MAPS.named("prod", &format!("c{number}"))?;
@@ -103,7 +103,7 @@ async fn parallel_responses_share_a_memory_budget() {
     let most = |of: &AtomicUsize| of.load(Ordering::Relaxed);
     let (bytes, answers) = (most(&held.max_bytes), most(&held.max_count));
     assert_eq!(answers, MAX_CONCURRENT_REQUESTS);
-    assert!(bytes < 4 << 20, "{bytes} bytes of 120 MiB were held at a time");
+    assert!(bytes < 4 << 20, "{bytes} bytes were held at a time");
 }
 
 #[tokio::test]

@@ -218,7 +218,11 @@ fn oversized_snapshot() -> Snapshot {
     let certificate = &mut snapshot.certificates[0];
     certificate.installed.as_mut().unwrap().subject = hostile.clone();
     certificate.trust.waits_for = vec![hostile.clone(); 300];
-    snapshot.certificates = vec![certificate.clone(); 300];
+    let mut certificate = certificate.clone();
+    snapshot.certificates = vec![certificate.clone(); 10];
+    // The page omits the others. With 300 names each, a snapshot would have 50 MB.
+    certificate.trust.waits_for.truncate(10);
+    snapshot.certificates.resize(300, certificate);
     snapshot.channels[0].name = hostile.clone();
     snapshot.channels = vec![snapshot.channels[0].clone(); 300];
     let mut condition = snapshot.conditions[0].clone();

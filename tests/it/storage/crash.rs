@@ -54,6 +54,7 @@ fn killed_format_is_completed_by_the_next_run() {
     for kind in all_layouts() {
         let undisturbed = quick_tempdir();
         let steps = format_disk(&wanted_for_layout(undisturbed.path(), &kind)).steps;
+        let expected = normalised_tree(undisturbed.path());
         for done in 0..=steps.len() {
             // Only a file that is replaced can be half written.
             let is_file = matches!(steps.get(done), Some(DiskStep::ReplaceFile { .. }));
@@ -70,11 +71,7 @@ fn killed_format_is_completed_by_the_next_run() {
                     panic!("{kind:?} killed after {done} steps: {refusals:?}");
                 });
                 disk::io::apply(&plan.steps).unwrap();
-                assert_eq!(
-                    normalised_tree(root.path()),
-                    normalised_tree(undisturbed.path()),
-                    "{kind:?} after {done} steps"
-                );
+                assert_eq!(normalised_tree(root.path()), expected, "{kind:?} after {done} steps");
                 assert!(make_plan(&wanted, &[], &mut TestDirectoryIds(90)).unwrap().steps.is_empty());
             }
         }
