@@ -4,7 +4,7 @@ set -euo pipefail
 # shellcheck source=../e2e/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../e2e/lib.sh"
 
-MAX_BYTES=$((10 * 1000 * 1000))
+MAX_BYTES=$((25 * 1000 * 1000))
 
 usage() {
     cat <<'TEXT'
@@ -12,8 +12,8 @@ usage: images/build.sh OUT.tar [NAME:TAG [--push]]
        images/build.sh --load
 
 Writes an image archive for `ctr images import` or `docker load`, and the list of its components OUT.tar.sbom.json
-(CycloneDX). The image contains the release binary and the jar of the SSL engine. Both are built, unless the variables
-KRAFTLET and KRAFTLET_ENGINE_JAR have their paths. The default name is the one in manifests/install:
+(CycloneDX). The image contains the release binary and a copy of its jar of the SSL engine. The variables KRAFTLET and
+KRAFTLET_ENGINE_JAR name other files; without the first, the binary is built. The default name is that in manifests/install:
 docker.io/library/kraftlet with the version. --push uploads the image with crane. With KRAFTLET_MACHINE=aarch64 or
 x86_64, it is for that processor; this needs a cross compiler.
 
@@ -60,7 +60,7 @@ main() {
     CONTEXT="$(mktemp -d)"
     trap 'rm -rf "$CONTEXT"' EXIT
     cp "$KRAFTLET" "$CONTEXT/kraftlet"
-    cp "$(engine_jar)" "$CONTEXT/ssl-engine.jar"
+    cp "${KRAFTLET_ENGINE_JAR:-$REPO_DIR/images/ssl-engine/ssl-engine.jar}" "$CONTEXT/ssl-engine.jar"
     mkdir -p "$(dirname "$out")"
     first="$(build_archive "$out.again" "$name" "$version")"
     second="$(build_archive "$out" "$name" "$version")"

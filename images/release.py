@@ -2,7 +2,8 @@
 """The steps of a release, in their order. .github/workflows/release.yaml runs them; `e2e/test.sh --all --only release-steps`
 tests them.
 
-    images/release.py build FOLDER               images, their SBOMs, and the kubectl plugin, for amd64 and arm64
+    images/release.py build FOLDER               images, their SBOMs, and the kubectl plugin, for amd64 and arm64;
+                                                 the jar of the SSL engine
     images/release.py push FOLDER REPOSITORY     the images as REPOSITORY/kraftlet, the chart as REPOSITORY/charts/kraftlet;
                                                  writes install.yaml, and their digests to references.txt
     images/release.py describe FOLDER URL        krew's manifest and the checksums; URL is where the files will be
@@ -57,6 +58,7 @@ def build(folder):
     if os.environ.get("GITHUB_REF_TYPE") == "tag" and os.environ["GITHUB_REF_NAME"] != f"v{VERSION}":
         raise SystemExit(f"error: the tag is {os.environ['GITHUB_REF_NAME']}; want v{VERSION}, as in Cargo.toml")
     folder.mkdir(parents=True)
+    shutil.copy(REPOSITORY / "images/ssl-engine/ssl-engine.jar", folder / f"kraftlet-ssl-engine-{VERSION}.jar")
     for architecture, machine in MACHINES.items():
         binary = Path(run(REPOSITORY / "e2e/release.sh", KRAFTLET_MACHINE=machine))
         run(REPOSITORY / "images/build.sh", image_archive(folder, architecture), KRAFTLET=binary, KRAFTLET_MACHINE=machine)

@@ -1,9 +1,10 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  Builds and tests the jar with which Kafka reloads its keystore and truststore files. All versions are pinned and the
-  timestamps in the jar are fixed, so that the build is reproducible.
+  Builds and tests the jar with which Kafka reloads its keystore and truststore files. All versions are pinned, including
+  that of the compiler, and the timestamps in the jar are fixed. So every JDK from 17 on builds the same bytes.
 
-  mvn -f images/ssl-engine/pom.xml package
+  images/ssl-engine/build.sh               builds ssl-engine.jar, which is a part of kraftlet's binary
+  mvn -f images/ssl-engine/pom.xml test    runs the tests
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -19,6 +20,8 @@
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <!-- The build folder. The scripts in e2e set it to a folder in their cache. -->
     <build.folder>${project.basedir}/target</build.folder>
+    <!-- build.sh sets the hash of the source files, which a test of kraftlet compares with the files. -->
+    <source.sha256>unknown</source.sha256>
   </properties>
 
   <dependencies>
@@ -60,6 +63,31 @@
             <arg>-Werror</arg>
           </compilerArgs>
         </configuration>
+        <executions>
+          <!-- Each release of javac writes other class files. Eclipse's compiler does not come with the JDK. -->
+          <execution>
+            <id>default-compile</id>
+            <configuration>
+              <compilerId>eclipse</compilerId>
+              <compilerArgs combine.self="override">
+                <arg>-warn:-serial</arg>
+              </compilerArgs>
+              <failOnWarning>true</failOnWarning>
+            </configuration>
+          </execution>
+        </executions>
+        <dependencies>
+          <dependency>
+            <groupId>org.codehaus.plexus</groupId>
+            <artifactId>plexus-compiler-eclipse</artifactId>
+            <version>2.13.0</version>
+          </dependency>
+          <dependency>
+            <groupId>org.eclipse.jdt</groupId>
+            <artifactId>ecj</artifactId>
+            <version>3.43.0</version>
+          </dependency>
+        </dependencies>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
@@ -71,12 +99,16 @@
         <artifactId>maven-jar-plugin</artifactId>
         <version>3.4.2</version>
         <configuration>
-          <!-- The JDK version and the generated pom are left out, because they would make the build irreproducible. -->
+          <!-- The JDK version, the generated pom and the output of zlib would differ between machines. -->
           <archive>
+            <compress>false</compress>
             <addMavenDescriptor>false</addMavenDescriptor>
             <manifest>
               <addDefaultEntries>false</addDefaultEntries>
             </manifest>
+            <manifestEntries>
+              <Source-SHA-256>${source.sha256}</Source-SHA-256>
+            </manifestEntries>
           </archive>
         </configuration>
       </plugin>

@@ -1,7 +1,7 @@
 //! The subcommands of `kraftlet`, their output and their exit codes.
 
 use std::io;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -16,7 +16,7 @@ use crate::cli::new_cluster::NewClusterArgs;
 use crate::cli::orders::{ForgetOldTrustArgs, RenewArgs};
 use crate::cli::status::StatusArgs;
 use crate::cli::{inject, kubectl, new_cluster, orders, status};
-use crate::cluster::parse;
+use crate::cluster::{parse, ssl_engine};
 use crate::doctor::DoctorArgs;
 use crate::init::explain::ExplainArgs;
 use crate::init::{InitArgs, explain};
@@ -72,6 +72,9 @@ enum CliCommand {
     ClusterId,
     /// Print the JSON schema of the settings file
     Schema,
+    /// Print the built-in jar of the engine, with which Kafka reloads its certificates
+    #[command(after_help = "Example: kraftlet engine-jar > ssl-engine.jar")]
+    EngineJar,
     /// Print a completion script for a shell
     #[command(after_help = "Example: kraftlet completions bash > /etc/bash_completion.d/kraftlet")]
     Completions {
@@ -121,8 +124,21 @@ pub fn main() -> ExitCode {
 }
 
 fn print(text: &str) -> Result<(), CommandError> {
-    let mut stdout = anstream::stdout();
-    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+    write_output(anstream::stdout(), text.as_bytes())
+}
+
+fn print_engine_jar() -> Result<(), CommandError> {
+    // Not anstream's output, which removes the bytes that look like escape sequences.
+    let stdout = io::stdout();
+    if stdout.is_terminal() {
+        let error = CommandError::new(Exit::Usage, Reason::OutputFailed, "the jar is not printed to a terminal");
+        return Err(error.with_advice("kraftlet engine-jar > ssl-engine.jar"));
+    }
+    write_output(stdout, ssl_engine::BUILT_IN_JAR)
+}
+
+fn write_output(mut stdout: impl Write, bytes: &[u8]) -> Result<(), CommandError> {
+    match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         // A closed pipe (`kraftlet schema | head`) is not an error.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             let message = format!("cannot write to standard output: {error}");
@@ -161,6 +177,7 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
             format!("{id}\n")
         }
         CliCommand::Schema => format!("{:#}\n", parse::schema()),
+        CliCommand::EngineJar => print_engine_jar().map(|()| String::new())?,
         CliCommand::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut CommandLine::command(), "kraftlet", &mut script);

@@ -11,6 +11,9 @@ use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 /// The value of `ssl.engine.factory.class` (KIP-519).
 pub const ENGINE_CLASS: &str = "dev.kraftlet.ssl.FileSslEngineFactory";
 
+/// The jar with that class. `images/ssl-engine/build.sh` builds it.
+pub static BUILT_IN_JAR: &[u8] = include_bytes!("../../images/ssl-engine/ssl-engine.jar");
+
 /// The key that gives the class its report folder and its listener, as `<folder>/<listener>`.
 ///
 /// Kafka passes a listener's own key to the class only if it defines that key, or the part after the key's first dot
@@ -20,6 +23,9 @@ const REPORT_KEY: &str = "kraftlet.log.dir";
 /// The folder of the report, in the run folder. It is the only one there that Kafka writes to.
 pub const REPORT_FOLDER: &str = "engine";
 
+/// The jar's path in the run folder that the `CLASSPATH` of older manifests has.
+const DEPRECATED_JAR_PATH: &str = "engine/ssl-engine.jar";
+
 pub fn report_folder(run_folder: &Path) -> PathBuf {
     run_folder.join(REPORT_FOLDER)
 }
@@ -27,6 +33,11 @@ pub fn report_folder(run_folder: &Path) -> PathBuf {
 /// The path of the jar, for the environment variable `CLASSPATH` of Kafka's container.
 pub fn jar_path(run_folder: &Path) -> PathBuf {
     run_folder.join("ssl-engine.jar")
+}
+
+/// The path of a copy of the jar, for older manifests. Kafka can write there, so new manifests do not use it.
+pub fn deprecated_jar_path(run_folder: &Path) -> PathBuf {
+    run_folder.join(DEPRECATED_JAR_PATH)
 }
 
 /// The file in which the engines of a node's Kafka report what they have loaded (`reload::engine`).

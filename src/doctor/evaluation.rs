@@ -44,10 +44,10 @@ impl ClusterObservation<'_> {
         let (required, observed) = (&local.required_storage, &local.observed_storage);
         report.add_checks(observed.dirs.len(), disk::evaluate(pod, required, observed, &self.read_only_devices));
         if let Some((path, found)) = &local.engine_jar {
-            report.add_check(engine::evaluate_jar(pod, path, found, self.release_jar.as_ref()));
-            if self.release_jar.is_none() {
-                let what = "whether the engine's jar belongs to this kraftlet release: there is no jar to compare with";
-                report.add_unchecked(what);
+            report.add_check(engine::evaluate_jar(pod, path, found, self.release_jar.as_ref().ok()));
+            if let Err(error) = &self.release_jar {
+                report
+                    .add_unchecked(format_args!("whether the engine's jar belongs to this kraftlet release: {error}"));
             }
         }
     }

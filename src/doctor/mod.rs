@@ -48,14 +48,10 @@ pub struct DoctorArgs {
     /// Check all nodes of the settings. They must run on this machine
     #[arg(long, conflicts_with = "pod_name")]
     all: bool,
-    /// The engine's jar of this kraftlet release. The jar that Kafka loads is compared with it
-    #[arg(
-        long,
-        env = "KRAFTLET_ENGINE_JAR",
-        default_value = "/usr/share/kraftlet/ssl-engine.jar",
-        value_name = "FILE"
-    )]
-    engine_jar: PathBuf,
+    /// The jar with which the one that Kafka loads is compared. If the default file does not exist, the built-in jar is
+    /// used [default: /usr/share/kraftlet/ssl-engine.jar]
+    #[arg(long, env = "KRAFTLET_ENGINE_JAR", value_name = "FILE")]
+    engine_jar: Option<PathBuf>,
     /// Output format
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
@@ -85,11 +81,11 @@ pub fn run(args: &DoctorArgs) -> Result<CommandOutput, CommandError> {
 
 async fn check_nodes(args: &DoctorArgs, nodes: &DoctorNodes, bar: &ProgressBar) -> Result<DoctorReport, CommandError> {
     bar.set_message(format!("checking {}", nodes.pod_names().join(", ")));
-    let mut observation = ClusterObservation::observe(nodes, &args.engine_jar).await?;
+    let mut observation = ClusterObservation::observe(nodes, args.engine_jar.as_deref()).await?;
     if observation.is_change_in_progress() {
         bar.set_message("a change is in progress; checking again in 3 s");
         sleep(RECHECK_DELAY).await;
-        observation = ClusterObservation::observe(nodes, &args.engine_jar).await?;
+        observation = ClusterObservation::observe(nodes, args.engine_jar.as_deref()).await?;
     }
     Ok(observation.evaluate(&nodes.all, SystemTime::now()))
 }

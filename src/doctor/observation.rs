@@ -16,6 +16,8 @@ use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::quorum::ObservedQuorum;
 use crate::doctor::{agents, handshakes, quorum};
 use crate::health::log_dir_condition;
+use crate::init::engine;
+use crate::pki::reported_error::ReportedError;
 use crate::program::command_error::CommandError;
 use crate::quorum::status::QuorumState;
 use crate::reload::io as reload_io;
@@ -31,14 +33,14 @@ pub struct ClusterObservation<'a> {
     pub agents: Vec<AgentReport>,
     /// The controllers; `None` if no checked node can query them.
     pub quorum: Option<ObservedQuorum>,
-    /// The engine's jar of this kraftlet release, if it is present.
-    pub release_jar: Option<FileContent>,
+    /// The engine's jar of this kraftlet release.
+    pub release_jar: Result<FileContent, ReportedError>,
     /// The devices of the log directories whose file system is read-only.
     pub read_only_devices: BTreeSet<u64>,
 }
 
 impl<'a> ClusterObservation<'a> {
-    pub async fn observe(nodes: &'a DoctorNodes, engine_jar: &Path) -> Result<Self, CommandError> {
+    pub async fn observe(nodes: &'a DoctorNodes, engine_jar: Option<&Path>) -> Result<Self, CommandError> {
         let node_files: Vec<NodeFiles<'a>> = nodes.local.iter().map(NodeFiles::read).collect::<Result<_, _>>()?;
         let (handshakes, agents, quorum) = tokio::join!(
             handshakes::check_listeners(&node_files, &nodes.all),
@@ -57,7 +59,7 @@ impl<'a> ClusterObservation<'a> {
             unchecked,
             agents: agents?,
             quorum,
-            release_jar: cluster_io::read(engine_jar).ok().map(FileContent),
+            release_jar: engine::read_jar(engine_jar).map(FileContent::new),
         })
     }
 

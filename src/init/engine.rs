@@ -1,14 +1,19 @@
 //! The engine's part of `init`: installs its jar, and names the environment variable that Kafka needs to load it.
 
+use std::io;
 use std::path::Path;
 
 use crate::cluster::{io as cluster_io, ssl_engine};
 use crate::disk::step::DiskStep;
+use crate::pki::reported_error::ReportedError;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs::NodeInputs;
 use crate::reason::Reason;
 
-/// The jar has about 20 kB. A larger file than this is not kraftlet's jar.
+/// A jar at this path is used instead of the built-in one. The help of `--engine-jar` has the path too.
+const DEFAULT_JAR_PATH: &str = "/usr/share/kraftlet/ssl-engine.jar";
+
+/// The jar has about 35 kB. A larger file than this is not kraftlet's jar.
 const MAX_JAR_BYTES: usize = 512 * 1024;
 
 /// Every jar begins with `PK\x03\x04` (APPNOTE 4.3.7).
@@ -25,23 +30,68 @@ pub fn kafka_environment(inputs: &NodeInputs) -> Option<String> {
     ssl_engine::is_configured(&inputs.server_properties.lines).then(|| format!("CLASSPATH={}", jar.display()))
 }
 
-/// The steps that install the jar; none if the node does not use the engine.
-pub fn steps(inputs: &NodeInputs, source: &Path) -> Result<Vec<DiskStep>, CommandError> {
+/// The steps that install the jar; none if the node does not use the engine. `source` is `--engine-jar`.
+pub fn steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<DiskStep>, CommandError> {
     if !ssl_engine::is_configured(&inputs.server_properties.lines) {
         return Ok(Vec::new());
     }
-    let failure = |reason, message: String| {
+    let jar = read_jar(source).map_err(|error| {
         let advice = "`reload: engine` needs kraftlet's jar; set its path with --engine-jar or KRAFTLET_ENGINE_JAR, or \
-                      set `reload: adminApi`";
-        CommandError::new(Exit::ActionRequired, reason, format!("{message}; {advice}"))
-    };
-    let bytes = cluster_io::read(source).map_err(|error| failure(Reason::EngineJarUnreadable, error_chain(&error)))?;
-    if bytes.len() > MAX_JAR_BYTES || !bytes.starts_with(JAR_MAGIC) {
-        let found = format!("{} is not the jar of kraftlet's engine", source.display());
-        return Err(failure(Reason::EngineJarInvalid, found));
-    }
+                      set neither to use the built-in jar";
+        CommandError::new(Exit::ActionRequired, error.reason(), format!("{}; {advice}", error_chain(&error)))
+    })?;
     Ok(vec![
         DiskStep::CreateDir { path: ssl_engine::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },
-        DiskStep::replace(ssl_engine::jar_path(&inputs.run_folder), bytes.to_vec(), JAR_MODE),
+        DiskStep::replace(ssl_engine::jar_path(&inputs.run_folder), jar.clone(), JAR_MODE),
+        DiskStep::replace(ssl_engine::deprecated_jar_path(&inputs.run_folder), jar, JAR_MODE),
     ])
+}
+
+/// The jar for Kafka: the file `source`; without it, the file at the default path, or else the built-in jar.
+pub fn read_jar(source: Option<&Path>) -> Result<Vec<u8>, ReportedError> {
+    match source {
+        Some(path) => read_jar_file(path),
+        None => read_optional_jar(Path::new(DEFAULT_JAR_PATH)),
+    }
+}
+
+/// Only a missing file selects the built-in jar. Anything else at `path` was put there in order to be used.
+fn read_optional_jar(path: &Path) -> Result<Vec<u8>, ReportedError> {
+    match path.symlink_metadata() {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+            Ok(ssl_engine::BUILT_IN_JAR.to_vec())
+        }
+        _ => read_jar_file(path),
+    }
+}
+
+fn read_jar_file(path: &Path) -> Result<Vec<u8>, ReportedError> {
+    let bytes =
+        cluster_io::read(path).map_err(|error| ReportedError::new(Reason::EngineJarUnreadable, error_chain(&error)))?;
+    if bytes.len() > MAX_JAR_BYTES || !bytes.starts_with(JAR_MAGIC) {
+        let message = format!("{} is not the jar of kraftlet's engine", path.display());
+        return Err(ReportedError::new(Reason::EngineJarInvalid, message));
+    }
+    Ok(bytes.to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn file_at_the_default_path_replaces_the_built_in_jar() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ssl-engine.jar");
+        let read = || read_optional_jar(&path).map_err(|error| error.reason());
+        assert_eq!(read(), Ok(ssl_engine::BUILT_IN_JAR.to_vec()));
+        std::os::unix::fs::symlink("mounted.jar", &path).unwrap();
+        assert_eq!(read(), Err(Reason::EngineJarUnreadable));
+        fs::write(folder.path().join("mounted.jar"), "text").unwrap();
+        assert_eq!(read(), Err(Reason::EngineJarInvalid));
+        fs::write(folder.path().join("mounted.jar"), b"PK\x03\x04 mounted").unwrap();
+        assert_eq!(read(), Ok(b"PK\x03\x04 mounted".to_vec()));
+    }
 }

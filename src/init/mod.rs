@@ -38,14 +38,10 @@ cert-manager, and a note in the run folder that the cluster has a leader.")]
 pub struct InitArgs {
     #[command(flatten)]
     inputs: InputArgs,
-    /// The jar of kraftlet's engine. Kafka loads it if the settings have `reload: engine`
-    #[arg(
-        long,
-        env = "KRAFTLET_ENGINE_JAR",
-        default_value = "/usr/share/kraftlet/ssl-engine.jar",
-        value_name = "FILE"
-    )]
-    engine_jar: PathBuf,
+    /// The jar of kraftlet's engine, which Kafka loads if the settings have `reload: engine`. If the default file does
+    /// not exist, the built-in jar is used [default: /usr/share/kraftlet/ssl-engine.jar]
+    #[arg(long, env = "KRAFTLET_ENGINE_JAR", value_name = "FILE")]
+    engine_jar: Option<PathBuf>,
 }
 
 struct InitPlan {
@@ -66,7 +62,8 @@ const FOLDER_MODE: u32 = 0o755;
 pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     let begun = Instant::now();
     let inputs = inputs::read(&args.inputs)?;
-    let (run_folder, jar) = (&inputs.run_folder, &args.engine_jar);
+    let run_folder = &inputs.run_folder;
+    let jar = args.engine_jar.as_deref();
     let (_lock, prepared) = if run_folder.exists() {
         (lock(run_folder)?, plan(&inputs, jar)?)
     } else {
@@ -86,7 +83,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 /// Observes the node and plans all steps. It writes at most: a missing local CA, but only if nothing is refused;
 /// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
 /// cannot be taken back; and a note that the cluster has a leader.
-fn plan(inputs: &NodeInputs, engine_jar: &Path) -> Result<InitPlan, CommandError> {
+fn plan(inputs: &NodeInputs, engine_jar: Option<&Path>) -> Result<InitPlan, CommandError> {
     let wanted = storage::required_storage(inputs)?;
     let found = storage::observe(&wanted);
     let mut errors = Vec::new();

@@ -62,3 +62,5 @@ mod events;
 mod kubectl;
 #[cfg(test)]
 mod sidecar;
+#[cfg(test)]
+mod engine_jar;

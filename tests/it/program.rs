@@ -21,7 +21,6 @@ impl LocalCluster {
         let printed = cluster.run(&[&["new-cluster", "--name", "demo", "--local", &folder], extra].concat(), &[]);
         assert_eq!(printed.status.code(), Some(0), "{}", text(&printed.stderr));
         fs::write(cluster.path("cluster.yaml"), &printed.stdout).unwrap();
-        fs::write(cluster.path("engine.jar"), ENGINE_JAR).unwrap();
         cluster
     }
 
@@ -49,7 +48,6 @@ impl LocalCluster {
     pub(crate) fn command(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
         command.args(arguments).env_clear().envs(environment.iter().copied()).current_dir(self.folder.path());
-        command.env("KRAFTLET_ENGINE_JAR", self.path("engine.jar"));
         command.env("KRAFTLET_SETTINGS", self.path("cluster.yaml"));
         command
     }
@@ -88,9 +86,6 @@ pub(crate) fn assert_exit(output: &Output, code: i32, wanted: &[&str]) {
     }
 }
 
-/// `init` accepts this as a jar: it checks only the first bytes.
-const ENGINE_JAR: &[u8] = b"PK\x03\x04 and so on";
-
 pub(crate) const POD_VARIABLE: (&str, &str) = ("POD_NAME", "demo-0");
 
 #[test]
@@ -108,6 +103,7 @@ fn a_second_init_changes_nothing() {
             "data/__cluster_metadata-0/00000000000000000000-0000000000.checkpoint",
             "data/meta.properties",
             "run/client.properties",
+            "run/engine/ssl-engine.jar",
             "run/server.properties",
             "run/ssl-engine.jar",
             "run/tls/node/keystore.pem",
@@ -623,7 +619,7 @@ fn the_engine_needs_its_jar_and_the_admin_api_does_not() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     let want = [
         "cannot read none.jar: No such file or directory (os error 2); `reload: engine` needs kraftlet's jar; set its path with \
-         --engine-jar or KRAFTLET_ENGINE_JAR, or set `reload: adminApi` [EngineJarUnreadable]",
+         --engine-jar or KRAFTLET_ENGINE_JAR, or set neither to use the built-in jar [EngineJarUnreadable]",
     ];
     assert_exit(&cluster.run(&["init", "--engine-jar", "none.jar"], &[POD_VARIABLE]), 2, &want);
     fs::write(cluster.path("no.jar"), "not a jar").unwrap();

@@ -16,7 +16,7 @@ use crate::reporting::text::rfc3339;
 /// The states that the engines of a node have reported; `None` if there is no report.
 pub type EngineReport = Result<Option<Vec<EngineState>>, ReportedError>;
 
-/// Checks the jar at `path`. `image` is the jar of this kraftlet release, if it is present.
+/// Checks the jar at `path`. `image` is the jar of this kraftlet release, if it can be read.
 pub fn evaluate_jar(pod: &str, path: &Path, found: &CheckedFile, image: Option<&FileContent>) -> Option<DoctorFinding> {
     let jar = CheckedObject::of_pod(DoctorArea::Engine, pod, path.display());
     let found = match found {

@@ -20,10 +20,11 @@ import java.util.concurrent.TimeUnit;
  * The report {@code status.jsonl}, which contains the loaded state of the instances in this JVM. Each update writes a
  * complete temporary file and renames it, so that a reader never gets a partial report.
  *
- * <p>The first line has the id of the process and the number of lines that follow. Each of those lines describes the
- * instances of one listener and side that share their stores and therefore their state. At most {@link #MAX_LINES} are
- * written, but all are counted, so that a reader notices missing lines. The report of an earlier process is deleted
- * before the first load. If the file cannot be written, TLS still works, and the write is repeated later.
+ * <p>The first line has the format version, the id of the process and the number of lines that follow. Each of those
+ * lines describes the instances of one listener and side that share their stores and therefore their state. At most
+ * {@link #MAX_LINES} are written, but all are counted, so that a reader notices missing lines. The report of an earlier
+ * process is deleted before the first load. If the file cannot be written, TLS still works, and the write is repeated
+ * later.
  *
  * <p>The report contains only instances for which Kafka has created an engine. Kafka also creates instances to validate
  * a new configuration, and does not close them (SslFactory.validateReconfiguration).
@@ -33,7 +34,9 @@ final class StatusFile {
     static final int MAX_LINES = 48;
     private static final int MAX_ANCHORS = 16;
     private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(1);
-    private static final String PROCESS = UUID.randomUUID().toString();
+    private static final int FORMAT_VERSION = 1;
+    /** The format version is a prefix of the id, because kraftlet 0.1.0 rejects a report with another key. */
+    private static final String PROCESS = "v" + FORMAT_VERSION + "-" + UUID.randomUUID();
 
     /** The folders in which this process has deleted the previous report. */
     private static final Set<Path> CLEANED_FOLDERS = new HashSet<>();

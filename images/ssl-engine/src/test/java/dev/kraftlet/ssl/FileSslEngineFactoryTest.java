@@ -318,7 +318,7 @@ class FileSslEngineFactoryTest {
                 "{\"listener\":\"controller\",\"side\":\"client\"," + loaded + "2}");
             TestNode.await("both sides are reported",
                 () -> node.report().size() == 3 && node.report().subList(1, 3).equals(want));
-            assertTrue(node.report().get(0).matches("\\{\"process\":\"[0-9a-f-]{36}\",\"lines\":2}"));
+            assertTrue(node.report().get(0).matches("\\{\"process\":\"v1-[0-9a-f-]{36}\",\"lines\":2}"));
             client.close();
             TestNode.await("one instance is closed", () -> node.report().get(2).endsWith("\"instances\":1}"));
             Identity.replace(node.keystore, "\"\\ no key é".getBytes("UTF-8"));
