@@ -22,7 +22,7 @@ use crate::init::explain::ExplainArgs;
 use crate::init::{InitArgs, explain};
 use crate::kafka::io as kafka_io;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
-use crate::program::print_note;
+use crate::program::{crash, print_note};
 use crate::reason::Reason;
 use crate::sidecar::SidecarArgs;
 use crate::signer::SignerArgs;
@@ -93,6 +93,7 @@ const TERMINATION_LOG: &str = "/dev/termination-log";
 const MAX_TERMINATION_BYTES: usize = 4096;
 
 pub fn main() -> ExitCode {
+    crash::print_backtraces();
     if let Some(code) = kubectl_process::run_launcher(std::env::args_os()) {
         return code;
     }

@@ -3,6 +3,7 @@
 pub mod command_error;
 pub mod inputs;
 pub mod log;
+pub mod crash;
 pub mod https_server;
 pub mod output_format;
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use std::pin::Pin;
 use std::time::Duration;
 
 use clap::Args;
@@ -118,20 +117,6 @@ pub fn until_signal<T>(
     access: CommandAccess,
     work: impl AsyncFnOnce(ApiClient) -> Result<T, CommandError>,
 ) -> Result<Result<T, &'static str>, CommandError> {
-    let mut value = None;
-    let slot = &mut value;
-    let work: BoxedWork<'_> = Box::new(|api| Box::pin(async { work(api).await.map(|done| *slot = Some(done)) }));
-    Ok(run_with_proxy(args, access, work)?.map(|()| value.expect("work that has ended has stored its value")))
-}
-
-/// Boxed, so that the binary has the event loop once and not for each command.
-type BoxedWork<'a> = Box<dyn FnOnce(ApiClient) -> Pin<Box<dyn Future<Output = Result<(), CommandError>> + 'a>> + 'a>;
-
-fn run_with_proxy(
-    args: &ClusterArgs,
-    access: CommandAccess,
-    work: BoxedWork<'_>,
-) -> Result<Result<(), &'static str>, CommandError> {
     let namespace = args.kubeconfig.chosen_namespace()?;
     let mut proxy = KubectlProxy::start(&args.kubeconfig)?;
     let exit = access.exit_code(true);
