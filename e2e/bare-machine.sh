@@ -35,10 +35,7 @@ create_root() {
     # shellcheck disable=SC2016  # apt expands $(REPO_URI), not the shell
     mirror="$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Codename: $suite" | head -n 1)"
     [[ -n "$mirror" ]] || die 2 "apt has no package source for $suite; run apt-get update"
-    if ! command -v debootstrap >/dev/null; then
-        log "installing packages with apt: debootstrap"
-        apt-get install -y -qq debootstrap >/dev/null || die 1 "apt-get could not install debootstrap"
-    fi
+    command -v debootstrap >/dev/null || die 2 "debootstrap is missing; install it"
     log "creating a minimal $suite root file system in $ROOT ..."
     retry debootstrap --variant=minbase "$suite" "$ROOT" "$mirror" >"$ROOT.log" 2>&1 \
         || { tail -n 20 "$ROOT.log" >&2 && die 1 "debootstrap failed; the full log is $ROOT.log"; }

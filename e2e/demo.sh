@@ -7,6 +7,5 @@ set -euo pipefail
 # shellcheck source=install.sh
 . "$E2E_DIR/install.sh"
 
-install_missing
-[[ " $* " != *" --kubernetes "* ]] || "$E2E_DIR/kubernetes/build.sh" packages
+install_compilers
 start_program demo "$@"

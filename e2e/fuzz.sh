@@ -119,7 +119,7 @@ main() {
     read_arguments "$@"
     install_compilers
     # libFuzzer is written in C++.
-    command -v c++ >/dev/null || install_packages g++
+    command -v c++ >/dev/null || "$E2E_DIR/install-packages.sh" g++
     build
     ((SECONDS_EACH > 0)) || return 0
     trap 'kill "${running[@]}" 2>/dev/null || true; exit 130' INT TERM

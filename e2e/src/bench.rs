@@ -13,8 +13,8 @@ use kraftlet::cli::table::{Cell, render};
 
 use crate::harness::case::CaseContext;
 use crate::process::{BUILD_DEADLINE, output_within};
+use crate::repository;
 use crate::testbed::programs::{cargo_build, target_folder};
-use crate::testbed::repository;
 use crate::wait::pause;
 
 /// Whether a figure must not be larger or must not be smaller than its goal and limit.

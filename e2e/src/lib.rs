@@ -2,14 +2,16 @@
 //!
 //! `harness` runs the test cases in `cases`. A case works with a [`cluster::TestCluster`], which owns the processes of
 //! a Kafka cluster, with a [`workload::Workload`], whose Java clients count what they send and receive, and with the
-//! programs, releases and cache of `testbed`. Cases wait for conditions with [`wait::until`] and never sleep.
+//! programs and releases of `testbed`. Cases wait for conditions with [`wait::until`] and never sleep.
 //!
 //! | module | content |
 //! |---|---|
 //! | [`wait`] | waits for conditions with a deadline |
 //! | [`process`] | child processes that end with their owner |
+//! | [`cache`] | files that are slow to create |
+//! | [`machine`] | the prerequisites of the cases, and their installation |
 //! | [`supervisor`] | cleans up after a run, even if it is killed |
-//! | [`testbed`] | the programs under test, Kafka's releases, the cache |
+//! | [`testbed`] | the programs under test, Kafka's releases |
 //! | [`http_client`], [`agent`] | clients for the sidecar's HTTP interface |
 //! | [`tls`], [`openssl`] | the leaf that a listener presents; certificates that openssl creates |
 //! | [`java_client`], [`kraftlet_client`] | Kafka's Java clients in one JVM; kraftlet's own Kafka client |
@@ -24,6 +26,8 @@
 
 pub mod wait;
 pub mod process;
+pub mod cache;
+pub mod machine;
 pub mod supervisor;
 pub mod testbed;
 pub mod http_client;
@@ -41,3 +45,10 @@ pub mod bench;
 pub mod kubernetes;
 pub mod cases;
 pub mod golden;
+
+use std::path::Path;
+
+/// The checkout that contains the source of this program.
+pub fn repository() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+}

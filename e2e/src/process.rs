@@ -203,6 +203,16 @@ pub fn run_with_log(command: &mut Command, log: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Makes up to three attempts at an operation that needs the network, because registries sometimes do not respond.
+pub fn retried<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    for _ in 0..2 {
+        if let Ok(value) = attempt() {
+            return Ok(value);
+        }
+    }
+    attempt()
+}
+
 /// A value in kB from /proc/PID/status (proc(5)): `VmRSS` is the resident memory, `VmHWM` its peak.
 pub fn resident_kb(pid: u32, key: &str) -> Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;

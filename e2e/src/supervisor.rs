@@ -18,6 +18,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::machine::RunEnvironment;
 use crate::{process, wait};
 
 /// The environment variable with the folder of the run. The supervisor sets it for the second process.
@@ -30,14 +31,14 @@ pub fn run_folder() -> Option<PathBuf> {
 
 /// Starts this program again to execute the run, cleans up afterwards, and returns the exit code of the run. With
 /// `keep`, the folder of a failed run is not removed.
-pub fn supervise(keep: bool) -> Result<u8> {
+pub fn supervise(keep: bool, environment: RunEnvironment) -> Result<u8> {
     prctl::set_child_subreaper(true).context("cannot become a subreaper")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _entered = runtime.enter();
     // Signals are caught before there is anything to clean up.
     let interruption = catch_signals()?;
     let folder = tempfile::Builder::new().prefix("kraftlet-e2e.").tempdir()?.keep();
-    let code = runtime.block_on(run(&folder, interruption));
+    let code = runtime.block_on(run(&folder, environment, interruption));
     kill_descendants();
     release_mounts(&folder);
     release_kernel_objects(&run_name(&folder));
@@ -69,10 +70,10 @@ fn catch_signals() -> Result<impl Future<Output = ()>> {
     })
 }
 
-async fn run(folder: &Path, interruption: impl Future<Output = ()>) -> Result<u8> {
+async fn run(folder: &Path, environment: RunEnvironment, interruption: impl Future<Output = ()>) -> Result<u8> {
     let program = std::env::current_exe()?;
     let mut command = Command::new(program);
-    command.args(std::env::args_os().skip(1)).env(RUN_FOLDER, folder).process_group(0);
+    command.args(std::env::args_os().skip(1)).envs(environment).env(RUN_FOLDER, folder).process_group(0);
     // A killed process cannot remove its temporary files. The mode is that of /tmp: some tests run as another user.
     let temporary = folder.join("tmp");
     fs::create_dir(&temporary)?;

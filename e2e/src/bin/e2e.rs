@@ -1,12 +1,13 @@
-//! Runs the cases. Started by `e2e/test.sh`, which installs what they need.
+//! Installs what the selected cases need, and runs them. Started by `e2e/test.sh`.
 
 use std::process::ExitCode;
 
+use anyhow::ensure;
 use clap::Parser;
+use kraftlet_e2e::cache::TestCache;
 use kraftlet_e2e::harness::options::RunOptions;
 use kraftlet_e2e::harness::runner;
-use kraftlet_e2e::testbed::cache::TestCache;
-use kraftlet_e2e::{cases, supervisor};
+use kraftlet_e2e::{cases, machine, supervisor};
 
 fn main() -> ExitCode {
     let options = RunOptions::parse();
@@ -24,8 +25,16 @@ fn run(options: &RunOptions) -> anyhow::Result<u8> {
         TestCache::of_user()?.remove()?;
         return Ok(0);
     }
-    match supervisor::run_folder() {
-        Some(folder) => runner::run(options, cases::all(), folder),
-        None => supervisor::supervise(options.keep),
+    let mut cases = cases::all();
+    cases.retain(|case| options.selects(&case.name, case.suite));
+    ensure!(!cases.is_empty(), "no case name contains one of {:?}", options.patterns());
+    if options.list {
+        runner::list(&cases);
+        return Ok(0);
     }
+    if let Some(folder) = supervisor::run_folder() {
+        return runner::run(options, cases, folder);
+    }
+    let environment = machine::prepare(&TestCache::of_user()?, cases.iter().map(|case| &case.prerequisites[..]))?;
+    supervisor::supervise(options.keep, environment)
 }

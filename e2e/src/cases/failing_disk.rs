@@ -11,6 +11,7 @@ use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::machine::{Prerequisite, apt};
 use crate::process::output_of;
 
 const POD: &str = "demo-0";
@@ -22,7 +23,12 @@ const DISK_BYTES: u64 = 4 << 30;
 const FREE_BYTES: u64 = 80 << 20;
 
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/failing-disk", 2, run).only_in_all()]
+    vec![
+        TestCase::standalone(CaseTag::Kafka, "kafka/failing-disk", 2, run)
+            .needs([Prerequisite::Root])
+            .needs_programs(&[apt::MKFS])
+            .only_in_all(),
+    ]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

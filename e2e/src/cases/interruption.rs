@@ -12,9 +12,10 @@ use anyhow::Result;
 use nix::sys::signal::Signal;
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, TestCase};
+use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::ChildProcess;
 use crate::supervisor::RUN_FOLDER;
-use crate::wait;
+use crate::{machine, wait};
 
 /// The arguments of a run, the number of interruptions, and the latest time of an interruption in milliseconds. The
 /// first run is only starting, the second has a mount and two Kafka clusters, the third a Kubernetes cluster.
@@ -27,6 +28,7 @@ const RUNS: [(&[&str], u64, u64); 3] = [
 pub fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "harness/interrupted", 8, run)
+            .needs(machine::for_pods(KubernetesRelease::V1_34))
             .exclusive(KUBERNETES)
             .exclusive(CARGO)
             .only_in_all(),

@@ -23,6 +23,7 @@ pub mod monitoring;
 pub mod attacks;
 pub mod page;
 pub mod scripts;
+pub mod install;
 pub mod release;
 pub mod kubernetes;
 pub mod benchmarks;
@@ -40,6 +41,7 @@ pub fn all() -> Vec<TestCase> {
         source::cases(),
         page::cases(),
         monitoring::cases(),
+        install::cases(),
         scripts::long_cases(),
         renewals::cases(),
         faulty_nodes::cases(),

@@ -8,12 +8,17 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
-use crate::process::{output_of, run_command};
-use crate::testbed::programs::{cargo, retried, target_folder};
-use crate::testbed::repository;
+use crate::machine::apt::PROMTOOL;
+use crate::process::{output_of, retried, run_command};
+use crate::repository;
+use crate::testbed::programs::{cargo, target_folder};
 
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Source, "source/alerts-and-dashboard", 6, run).exclusive("cargo")]
+    vec![
+        TestCase::standalone(CaseTag::Source, "source/alerts-and-dashboard", 6, run)
+            .exclusive("cargo")
+            .needs_programs(&[PROMTOOL]),
+    ]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -9,9 +9,10 @@ use anyhow::{Context, Result, anyhow};
 
 use crate::cases::monitoring::run_tests;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
-use crate::process::{output_of, run_command};
+use crate::machine::apt::BROWSER;
+use crate::process::output_of;
+use crate::repository;
 use crate::testbed::programs::target_folder;
-use crate::testbed::repository;
 
 /// The name of a colour scheme, and the Blink setting that selects it.
 const SCHEMES: [(&str, &str); 2] = [("light", "preferredColorScheme=1"), ("dark", "preferredColorScheme=0")];
@@ -19,16 +20,17 @@ const SCHEMES: [(&str, &str); 2] = [("light", "preferredColorScheme=1"), ("dark"
 /// Widths in pixels: a phone, a desktop, and the 320 pixels of WCAG 2.2 (1.4.10).
 const WIDTHS: &str = "390,1200,320";
 
-/// Chromium browsers, in order of preference. The first one is Debian's build without a user interface.
-const BROWSERS: [&str; 3] = ["chromium-headless-shell", "chromium", "google-chrome"];
-
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Source, "source/page-in-browser", 6, run).exclusive("cargo")]
+    vec![
+        TestCase::standalone(CaseTag::Source, "source/page-in-browser", 6, run)
+            .exclusive("cargo")
+            .needs_programs(&[BROWSER]),
+    ]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {
-    let browser = BROWSERS.into_iter().find(|name| run_command(Command::new(name).arg("--version")).is_ok());
-    let browser = browser.with_context(|| format!("none of {BROWSERS:?} is installed; e2e/test.sh installs one"))?;
+    let browser = BROWSER.find().with_context(|| BROWSER.advice())?;
+    let browser = &browser.display().to_string();
     run_tests(context, "page::")?;
     let mut pages: Vec<PathBuf> =
         fs::read_dir(target_folder().join("tmp/page"))?.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;

@@ -9,14 +9,17 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use crate::cache::hash_of;
 use crate::harness::case::{CaseContext, CaseTag, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
-use crate::kubernetes::node::binaries_folder;
-use crate::process::{ChildProcess, output_of};
-use crate::testbed::cache::hash_of;
-use crate::testbed::programs::retried;
-use crate::testbed::repository;
+use crate::machine::kubernetes_programs::KubernetesRelease;
+use crate::machine::{GO, Prerequisite, apt};
+use crate::process::{ChildProcess, output_of, retried};
+use crate::repository;
 
 const ACTIONLINT: &str = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12";
+
+/// The steps need its Helm and kubectl.
+const HELM: KubernetesRelease = KubernetesRelease::V1_34;
 
 /// Each command must succeed in the folder of the case. `$SOURCE` is the checkout.
 const STEPS: &[(&str, &str)] = &[
@@ -60,18 +63,19 @@ const STEPS: &[(&str, &str)] = &[
 /// Only on request, because the build for arm64 and that of cosign take a quarter of an hour.
 pub fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/release-steps", WHOLE_MACHINE, run);
+    let case = case.needs([GO, Prerequisite::Conda(HELM.environment())]);
+    let case = case.needs_programs(&[apt::PYTHON, apt::GCC_ARM64, apt::QEMU_ARM64]);
     vec![case.exclusive(RELEASE_BUILD).only_on_request()]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {
-    context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
     context.run(Command::new("rustup").current_dir(repository()).args([
         "target",
         "add",
         "aarch64-unknown-linux-gnu",
     ]))?;
     let tools = install_tools(context)?;
-    let path = format!("{}:{}:{}", tools.display(), binaries_folder()?.display(), std::env::var("PATH")?);
+    let path = format!("{}:{}", tools.display(), HELM.programs(&context.testbed.cache)?.search_path());
     let registry = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
     let mut serve = Command::new(tools.join("crane"));
     serve.args(["registry", "serve", "--address", &registry]);

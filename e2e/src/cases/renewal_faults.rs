@@ -13,6 +13,7 @@ use crate::cluster::TestCluster;
 use crate::cluster::settings::SmallLayout::Combined;
 use crate::cluster::settings::{MOUNTED_CERTIFICATE, small_cluster};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::machine::Prerequisite;
 use crate::openssl::{EXPIRES_IN_FIVE_DAYS, KeyFormat, LeafValidity, OpensslPki};
 use crate::process::{output_of, run_command};
 use crate::wait;
@@ -24,7 +25,7 @@ const KILLED_AFTER_MS: [u64; 8] = [0, 20, 50, 100, 200, 400, 800, 1600];
 
 /// One case, which tests all faults on one node.
 pub fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/renewal-faults", 2, run).only_in_all()]
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/renewal-faults", 2, run).needs([Prerequisite::Root]).only_in_all()]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -6,27 +6,30 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
-use crate::process::output_of;
-use crate::testbed::programs::{cargo, retried};
-use crate::testbed::repository;
+use crate::machine::{GO, Prerequisite, apt};
+use crate::process::{output_of, retried};
+use crate::repository;
+use crate::testbed::programs::cargo;
 
 /// A complete build of Kubernetes uses all cores for some minutes, but with the lowest priority. So other cases can run
 /// at the same time.
 const KUBERNETES_BUILD_WEIGHT: u32 = 4;
 
-const MAX_BINARY_BYTES: u64 = 9_500_000;
-
 /// Builds that other cases need. They run first. The cases on Kubernetes have the resources of both, so they use no
 /// capacity until both have ended.
 pub fn build_cases() -> Vec<TestCase> {
     vec![
-        TestCase::standalone(CaseTag::Build, "build/kubernetes", KUBERNETES_BUILD_WEIGHT, |context| {
-            context.run_in_background(&mut script(context, "kubernetes/build.sh"))
+        TestCase::standalone(CaseTag::Build, "build/kubernetes-1.37", KUBERNETES_BUILD_WEIGHT, |context| {
+            context.run_in_background(script(context, "kubernetes/build.sh").arg("kubernetes"))
         })
-        .exclusive(KUBERNETES),
+        .needs([GO])
+        .exclusive(KUBERNETES)
+        .only_in_all(),
         // It has its own target folder, so it does not block the tests. The last step uses one core for minutes. The
         // weight leaves capacity for the tests and one cluster of `kafka/renewals`.
         TestCase::standalone(CaseTag::Build, "build/release-binary-in-empty-root", 7, release_binary)
+            .needs([Prerequisite::Root])
+            .needs_programs(&[apt::PYTHON])
             .exclusive(RELEASE_BUILD)
             .only_in_all(),
     ]
@@ -40,7 +43,7 @@ pub fn long_cases() -> Vec<TestCase> {
         }),
         TestCase::background(CaseTag::Source, "source/simulations", simulations),
         TestCase::background(CaseTag::Source, "source/bans-licences-advisories", deny),
-        TestCase::background(CaseTag::Source, "source/arm64", arm64),
+        TestCase::background(CaseTag::Source, "source/arm64", arm64).needs_programs(&[apt::GCC_ARM64]),
         // libFuzzer has a timeout for each input, so only its build can run in the background.
         TestCase::background(CaseTag::Build, "build/fuzz-targets", |context| {
             context.run_in_background(script(context, "fuzz.sh").arg("--build"))
@@ -55,7 +58,8 @@ pub fn long_cases() -> Vec<TestCase> {
 
 pub fn bare_machine_cases() -> Vec<TestCase> {
     let run = |context: &CaseContext<'_>| context.run(script(context, "bare-machine.sh").arg("--brief"));
-    vec![TestCase::standalone(CaseTag::Source, "source/bare-machine", 6, run).only_in_all()]
+    let case = TestCase::standalone(CaseTag::Source, "source/bare-machine", 6, run).only_in_all();
+    vec![case.needs([Prerequisite::Root]).needs_programs(&[apt::GIT, apt::DEBOOTSTRAP])]
 }
 
 fn script(context: &CaseContext<'_>, file: &str) -> Command {
@@ -80,8 +84,6 @@ fn simulations(context: &CaseContext<'_>) -> Result<()> {
 fn release_binary(context: &CaseContext<'_>) -> Result<()> {
     let root = &context.folder;
     let bytes = fs::copy(context.testbed.release_binary()?, root.join("kraftlet"))?;
-    fs::create_dir_all(root.join("usr/share/kraftlet"))?;
-    fs::copy(&context.testbed.programs()?.engine_jar, root.join("usr/share/kraftlet/ssl-engine.jar"))?;
     let run = |line: &str| {
         let mut chroot = Command::new("/usr/sbin/chroot");
         output_of(chroot.env_clear().env("POD_NAME", "empty-0").arg(root).arg("/kraftlet").args(line.split(' ')))
@@ -94,7 +96,9 @@ fn release_binary(context: &CaseContext<'_>) -> Result<()> {
     context
         .verify("kraftlet init formats the disk", root.join("cluster/pods/empty-0/data/meta.properties").exists())?;
     context.report(&format!("the release binary has {bytes} bytes\n"));
-    context.verify_observed(&format!("it has at most {MAX_BINARY_BYTES} bytes"), bytes <= MAX_BINARY_BYTES, bytes)
+    let mut build = Command::new(repository().join("images/build.sh"));
+    build.arg(root.join("image.tar")).env("KRAFTLET", root.join("kraftlet"));
+    context.verify_that("its image is reproducible and within the limit of images/build.sh", context.run(&mut build))
 }
 
 /// Checks dependencies with cargo-deny. Security advisories are only checked if their database can be reached.

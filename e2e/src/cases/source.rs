@@ -1,24 +1,32 @@
 //! Checks of the source without a cluster: tests, lints, format, shell scripts, and the tests of the SSL engine.
 
+use std::fs;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, TestCase};
+use crate::machine::jdk::JDKS;
+use crate::machine::{Prerequisite, apt, jdk};
 use crate::process::output_of;
+use crate::repository;
 use crate::testbed::programs::{cargo, maven};
-use crate::testbed::repository;
 
 /// A compilation uses all cores. The weight leaves capacity for cases that mostly wait.
 const COMPILATION_WEIGHT: u32 = 4;
+
+/// The first build downloads the plugins, and Maven 3.8 does not lock its local repository.
+const ENGINE_BUILD: &str = "engine build";
 
 /// In the order of importance for a contributor.
 pub fn cases() -> Vec<TestCase> {
     let cargo_case = |name: &'static str, body: fn(&CaseContext<'_>) -> Result<()>| {
         TestCase::standalone(CaseTag::Source, name, COMPILATION_WEIGHT, body).exclusive(CARGO)
     };
-    vec![
-        cargo_case("source/tests", |context| context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast"]))),
+    let mut cases = vec![
+        cargo_case("source/tests", |context| context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast"])))
+            .needs([Prerequisite::Java])
+            .needs_programs(&[apt::STRACE]),
         cargo_case("source/lints", |context| {
             context.run(cargo(&["clippy", "--workspace", "--all-targets"]).args(["--", "-D", "warnings"]))?;
             // With `--examples`, the dependencies have the same features as for clippy.
@@ -27,11 +35,26 @@ pub fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Source, "source/format", 1, |context| {
             context.run(Command::new("cargo").current_dir(repository()).args(["fmt", "--all", "--check"]))
         }),
-        TestCase::standalone(CaseTag::Source, "source/shell-scripts", 1, shell_scripts),
-        TestCase::standalone(CaseTag::Java, "java/engine-tests", 2, |context| {
-            context.run(maven(&context.folder.join("ssl-engine")).arg("test"))
-        }),
-    ]
+        TestCase::standalone(CaseTag::Source, "source/shell-scripts", 1, shell_scripts)
+            .needs_programs(&[apt::GIT, apt::SHELLCHECK]),
+    ];
+    cases.extend(JDKS.map(|(release, _)| {
+        let name = format!("java/engine-tests/jdk-{release}");
+        let case = TestCase::standalone(CaseTag::Java, name, 2, move |context| engine_tests(context, release));
+        case.needs([Prerequisite::Jdk(release)]).exclusive(ENGINE_BUILD)
+    }));
+    cases
+}
+
+/// Runs the engine's tests on a JDK, and builds the jar with it.
+fn engine_tests(context: &CaseContext<'_>, release: u32) -> Result<()> {
+    let home = jdk::find(&context.testbed.cache, release).with_context(|| format!("there is no JDK {release}"))?;
+    context.run(maven(&context.folder.join("ssl-engine")).arg("test").env("JAVA_HOME", &home))?;
+    let source = repository().join("images/ssl-engine");
+    let built = context.folder.join("built.jar");
+    context.run(Command::new(source.join("build.sh")).arg(&built).env("JAVA_HOME", &home))?;
+    let is_equal = fs::read(built)? == fs::read(source.join("ssl-engine.jar"))?;
+    context.verify("the source builds the same bytes as those of images/ssl-engine/ssl-engine.jar", is_equal)
 }
 
 fn shell_scripts(context: &CaseContext<'_>) -> Result<()> {

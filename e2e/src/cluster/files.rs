@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use anyhow::Result;
 
-use crate::testbed::cache::hash_of;
+use crate::cache::hash_of;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FolderContent {

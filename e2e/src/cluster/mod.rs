@@ -53,21 +53,31 @@ impl TestCluster {
         spec: &ClusterSpec,
         release: KafkaRelease,
     ) -> Result<Self> {
-        let mut cluster = Self::empty(testbed, folder, release)?;
-        let mut command = cluster.programs.command(&["new-cluster", "--name", "demo", "--local"]);
-        command.arg(folder).args(spec.flags());
-        command.args(["--kafka-version", &cluster.release.version]);
-        let settings = with_addresses(&output_of(&mut command)?, &cluster.addresses)?;
-        fs::write(cluster.settings_file(), settings)?;
+        Self::empty(testbed, folder, release)?.with_new_settings(spec)
+    }
+
+    /// As [`Self::from_spec`], but with another binary of kraftlet than that of the testbed.
+    pub fn of_binary(testbed: &Testbed, folder: &Path, spec: &ClusterSpec, kraftlet: PathBuf) -> Result<Self> {
+        let mut cluster = Self::empty(testbed, folder, testbed.release(spec.release)?)?;
+        cluster.programs = Programs { kraftlet };
+        cluster.with_new_settings(spec)
+    }
+
+    fn with_new_settings(mut self, spec: &ClusterSpec) -> Result<Self> {
+        let mut command = self.programs.command(&["new-cluster", "--name", "demo", "--local"]);
+        command.arg(&self.folder).args(spec.flags());
+        command.args(["--kafka-version", &self.release.version]);
+        let settings = with_addresses(&output_of(&mut command)?, &self.addresses)?;
+        fs::write(self.settings_file(), settings)?;
         let pods = |pool: &str, count: u32| (0..count).map(|ordinal| format!("{pool}-{ordinal}")).collect();
         match spec.layout {
-            NodeLayout::Combined => cluster.add_pods(pods("demo", spec.replicas)),
+            NodeLayout::Combined => self.add_pods(pods("demo", spec.replicas)),
             NodeLayout::Dedicated => {
-                cluster.add_pods(pods("demo-controller", 3));
-                cluster.add_pods(pods("demo-broker", spec.replicas));
+                self.add_pods(pods("demo-controller", 3));
+                self.add_pods(pods("demo-broker", spec.replicas));
             }
         }
-        Ok(cluster)
+        Ok(self)
     }
 
     /// Creates a cluster with these pods and without settings.
@@ -197,7 +207,6 @@ impl TestCluster {
     pub fn kraftlet_command(&self, pod: &str) -> Command {
         let mut command = self.programs.command(&[]);
         command.env("POD_NAME", pod).env("POD_NAMESPACE", "default");
-        command.env("KRAFTLET_ENGINE_JAR", &self.programs.engine_jar);
         command
     }
 

@@ -8,7 +8,7 @@ use anyhow::Result;
 use kraftlet::kafka::config_names;
 
 use crate::process::output_of;
-use crate::testbed::repository;
+use crate::repository;
 
 /// The latest patch release of each minor release that kraftlet supports, the oldest first.
 pub const RELEASES: [&str; 8] = ["3.7.2", "3.8.1", "3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"];

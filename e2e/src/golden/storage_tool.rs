@@ -13,7 +13,7 @@ use crate::cluster::files::walk;
 use crate::golden::case::{GoldenCase, GoldenEntry};
 use crate::golden::normalisation;
 use crate::process::output_of;
-use crate::testbed::repository;
+use crate::repository;
 
 /// Formats every case with one JVM. The files of a case are then in `work/<case>/disk`.
 ///

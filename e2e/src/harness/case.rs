@@ -12,9 +12,11 @@ use anyhow::{Context, Result};
 
 use crate::cluster::TestCluster;
 use crate::cluster::spec::ClusterSpec;
+use crate::machine::Prerequisite;
+use crate::machine::apt::SystemProgram;
 use crate::process::{append_to, run_with_log};
 use crate::testbed::Testbed;
-use crate::wait;
+use crate::{machine, wait};
 
 /// A weight above the capacity of any machine, so that no other case runs at the same time.
 pub const WHOLE_MACHINE: u32 = u32::MAX;
@@ -70,6 +72,8 @@ pub struct TestCase {
     pub weight: u32,
     /// Cases with a resource in common never run at the same time.
     pub exclusive: Vec<&'static str>,
+    /// The case is skipped on a machine that cannot meet them.
+    pub prerequisites: Vec<Prerequisite>,
     /// Whether the shared cluster is unusable after the case.
     pub breaks_cluster: bool,
     pub body: CaseBody,
@@ -84,8 +88,21 @@ impl TestCase {
         body: impl Fn(&CaseContext<'_>) -> Result<()> + Send + Sync + 'static,
     ) -> Self {
         let body = CaseBody::Standalone(Box::new(body));
-        let (name, suite) = (name.into(), CaseSuite::Default);
-        Self { name, tag, suite, weight, exclusive: Vec::new(), breaks_cluster: false, body }
+        let prerequisites = match tag {
+            CaseTag::Source | CaseTag::Build => Vec::new(),
+            CaseTag::Java | CaseTag::Kafka | CaseTag::Kubernetes | CaseTag::Bench => machine::KAFKA.to_vec(),
+        };
+        let suite = CaseSuite::Default;
+        Self {
+            name: name.into(),
+            tag,
+            suite,
+            weight,
+            exclusive: Vec::new(),
+            prerequisites,
+            breaks_cluster: false,
+            body,
+        }
     }
 
     /// A case of the default suite that uses a shared cluster and leaves it unchanged.
@@ -122,6 +139,15 @@ impl TestCase {
 
     pub fn only_on_request(self) -> Self {
         Self { suite: CaseSuite::OnRequest, ..self }
+    }
+
+    pub fn needs(mut self, prerequisites: impl IntoIterator<Item = Prerequisite>) -> Self {
+        self.prerequisites.extend(prerequisites);
+        self
+    }
+
+    pub fn needs_programs(self, programs: &[SystemProgram]) -> Self {
+        self.needs(programs.iter().copied().map(Prerequisite::Program))
     }
 
     pub fn exclusive(mut self, resource: &'static str) -> Self {

@@ -16,7 +16,9 @@ use crate::harness::case::CaseSuite;
   e2e/test.sh --all                 # every release and mode, benchmarks, fuzzing: about three hours
   e2e/test.sh --all --resume        # after an interruption: skips what has passed with this work tree
 
-The exit code is 1 if a case failed. The log of each case is in ${XDG_CACHE_HOME:-~/.cache}/kraftlet/logs."
+A run installs what its cases need, with apt and micromamba. It skips the cases that cannot run on this machine, and
+prints what they need. The exit code is 1 if a case failed.
+The log of each case is in ${XDG_CACHE_HOME:-~/.cache}/kraftlet/logs."
 )]
 pub struct RunOptions {
     /// Run the whole matrix, benchmarks with their limits, fuzzing, cargo-deny, and a bare Debian

@@ -8,9 +8,9 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use crate::cache::TestCache;
 use crate::process::{append_to, output_of};
-use crate::testbed::cache::TestCache;
-use crate::testbed::repository;
+use crate::repository;
 
 /// A file with the names of the passed cases, for one commit and one content of the work tree.
 #[derive(Debug)]

@@ -1,5 +1,6 @@
 //! The report of a run: the ends of a failed case's logs, and the table of durations.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -64,6 +65,15 @@ pub fn table(outcomes: &[CaseOutcome]) -> String {
     text
 }
 
+/// The skipped cases below each advice. `cases` has the advice by the name of the case.
+pub fn skipped(cases: &BTreeMap<String, String>) -> String {
+    let mut names_by_advice: BTreeMap<&str, String> = BTreeMap::new();
+    for (name, advice) in cases {
+        let _ = writeln!(names_by_advice.entry(advice).or_default(), "  {name}");
+    }
+    names_by_advice.iter().map(|(advice, names)| format!("\nSKIPPED. To run these cases, {advice}:\n{names}")).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -76,6 +86,15 @@ mod tests {
     fn slowest_case_comes_first() {
         let outcomes = [outcome("source/format", 2, None), outcome("kafka/reload", 60, Some("no leaf"))];
         assert_eq!(table(&outcomes), "\nSECONDS  CASE\n   60.0  kafka/reload  FAILED\n    2.0  source/format\n");
+    }
+
+    #[test]
+    fn skipped_cases_are_grouped_by_advice() {
+        let cases = [("a", "run as root"), ("b", "install kcat"), ("c", "run as root")];
+        let cases = cases.map(|(name, advice)| (name.to_owned(), advice.to_owned()));
+        let want = "\nSKIPPED. To run these cases, install kcat:\n  b\n\nSKIPPED. To run these cases, run as root:\n  a\n  c\n";
+        assert_eq!(skipped(&cases.into()), want);
+        assert_eq!(skipped(&BTreeMap::new()), "");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 use std::{fs, thread};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use libtest_mimic::{Arguments, Failed, Trial};
 
 use crate::cluster::TestCluster;
@@ -21,24 +21,30 @@ use crate::harness::report::CaseOutcome;
 use crate::harness::scheduler::{MachineCapacity, ScheduledJob};
 use crate::harness::shared::SharedCluster;
 use crate::harness::{report, scheduler};
+use crate::machine;
 use crate::testbed::Testbed;
 
-/// Runs the selected cases and returns the exit code.
-pub fn run(options: &RunOptions, mut cases: Vec<TestCase>, run_folder: PathBuf) -> Result<u8> {
+/// Prints the names of the cases, with their tags.
+pub fn list(cases: &[TestCase]) {
+    let (trials, _) = trials(cases, &BTreeSet::new(), &BTreeMap::new());
+    let _ = libtest_mimic::run(&Arguments { list: true, ..Arguments::default() }, trials);
+}
+
+/// Runs the cases whose prerequisites are met, and returns the exit code.
+pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> Result<u8> {
     let testbed = Testbed::new(run_folder)?;
     let passed = PassedCases::of_tree(&testbed.cache);
     // Outside a git checkout there is no tree hash, so a run cannot be resumed.
     let passed = if options.resume { Some(passed?) } else { passed.ok() };
     let passed_before = passed.as_ref().filter(|_| options.resume).map(PassedCases::read).unwrap_or_default();
-    cases.retain(|case| options.selects(&case.name, case.suite));
-    ensure!(!cases.is_empty(), "no case name contains one of {:?}", options.patterns());
-    if !options.list {
-        // Builds the programs first, because some cases lock cargo's target folder for minutes. An error is ignored
-        // here: each case that needs the programs reports it.
-        let _ = testbed.programs();
-    }
-    let (trials, senders) = trials(&cases, &passed_before);
-    let remaining: Vec<TestCase> = cases.into_iter().filter(|case| !passed_before.contains(&case.name)).collect();
+    let advice = |case: &TestCase| Some((case.name.clone(), machine::advice(&testbed.cache, &case.prerequisites)?));
+    let skipped: BTreeMap<String, String> = cases.iter().filter_map(advice).collect();
+    eprint!("{}", report::skipped(&skipped));
+    // Builds the programs first, because some cases lock cargo's target folder for minutes. An error is ignored here:
+    // each case that needs the programs reports it.
+    let _ = testbed.programs();
+    let (trials, senders) = trials(&cases, &passed_before, &skipped);
+    let remaining: Vec<TestCase> = cases.into_iter().filter(|case| senders.contains_key(&case.name)).collect();
     let progress = RunProgress {
         total: remaining.len(),
         running: BTreeSet::new(),
@@ -48,29 +54,29 @@ pub fn run(options: &RunOptions, mut cases: Vec<TestCase>, run_folder: PathBuf) 
     };
     let kubernetes_cases = remaining.iter().filter(|case| case.tag == CaseTag::Kubernetes).count().into();
     let run = TestRun { options, testbed: &testbed, passed, senders, kubernetes_cases, progress: Mutex::new(progress) };
-    let arguments = Arguments { list: options.list, test_threads: Some(trials.len().max(1)), ..Arguments::default() };
+    let arguments = Arguments { test_threads: Some(trials.len()), ..Arguments::default() };
     let conclusion = thread::scope(|scope| {
-        if !options.list {
-            scope
-                .spawn(|| scheduler::run(run.jobs(remaining), MachineCapacity::of_machine(), scheduler::has_spare_cpu));
-        }
+        scope.spawn(|| scheduler::run(run.jobs(remaining), MachineCapacity::of_machine(), scheduler::has_spare_cpu));
         libtest_mimic::run(&arguments, trials)
     });
-    if options.list {
-        return Ok(0);
-    }
     let progress = run.progress.lock().unwrap_or_else(PoisonError::into_inner);
-    println!("{}{}", report::table(&progress.outcomes), progress.reports);
-    println!("{} passed, {} failed", conclusion.num_passed, conclusion.num_failed);
+    println!("{}{}{}", report::table(&progress.outcomes), progress.reports, report::skipped(&skipped));
+    println!("{} passed, {} failed, {} skipped", conclusion.num_passed, conclusion.num_failed, conclusion.num_ignored);
     Ok(u8::from(conclusion.has_failed()))
 }
 
-/// One trial for each case, which waits for the outcome. It succeeds at once if the case has passed before.
-fn trials(cases: &[TestCase], passed: &BTreeSet<String>) -> (Vec<Trial>, BTreeMap<String, Sender<CaseOutcome>>) {
+/// One trial for each case, and the sender of the outcome of each case that must run. The trial of a case that has passed
+/// before succeeds at once.
+fn trials(
+    cases: &[TestCase],
+    passed: &BTreeSet<String>,
+    skipped: &BTreeMap<String, String>,
+) -> (Vec<Trial>, BTreeMap<String, Sender<CaseOutcome>>) {
     let mut senders = BTreeMap::new();
     let mut trials = Vec::new();
     for case in cases {
-        let receiver = if passed.contains(&case.name) {
+        let is_skipped = skipped.contains_key(&case.name);
+        let receiver = if is_skipped || passed.contains(&case.name) {
             None
         } else {
             let (sender, receiver) = channel();
@@ -78,7 +84,8 @@ fn trials(cases: &[TestCase], passed: &BTreeSet<String>) -> (Vec<Trial>, BTreeMa
             Some(receiver)
         };
         let wait = move || receiver.map_or(Ok(()), |receiver| wait_for_result(&receiver));
-        trials.push(Trial::test(case.name.clone(), wait).with_kind(format!("{:?}", case.tag).to_lowercase()));
+        let kind = format!("{:?}", case.tag).to_lowercase();
+        trials.push(Trial::test(case.name.clone(), wait).with_kind(kind).with_ignored_flag(is_skipped));
     }
     (trials, senders)
 }

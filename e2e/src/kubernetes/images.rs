@@ -8,14 +8,14 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use crate::cache::hash_of;
 use crate::cluster::files::walk;
 use crate::harness::case::CaseContext;
 use crate::process::output_of;
-use crate::testbed::cache::hash_of;
+use crate::repository;
 use crate::testbed::release::KafkaRelease;
-use crate::testbed::repository;
 
-const KRAFTLET_IMAGE: &str = "localhost/kraftlet:test";
+pub const KRAFTLET_IMAGE: &str = "localhost/kraftlet:test";
 
 /// The modules that Kafka needs. A runtime with only these has a fifth of the size of the JDK.
 const JAVA_MODULES: &str = "java.base,java.logging,java.management,java.naming,java.security.jgss,java.security.sasl,\
@@ -33,10 +33,12 @@ const TOOL_SCRIPT: &str = "e2e/kubernetes/kafka-image/kafka-tool.sh";
 const TOOLS: [&str; 7] =
     ["acls", "cluster", "configs", "console-consumer", "console-producer", "get-offsets", "topics"];
 
-/// Returns the archive of `localhost/pause:1`. `binaries` has the programs of Kubernetes.
-pub fn pause(context: &CaseContext<'_>, binaries: &Path) -> Result<PathBuf> {
-    let (image, file) = (context.folder.join("pause.tar"), format!("{}/pause=/pause", binaries.display()));
-    context.run(archive_command(&image, "localhost/pause:1").args(["--entrypoint", "/pause", &file]))?;
+/// Returns the archive of `localhost/pause:1`. Its process only keeps the namespaces of a pod open.
+pub fn pause(context: &CaseContext<'_>) -> Result<PathBuf> {
+    let image = context.folder.join("pause.tar");
+    let mut archive = archive_command(&image, "localhost/pause:1");
+    archive.args(["--cmd", "/bin/busybox,sleep,2147483647", "/bin/busybox=/bin/busybox"]);
+    context.run(&mut archive)?;
     Ok(image)
 }
 
@@ -44,18 +46,23 @@ pub fn pause(context: &CaseContext<'_>, binaries: &Path) -> Result<PathBuf> {
 pub fn kraftlet_release(context: &CaseContext<'_>) -> Result<PathBuf> {
     let (image, mut build) = (context.folder.join("kraftlet.tar"), Command::new(repository().join("images/build.sh")));
     build.env("KRAFTLET", context.testbed.release_binary()?);
-    build.env("KRAFTLET_ENGINE_JAR", &context.testbed.programs()?.engine_jar);
     context.run(build.arg(&image).arg(KRAFTLET_IMAGE))?;
     Ok(image)
 }
 
-/// Returns the archive of an image from the same Dockerfile, with the binary of the dev profile and its shared libraries.
+/// Returns the archive of an image from the same Dockerfile, with the binary of the dev profile.
 pub fn kraftlet_dev(context: &CaseContext<'_>) -> Result<PathBuf> {
-    let (programs, folder) = (context.testbed.programs()?, &context.folder);
-    context.run(Command::new("strip").arg(&programs.kraftlet).arg("-o").arg(folder.join("kraftlet")))?;
-    fs::copy(&programs.engine_jar, folder.join("ssl-engine.jar"))?;
+    let jar = repository().join("images/ssl-engine/ssl-engine.jar");
+    of_dev_binary(context, KRAFTLET_IMAGE, &context.testbed.programs()?.kraftlet, &jar)
+}
+
+/// Returns the archive of the image `name`, with a binary that is not static and its shared libraries.
+pub fn of_dev_binary(context: &CaseContext<'_>, name: &str, binary: &Path, jar: &Path) -> Result<PathBuf> {
+    let folder = &context.folder;
+    context.run(Command::new("strip").arg(binary).arg("-o").arg(folder.join("kraftlet")))?;
+    fs::copy(jar, folder.join("ssl-engine.jar"))?;
     let image = folder.join("kraftlet.tar");
-    let mut archive = archive_command(&image, KRAFTLET_IMAGE);
+    let mut archive = archive_command(&image, name);
     archive.arg("--dockerfile").arg(repository().join("images/Dockerfile"));
     archive.args(["--build-arg", "VERSION=test", "--context"]).arg(folder);
     context.run(archive.args(shared_libraries(folder, ["./kraftlet"])?))?;

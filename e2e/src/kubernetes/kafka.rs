@@ -13,7 +13,7 @@ use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
 use crate::kubernetes::{KubernetesCluster, SYSTEM_NAMESPACE};
 use crate::openssl::{KeyFormat, LeafValidity, OpensslPki, TWENTY_DAYS};
 use crate::process::{ProcessOutput, output_of, run_command, run_command_with_input};
-use crate::testbed::repository;
+use crate::repository;
 use crate::wait;
 
 #[derive(Debug)]
@@ -121,8 +121,7 @@ impl<'a> KafkaPods<'a> {
     /// A `kubectl kraftlet` command with the permissions of the current user.
     pub fn plugin(&self, arguments: &[&str]) -> Command {
         let mut command = self.cluster.node.in_network(&self.cluster.kraftlet);
-        let path = std::env::var("PATH").unwrap_or_default();
-        command.env("PATH", format!("{}:{path}", self.cluster.node.binaries.display()));
+        command.env("PATH", self.cluster.node.programs.search_path());
         command.env("KUBECONFIG", &self.kubeconfig).env("NO_COLOR", "1");
         command.arg("--kubernetes").args(arguments).args(["--namespace", &self.namespace]);
         command

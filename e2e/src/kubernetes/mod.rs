@@ -9,7 +9,6 @@ pub mod pet_set;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, ensure};
@@ -19,8 +18,9 @@ use serde_json::Value;
 
 use crate::harness::case::CaseContext;
 use crate::kubernetes::node::KubernetesNode;
+use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::{ProcessOutput, output_of, resident_kb, run_command_with_input, tail};
-use crate::testbed::repository;
+use crate::repository;
 
 /// The namespace of webhook and signer.
 pub const SYSTEM_NAMESPACE: &str = "kraftlet-system";
@@ -41,8 +41,15 @@ pub struct MemoryUse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BuildProfile {
     Dev,
-    /// The build takes 14 minutes of CPU time with empty caches, and half of that after any change.
+    /// The build takes minutes, also after a small change.
     Release,
+}
+
+/// What distinguishes the clusters of the cases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KubernetesSetup {
+    pub release: KubernetesRelease,
+    pub profile: BuildProfile,
 }
 
 #[derive(Debug)]
@@ -50,22 +57,21 @@ pub struct KubernetesCluster {
     pub node: KubernetesNode,
     /// The binary under test, which is also in the image.
     pub kraftlet: PathBuf,
-    profile: BuildProfile,
+    pub setup: KubernetesSetup,
 }
 
 impl KubernetesCluster {
     /// Builds binaries and images, starts the cluster and installs kraftlet.
-    pub fn start(context: &CaseContext<'_>, profile: BuildProfile) -> Result<Self> {
-        context.run(&mut Command::new(repository().join("e2e/kubernetes/build.sh")))?;
-        let (kraftlet, image) = match profile {
+    pub fn start(context: &CaseContext<'_>, setup: KubernetesSetup) -> Result<Self> {
+        let (kraftlet, image) = match setup.profile {
             BuildProfile::Dev => (context.testbed.programs()?.kraftlet.clone(), images::kraftlet_dev(context)?),
             BuildProfile::Release => (context.testbed.release_binary()?, images::kraftlet_release(context)?),
         };
-        let node = KubernetesNode::start(context)?;
-        node.import_image(&images::pause(context, &node.binaries)?)?;
+        let node = KubernetesNode::start(context, setup.release)?;
+        node.import_image(&images::pause(context)?)?;
         node.import_image(&image)?;
         node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;
-        let cluster = Self { node, kraftlet, profile };
+        let cluster = Self { node, kraftlet, setup };
         cluster.install(context)?;
         Ok(cluster)
     }
@@ -152,17 +158,17 @@ impl SharedKubernetes {
         *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Runs a case with the cluster. The cluster is replaced if it has another profile, or if the last case has failed.
+    /// Runs a case with the cluster. The cluster is replaced if it has another setup, or if the last case has failed.
     pub fn with(
         &self,
         context: &CaseContext<'_>,
-        profile: BuildProfile,
+        setup: KubernetesSetup,
         case: impl FnOnce(&mut KubernetesCluster) -> Result<()>,
     ) -> Result<()> {
         let mut slot = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut cluster = match slot.take().filter(|cluster| cluster.profile == profile) {
+        let mut cluster = match slot.take().filter(|cluster| cluster.setup == setup) {
             Some(cluster) => cluster,
-            None => KubernetesCluster::start(context, profile)?,
+            None => KubernetesCluster::start(context, setup)?,
         };
         case(&mut cluster)?;
         *slot = Some(cluster);

@@ -11,10 +11,12 @@ use serde_json::json;
 
 use crate::harness::case::CaseContext;
 use crate::kubernetes::{certificates, write_file};
+use crate::machine::cgroups::CgroupMounts;
+use crate::machine::kubernetes_programs::{KubernetesPrograms, KubernetesRelease};
 use crate::openssl::OpensslPki;
 use crate::process::{ChildProcess, output_of, run_command};
+use crate::repository;
 use crate::supervisor::{release_kernel_objects, release_mounts, run_name};
-use crate::testbed::repository;
 use crate::wait;
 
 const NODE_NAME: &str = "node1";
@@ -39,8 +41,7 @@ const SYSCTLS: [&str; 6] = [
 pub struct KubernetesNode {
     /// Volumes of pods can be below it.
     pub folder: PathBuf,
-    /// Contains kubectl.
-    pub binaries: PathBuf,
+    pub programs: KubernetesPrograms,
     namespace: String,
     pki: OpensslPki,
     /// By program.
@@ -48,30 +49,24 @@ pub struct KubernetesNode {
     sysctls: String,
 }
 
-/// Where `e2e/kubernetes/build.sh` puts the programs of Kubernetes, and Helm.
-pub fn binaries_folder() -> Result<PathBuf> {
-    let print = "set -euo pipefail; . \"$1/lib.sh\"; printf '%s' \"$KUBERNETES_BIN\"";
-    Ok(output_of(Command::new("bash").args(["-c", print, "bash"]).arg(repository().join("e2e/kubernetes")))?.into())
-}
-
 impl KubernetesNode {
     /// Starts all processes, and waits until the node is ready and kube-proxy has set up the Services.
-    pub fn start(context: &CaseContext<'_>) -> Result<Self> {
+    pub fn start(context: &CaseContext<'_>, release: KubernetesRelease) -> Result<Self> {
         let folder = context.testbed.run_folder.join("kubernetes");
         for name in ["log", "etc"] {
             fs::create_dir_all(folder.join(name))?;
         }
-        let binaries = binaries_folder()?;
+        let programs = release.programs(&context.testbed.cache)?;
         let namespace = run_name(&context.testbed.run_folder);
         let pki = certificates::create(&folder, API_IP, NODE_IP)?;
         let sysctls = output_of(Command::new("sysctl").args(SYSCTLS))?;
-        let mut node = Self { folder, binaries, namespace, pki, processes: BTreeMap::new(), sysctls };
+        let mut node = Self { folder, programs, namespace, pki, processes: BTreeMap::new(), sysctls };
         node.create_network()?;
         node.start_api()?;
         node.start_controllers()?;
         node.start_dns()?;
         node.start_containerd()?;
-        node.configure_kubelet()?;
+        node.configure_kubelet(release)?;
         node.start_kubelet()?;
         node.start_proxy()?;
         Ok(node)
@@ -92,7 +87,7 @@ impl KubernetesNode {
 
     /// A kubectl command with the permissions of an administrator.
     pub fn kubectl(&self, arguments: &[&str]) -> Command {
-        let mut command = self.in_network(&self.binaries.join("kubectl"));
+        let mut command = self.in_network(&self.programs.path("kubectl"));
         command.arg("--kubeconfig").arg(self.kubeconfig("admin")).args(arguments);
         command
     }
@@ -118,10 +113,9 @@ impl KubernetesNode {
         self.folder.join("containerd.sock")
     }
 
-    /// Starts one of the built programs or a program of the machine. No argument may contain spaces.
+    /// Starts a program of Kubernetes or of the machine. No argument may contain spaces.
     fn start_process(&mut self, program: &'static str, arguments: &str) -> Result<()> {
-        let built = self.binaries.join(program);
-        let mut command = self.in_network(if built.exists() { &built } else { Path::new(program) });
+        let mut command = self.in_network(&self.programs.path(program));
         let log = self.folder.join("log").join(format!("{program}.log"));
         let process = ChildProcess::start(program, command.args(arguments.split_whitespace()), &log)?;
         self.processes.insert(program, process);
@@ -244,20 +238,27 @@ impl KubernetesNode {
         self.wait_for("containerd responds", self.ctr(&["version"]))
     }
 
-    fn configure_kubelet(&self) -> Result<()> {
-        self.create_cgroups()?;
+    fn configure_kubelet(&self, release: KubernetesRelease) -> Result<()> {
+        CgroupMounts::of_machine().create(&self.namespace)?;
+        // A container that has ended starts again after at most ten seconds (KEP-5593). From 1.35 on that needs no
+        // feature gate, and cgroup v1 must be allowed (KEP-5573).
+        let short_back_off = "crashLoopBackOff: {maxContainerRestartPeriod: 10s}";
+        let of_release = match release {
+            KubernetesRelease::V1_30 => String::new(),
+            KubernetesRelease::V1_34 => format!("{short_back_off}\nfeatureGates: {{KubeletCrashLoopBackOffMax: true}}"),
+            KubernetesRelease::V1_37 => format!("{short_back_off}\nfailCgroupV1: false"),
+        };
         let etc = self.folder.join("etc");
         let resolv = write_file(&etc, "resolv.conf", &format!("nameserver {DNS_IP}\n"))?;
         let (folder, pki) = (self.folder.display(), self.pki.file("").display().to_string());
         let config = format!(
             "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\naddress: 0.0.0.0\n\
-             failCgroupV1: false\ncgroupDriver: cgroupfs\ncgroupRoot: /{}\n\
+             {of_release}\ncgroupDriver: cgroupfs\ncgroupRoot: /{}\n\
              containerRuntimeEndpoint: unix://{}\nfailSwapOn: false\n\
              authentication:\n  anonymous: {{enabled: false}}\n  x509: {{clientCAFile: {pki}/ca.crt}}\n  \
              webhook: {{enabled: true}}\nauthorization: {{mode: Webhook}}\ntlsCertFile: {pki}/kubelet-serving.crt\n\
              tlsPrivateKeyFile: {pki}/kubelet-serving.key\nclusterDNS: [{DNS_IP}]\nclusterDomain: cluster.local\n\
              resolvConf: {}\nsyncFrequency: 2s\nimageGCHighThresholdPercent: 100\n\
-             crashLoopBackOff: {{maxContainerRestartPeriod: 10s}}\n\
              evictionHard: {{memory.available: 100Mi, nodefs.available: 1Gi, nodefs.inodesFree: \"1%\", \
              imagefs.available: 1Gi, imagefs.inodesFree: \"1%\"}}\n\
              podLogsDir: {folder}/pod-logs\nvolumePluginDir: {folder}/volume-plugins\nmaxPods: 110\n",
@@ -266,24 +267,6 @@ impl KubernetesNode {
             resolv.display()
         );
         write_file(&etc, "kubelet.yaml", &config).map(drop)
-    }
-
-    /// Creates a parent cgroup in every hierarchy, so that the kubelet does not affect other processes.
-    fn create_cgroups(&self) -> Result<()> {
-        for hierarchy in fs::read_dir("/sys/fs/cgroup")? {
-            let hierarchy = hierarchy?.path();
-            if !hierarchy.is_dir() || hierarchy.ends_with("unified") {
-                continue;
-            }
-            let group = hierarchy.join(&self.namespace);
-            fs::create_dir_all(&group)?;
-            for name in ["cpuset.cpus", "cpuset.mems"] {
-                if group.join(name).exists() {
-                    fs::write(group.join(name), fs::read(hierarchy.join(name))?)?;
-                }
-            }
-        }
-        Ok(())
     }
 
     fn start_kubelet(&mut self) -> Result<()> {

@@ -1,19 +1,19 @@
 //! The environment of all cases: the programs under test, the releases of Kafka, and folders.
 
-pub mod cache;
 pub mod release;
 pub mod programs;
+pub mod earlier_release;
 pub mod training;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{Result, anyhow};
 
 use crate::bench::build_release_binary;
+use crate::cache::TestCache;
 use crate::kubernetes::SharedKubernetes;
-use crate::testbed::cache::TestCache;
 use crate::testbed::programs::Programs;
 use crate::testbed::release::{ClassArchive, KafkaRelease};
 
@@ -49,12 +49,11 @@ impl Testbed {
         })
     }
 
-    /// kraftlet and its SSL engine, built from this checkout by the first call. A build error is returned by each
+    /// kraftlet, built from this checkout by the first call. A build error is returned by each
     /// call.
     pub fn programs(&self) -> Result<&Programs> {
-        let programs = self
-            .programs
-            .get_or_init(|| Programs::build(&self.cache, &self.run_folder).map_err(|error| format!("{error:#}")));
+        let programs =
+            self.programs.get_or_init(|| Programs::build(&self.run_folder).map_err(|error| format!("{error:#}")));
         programs.as_ref().map_err(|error| anyhow!("{error}"))
     }
 
@@ -80,9 +79,4 @@ impl Testbed {
         let archive = self.cache.entry(&key, |folder| training::train(self, &release, folder))?;
         Ok(release.with_archive(ClassArchive::Used(archive)))
     }
-}
-
-/// The checkout that contains the source of this program.
-pub fn repository() -> &'static Path {
-    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }

@@ -1,4 +1,4 @@
-//! The programs under test, built from this checkout: kraftlet and the jar of its SSL engine.
+//! The programs under test, built from this checkout.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,15 +7,13 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::process::{output_of, run_with_log};
-use crate::testbed::cache::{TestCache, hash_of};
-use crate::testbed::repository;
+use crate::repository;
 
 /// The binary is a copy in the folder of the run, so that later builds do not change it.
 #[derive(Debug, Clone)]
 pub struct Programs {
     /// Built with the dev profile.
     pub kraftlet: PathBuf,
-    pub engine_jar: PathBuf,
 }
 
 impl Programs {
@@ -30,13 +28,12 @@ impl Programs {
         Ok(output_of(&mut self.command(&["cluster-id"]))?.trim().to_owned())
     }
 
-    pub fn build(cache: &TestCache, run_folder: &Path) -> Result<Self> {
+    pub fn build(run_folder: &Path) -> Result<Self> {
         let folder = run_folder.join("programs");
         fs::create_dir_all(&folder)?;
         run_with_log(&mut cargo_build("kraftlet"), &folder.join("cargo.log"))?;
         let kraftlet = copy(&target_folder().join("debug/kraftlet"), &folder)?;
-        let engine_jar = engine_jar(cache, &folder.join("maven.log"))?;
-        Ok(Self { kraftlet, engine_jar })
+        Ok(Self { kraftlet })
     }
 }
 
@@ -56,27 +53,6 @@ pub fn target_folder() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from)
 }
 
-/// Builds the jar of `images/ssl-engine` if its source has changed.
-fn engine_jar(cache: &TestCache, log: &Path) -> Result<PathBuf> {
-    let source = repository().join("images/ssl-engine");
-    let mut files = vec![source.join("pom.xml")];
-    let package = source.join("src/main/java/dev/kraftlet/ssl");
-    for entry in fs::read_dir(&package).with_context(|| format!("cannot read {}", package.display()))? {
-        files.push(entry?.path());
-    }
-    files.sort();
-    let contents = files.iter().map(fs::read).collect::<Result<Vec<_>, _>>()?;
-    let contents: Vec<&[u8]> = contents.iter().map(Vec::as_slice).collect();
-    let entry = cache.entry(&format!("ssl-engine-{}", hash_of(&contents)), |folder| {
-        retried(|| {
-            let mut maven = maven(folder);
-            maven.args(["-Dmaven.test.skip=true", "clean", "package"]);
-            run_with_log(&mut maven, log)
-        })
-    })?;
-    Ok(entry.join("ssl-engine.jar"))
-}
-
 /// A Maven command for the SSL engine with `folder` as its build folder.
 pub fn maven(folder: &Path) -> Command {
     let mut command = Command::new("mvn");
@@ -84,16 +60,6 @@ pub fn maven(folder: &Path) -> Command {
     command.arg(repository().join("images/ssl-engine/pom.xml"));
     command.arg(format!("-Dbuild.folder={}", folder.display()));
     command
-}
-
-/// Makes up to three attempts at an operation that needs the network, because registries sometimes do not respond.
-pub fn retried<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    for _ in 0..2 {
-        if let Ok(value) = attempt() {
-            return Ok(value);
-        }
-    }
-    attempt()
 }
 
 fn copy(file: &Path, folder: &Path) -> Result<PathBuf> {

@@ -11,10 +11,9 @@ use std::process::Command;
 
 use anyhow::{Result, bail};
 
-use crate::process::{output_of, run_with_log};
-use crate::testbed::cache::{TestCache, hash_of};
-use crate::testbed::programs::retried;
-use crate::testbed::repository;
+use crate::cache::{TestCache, hash_of};
+use crate::process::{output_of, retried, run_with_log};
+use crate::repository;
 
 /// For small JVMs that start fast. Several share two cores, and none runs long enough for the second compiler.
 const JVM: [&str; 4] = ["-Xms64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];

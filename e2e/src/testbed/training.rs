@@ -6,11 +6,11 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::cache::hash_of;
 use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, ReloadFlag};
 use crate::process;
 use crate::testbed::Testbed;
-use crate::testbed::cache::hash_of;
 use crate::testbed::release::{ClassArchive, KafkaRelease};
 
 /// The cache key of an archive, which depends on the JVM and on the class path.

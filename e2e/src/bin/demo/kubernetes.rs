@@ -2,20 +2,24 @@
 
 use anyhow::Result;
 use kraftlet_e2e::harness::case::CaseContext;
-use kraftlet_e2e::kubernetes::BuildProfile;
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
 use kraftlet_e2e::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
+use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesSetup};
+use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
 use kraftlet_e2e::wait;
 
 use crate::print_event;
+
+pub(crate) const SETUP: KubernetesSetup =
+    KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev };
 
 const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 
 /// Shows automatic renewals, the deletion of the quorum leader, and renewals with `kubectl kraftlet`. Unless `once` is
 /// set, it then prints renewals until Ctrl-C.
 pub(crate) fn run_demo(context: &CaseContext<'_>, once: bool) -> Result<()> {
-    print_event("building Kubernetes and the images, then kubectl apply -k manifests/install");
-    context.testbed.kubernetes.with(context, BuildProfile::Release, |cluster| {
+    print_event("starting Kubernetes and building the images, then kubectl apply -k manifests/install");
+    context.testbed.kubernetes.with(context, SETUP, |cluster| {
         let kafka = KafkaPods::new(context, cluster, "demo", &PODS)?;
         print_event("kubectl apply -k manifests/examples/combined, with leaves that are valid for four minutes");
         let example = kafka.example("combined", KafkaVolumes::EmptyDir)?;

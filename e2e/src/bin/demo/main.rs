@@ -1,5 +1,5 @@
 //! The demo: real Kafka nodes that kraftlet configures, with mutual TLS. Their certificates are renewed about once a
-//! minute while clients produce and consume. `e2e/demo.sh` installs the necessary tools and starts this program.
+//! minute while clients produce and consume. `e2e/demo.sh` starts this program, which installs what it needs.
 
 mod kubernetes;
 
@@ -12,17 +12,19 @@ use std::thread;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::Parser;
 use jiff::{SignedDuration, Timestamp};
 use kraftlet::cli::table::{Cell, render};
+use kraftlet_e2e::cache::TestCache;
 use kraftlet_e2e::cluster::TestCluster;
 use kraftlet_e2e::cluster::spec::{ClusterSpec, NodeLayout, QuorumType, ReloadFlag};
 use kraftlet_e2e::cluster_under_load::{ClusterUnderLoad, RECORDS_PER_SECOND};
 use kraftlet_e2e::harness::case::CaseContext;
+use kraftlet_e2e::machine::RunEnvironment;
 use kraftlet_e2e::testbed::{RELEASES, Testbed};
 use kraftlet_e2e::workload::{WorkloadEvent, read_events};
-use kraftlet_e2e::{supervisor, wait};
+use kraftlet_e2e::{machine, supervisor, wait};
 
 /// Starts real Kafka nodes with kraftlet on loopback addresses, and clients that produce and consume with mutual TLS.
 /// The certificates are valid for two minutes and are renewed under load. After the first ones have expired, the demo
@@ -33,7 +35,7 @@ use kraftlet_e2e::{supervisor, wait};
     after_help = "Examples:
   e2e/demo.sh --once                                   # ends after four minutes, with a summary
   e2e/demo.sh --brief --kafka 3.9.2 --mode dedicated   # ends after the table of the nodes
-  e2e/demo.sh --kubernetes --once                      # in pods of a real Kubernetes (needs root and Go 1.26)"
+  e2e/demo.sh --kubernetes --once                      # in pods of a real Kubernetes (needs root and micromamba)"
 )]
 struct DemoArguments {
     /// The release of Kafka
@@ -57,7 +59,7 @@ struct DemoArguments {
     /// Keep the folder with disks and logs if the demo fails
     #[arg(long)]
     keep: bool,
-    /// Run in pods of a real Kubernetes, which is built from its Go modules; needs root and Go 1.26
+    /// Run in pods of a real Kubernetes from conda-forge; needs root and micromamba
     #[arg(long, conflicts_with_all = ["brief", "kafka", "mode", "quorum", "reload"])]
     kubernetes: bool,
 }
@@ -71,7 +73,7 @@ fn main() -> ExitCode {
     let arguments = DemoArguments::parse();
     let code = match supervisor::run_folder() {
         Some(folder) => run_demo(&arguments, &folder).map(|()| 0),
-        None => supervisor::supervise(arguments.keep),
+        None => prepare_machine(&arguments).and_then(|environment| supervisor::supervise(arguments.keep, environment)),
     };
     match code {
         Ok(code) => ExitCode::from(code),
@@ -79,6 +81,17 @@ fn main() -> ExitCode {
             eprintln!("error: {error:#}");
             ExitCode::from(1)
         }
+    }
+}
+
+fn prepare_machine(arguments: &DemoArguments) -> Result<RunEnvironment> {
+    let cache = TestCache::of_user()?;
+    let prerequisites =
+        if arguments.kubernetes { machine::for_pods(kubernetes::SETUP.release) } else { machine::KAFKA.to_vec() };
+    let environment = machine::prepare(&cache, [&prerequisites[..]].into_iter())?;
+    match machine::advice(&cache, &prerequisites) {
+        Some(advice) => bail!("the demo cannot run on this machine; {advice}"),
+        None => Ok(environment),
     }
 }
 

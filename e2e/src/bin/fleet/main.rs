@@ -5,7 +5,6 @@
 //! with responses from memory, so that its speed does not affect the result.
 
 mod server_process;
-mod reference;
 mod attack;
 mod signer;
 mod webhook;

@@ -15,8 +15,8 @@ use kraftlet::signer::io::{SignerRateLimits, SigningService};
 use kraftlet::signer::server::handle_request;
 use serde_json::{Value, json};
 
+use crate::server_process;
 use crate::server_process::{ServerProcess, UNLIMITED, ValidRequest};
-use crate::{reference, server_process};
 
 /// The settings of a cluster with certificates from the signer.
 pub(crate) const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
@@ -85,9 +85,8 @@ pub(crate) async fn measure(count: usize) -> Result<()> {
     // Fills the signer's caches.
     signer.send_many(&request, CONNECTIONS, CONNECTIONS * 20, 10).await?;
     for (kind, per_connection) in [("reused", REQUESTS_PER_CONNECTION), ("new", 1)] {
-        let name = format!("certificates per CPU second, {kind} connections");
-        let rate = signer.requests_per_cpu_second(&request, CONNECTIONS, count, per_connection);
-        reference::print_rate(&name, rate, reference::signatures()?).await?;
+        let rate = signer.requests_per_cpu_second(&request, CONNECTIONS, count, per_connection).await?;
+        println!("certificates per CPU second, {kind} connections\t{rate:.0}");
     }
     println!("peak memory of the signer, KB\t{}", signer.peak_memory_kb()?);
     Ok(())

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
+use crate::server_process;
 use crate::server_process::{ServerProcess, ValidRequest};
 use crate::signer::{SETTINGS, owner};
-use crate::{reference, server_process};
 
 /// An API server reuses a few connections.
 const CONNECTIONS: usize = 4;
@@ -59,9 +59,8 @@ pub(crate) async fn measure(count: usize, seconds: u32) -> Result<()> {
     let (webhook, request) = (ServerProcess::start("webhook")?, valid_request());
     // Fills the webhook's caches.
     webhook.send_many(&request, CONNECTIONS, CONNECTIONS * 50, usize::MAX).await?;
-    let rate = webhook.requests_per_cpu_second(&request, CONNECTIONS, count, usize::MAX);
-    let body = request.body.clone();
-    reference::print_rate("reviews per CPU second", rate, move || Ok(serde_json::from_slice::<Value>(&body)?)).await?;
+    let rate = webhook.requests_per_cpu_second(&request, CONNECTIONS, count, usize::MAX).await?;
+    println!("reviews per CPU second\t{rate:.0}");
     let machine_delays = spawn_blocking(move || measure_machine_delay(REVIEWS_PER_SECOND, seconds));
     let times = send_at_fixed_rate(&webhook, &request, seconds).await?;
     print_percentiles(&format!("a review at {REVIEWS_PER_SECOND} a second"), &times);

@@ -4,20 +4,25 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document, injected_fields, with_secret};
 use crate::openssl::TWENTY_DAYS;
-use crate::testbed::repository;
+use crate::repository;
 use crate::wait;
 
-pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+pub(super) fn webhook_and_policies(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    webhook(kafka)?;
+    admission_policies(kafka)
+}
+
+pub(super) fn webhook(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.kubectl(&["label", "namespace", &kafka.namespace, "pod-security.kubernetes.io/warn=restricted"])?;
     for example in fs::read_dir(repository().join("manifests/examples"))? {
         expect_example_admitted(kafka, &example?.file_name().to_string_lossy())?;
     }
-    let example = with_secret(&kafka.example("combined", KafkaVolumes::EmptyDir)?, "node");
+    let example = example_with_secret(kafka)?;
     let (stateful_set, settings) = (document(&example, "StatefulSet")?, document(&example, "ConfigMap")?);
     settings_and_stateful_sets(kafka, &stateful_set, &settings)?;
 
@@ -29,8 +34,11 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     scaling_down(kafka, &stateful_set)?;
     kafka.kill_pods()?;
     changed_sidecar_is_repaired(kafka, &example)?;
-    webhook_unavailable(kafka, &stateful_set)?;
-    admission_policies(kafka, &example, &stateful_set)
+    webhook_unavailable(kafka, &stateful_set)
+}
+
+fn example_with_secret(kafka: &KafkaPods<'_>) -> Result<String> {
+    Ok(with_secret(&kafka.example("combined", KafkaVolumes::EmptyDir)?, "node"))
 }
 
 fn expect_example_admitted(kafka: &KafkaPods<'_>, name: &str) -> Result<()> {
@@ -105,9 +113,12 @@ fn scaling_down(kafka: &KafkaPods<'_>, stateful_set: &str) -> Result<()> {
 
 /// The objects that `kraftlet inject` prints, as a list in JSON.
 fn injected_objects(kafka: &KafkaPods<'_>, example: &str) -> Result<String> {
-    let injected = kafka.inject(example, &[])?;
-    let finished = kafka.kubectl_with(&["apply", "--dry-run=client", "-o", "json", "-f", "-"], &injected)?;
-    Ok(finished.require_success("kubectl apply of the injected manifests")?.stdout)
+    // `kubectl apply --dry-run` of 1.30 would print the objects that exist in the cluster.
+    let create = ["create", "--dry-run=client", "-o", "json", "-f", "-"];
+    let finished = kafka.kubectl_with(&create, &kafka.inject(example, &[])?)?;
+    let printed = finished.require_success("kubectl create of the injected manifests")?.stdout;
+    let items: Vec<Value> = serde_json::Deserializer::from_str(&printed).into_iter().collect::<Result<_, _>>()?;
+    Ok(json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string())
 }
 
 /// Verifies that a new pod has the fields that `kraftlet inject` adds. `injector` is the subject of the claim.
@@ -123,7 +134,7 @@ fn expect_same_as_inject(kafka: &KafkaPods<'_>, example: &str, injector: &str) -
 /// must add them again.
 fn changed_sidecar_is_repaired(kafka: &KafkaPods<'_>, example: &str) -> Result<()> {
     let mut objects: Value = serde_json::from_str(&injected_objects(kafka, example)?)?;
-    let items = objects["items"].as_array_mut().context("kubectl apply prints no list")?;
+    let items = objects["items"].as_array_mut().context("there is no list")?;
     let set = items.iter_mut().find(|one| one["kind"] == "StatefulSet").context("there is no StatefulSet")?;
     let sidecar = set.pointer_mut("/spec/template/spec/initContainers/1").and_then(Value::as_object_mut);
     let sidecar = sidecar.context("there is no sidecar")?;
@@ -175,14 +186,15 @@ fn webhook_unavailable(kafka: &KafkaPods<'_>, stateful_set: &str) -> Result<()> 
 }
 
 /// Replaces the webhook with the policies that `kraftlet inject --as-policy` prints.
-fn admission_policies(kafka: &KafkaPods<'_>, example: &str, stateful_set: &str) -> Result<()> {
+fn admission_policies(kafka: &KafkaPods<'_>) -> Result<()> {
+    let example = &example_with_secret(kafka)?;
     kafka.cluster.kubectl(&["delete", "mutatingwebhookconfiguration", "kraftlet"])?;
     let policies = kafka.inject(example, &["--as-policy"])?;
     kafka.apply(&policies)?;
     kafka.context.eventually("a policy rejects a pod that has the annotation inject and was not injected", || {
         check_pod_without_owner_rejected(kafka, "no policy injects it")
     })?;
-    kafka.apply(stateful_set)?;
+    kafka.apply(&document(example, "StatefulSet")?)?;
     expect_same_as_inject(kafka, example, "the policy")?;
     kafka.kill_pods()?;
     kafka.kubectl_with(&["delete", "-f", "-"], &policies)?.require_success("kubectl delete of the policies")?;

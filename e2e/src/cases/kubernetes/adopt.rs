@@ -6,7 +6,7 @@ use anyhow::Result;
 use crate::cases::kubernetes::combined::{create_volumes, expect_restart_pending};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
-use crate::testbed::repository;
+use crate::repository;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volumes(kafka)?;

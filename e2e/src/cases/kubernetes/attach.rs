@@ -9,7 +9,7 @@ use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
 use crate::kubernetes::pet_set;
 use crate::kubernetes::pet_set::PetSetController;
 use crate::openssl::TWENTY_DAYS;
-use crate::testbed::repository;
+use crate::repository;
 use crate::wait;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, with_lifetime, with_secret, with_setting};
 use crate::process::{ChildProcess, output_of};
-use crate::testbed::repository;
+use crate::repository;
 
 /// The controllers that issue approved requests and Certificates.
 const ISSUING_CONTROLLERS: &[&str] = &[

@@ -10,7 +10,7 @@ use anyhow::Result;
 use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::{output_of, run_command};
-use crate::testbed::repository;
+use crate::repository;
 use crate::wait;
 
 /// The chart with the image of `e2e/kubernetes/install`.
@@ -62,7 +62,7 @@ fn expect_check(kafka: &KafkaPods<'_>, arguments: &[&str], want: &str) -> Result
 /// Runs Helm and returns its standard output. No argument may contain spaces.
 fn helm(kafka: &KafkaPods<'_>, arguments: &str) -> Result<String> {
     let node = &kafka.cluster.node;
-    let mut helm = node.in_network(&node.binaries.join("helm"));
+    let mut helm = node.in_network(&node.programs.path("helm"));
     helm.env("KUBECONFIG", node.kubeconfig("admin")).args(["--namespace", SYSTEM_NAMESPACE]);
     output_of(helm.args(arguments.split_whitespace()))
 }

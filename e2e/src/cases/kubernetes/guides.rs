@@ -14,11 +14,9 @@ use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
 use crate::kubernetes::node::NODE_IP;
-use crate::process::{ChildProcess, append_to, output_of};
-use crate::testbed::programs::retried;
-use crate::testbed::repository;
+use crate::process::{ChildProcess, append_to, output_of, retried};
+use crate::repository;
 
 const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.2";
 
@@ -64,29 +62,8 @@ pub(super) fn other_sources(kafka: &mut KafkaPods<'_>) -> Result<()> {
     Ok(())
 }
 
-/// From the chart before its last change to the present one and back, then a removal and a new installation. The
-/// clients trust only the first CA. Both charts have the binary under test, under two tags.
-pub(super) fn upgrade_chart(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let reader = PageReader::new(kafka)?;
-    let previous = "git -C manifests/.. archive $(git -C manifests log -1 --format=%H -- chart)~ manifests/chart";
-    reader.run(&format!("mkdir previous; {previous} | tar -x -C previous\n"), "")?;
-    let install = "-n kraftlet-system --set image=registry.example.com/kraftlet:0.1.0 --take-ownership --wait\n";
-    reader.run(&format!("helm install kraftlet previous/manifests/chart {install}"), "")?;
-    create_volumes(kafka)?;
-    kafka.apply(&with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?))?;
-    kafka.expect_healthy()?;
-    kafka.start_clients_of_signer()?;
-    reader.follow("how-to/upgrade-kraftlet.md")?;
-    reader.follow("how-to/uninstall.md")?;
-    kafka.cluster.install(kafka.context)?;
-    // The new signer must become the leader first.
-    kafka.context.eventually("the new signer renews all leaves", || kafka.renew_all())?;
-    kafka.expect_healthy()?;
-    kafka.stop_clients()
-}
-
 /// The texts of a page in docs before and after a heading.
-fn split_page(page: &str, heading: &str) -> Result<(String, String)> {
+pub(super) fn split_page(page: &str, heading: &str) -> Result<(String, String)> {
     let text = fs::read_to_string(repository().join("docs").join(page))?;
     let (before, after) = text.split_once(heading).with_context(|| format!("{page} has no heading {heading:?}"))?;
     Ok((before.to_owned(), after.to_owned()))
@@ -136,7 +113,7 @@ fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, routes: &str) -> 
     kafka.cluster.kubectl(&["wait", "--for=condition=Established", "-f", &crd, "--timeout=60s"])?;
     reader.follow_text(routes)?;
     let mut python = node.in_network("python3".as_ref());
-    python.arg(folder.join("gateway.py")).args([NODE_IP, "9094"]).arg(node.binaries.join("kubectl"));
+    python.arg(folder.join("gateway.py")).args([NODE_IP, "9094"]).arg(node.programs.path("kubectl"));
     python.env("KUBECONFIG", reader.folder.join("kubeconfig"));
     let _gateway = ChildProcess::start("gateway", &mut python, &kafka.context.folder.join("gateway.log"))?;
     let hosts = fs::read_to_string(reader.folder.join("hosts"))?;

@@ -16,12 +16,16 @@ mod pod_certificates;
 mod power_failure;
 mod scale;
 mod signer;
+mod upgrade;
 
 use anyhow::Result;
 
 use crate::harness::case::{CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::{BuildProfile, MemoryUse};
+use crate::kubernetes::{BuildProfile, KubernetesSetup, MemoryUse};
+use crate::machine;
+use crate::machine::kubernetes_programs::KubernetesRelease;
+use crate::machine::{GO, apt};
 
 /// Three JVMs and the control plane. This is also the weight of the build of the release binary, so that the first case
 /// can start as soon as that build ends.
@@ -29,54 +33,68 @@ const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
+const DEV: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev };
+const USUAL: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Release };
+const OLDEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_30, ..USUAL };
+const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_37, ..USUAL };
+
 /// The case of the default run covers injection, signer, renewal and a restart. That run has no time for a release build.
+/// Cases with the same setup follow each other, so that they share a cluster.
 pub fn cases() -> Vec<TestCase> {
-    vec![
-        case_with(BuildProfile::Dev, "signer", signer::PODS, signer::run),
-        case("chart", &[], chart::run).only_in_all(),
-        case("upgrade-chart", COMBINED_PODS, guides::upgrade_chart).only_in_all(),
-        case("guides", COMBINED_PODS, guides::run).only_in_all(),
-        case("guides-of-sources", &[], guides::other_sources).only_in_all(),
-        case("combined", COMBINED_PODS, combined::run).only_in_all(),
-        case("scale", COMBINED_PODS, scale::run).only_in_all(),
-        case("three-rounds-4-4", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.4.0")).only_on_request(),
-        case("three-rounds-4-3", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.3.1")).only_on_request(),
-        case("three-rounds-3-9", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "3.9.2")).only_on_request(),
-        case("autoscaling", autoscaling::PODS, autoscaling::run).only_in_all(),
+    let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
+    let of_all = [
+        with_history(case(DEV, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
+        with_history(case(DEV, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
+        case(USUAL, "chart", &[], chart::run),
+        case(USUAL, "guides", COMBINED_PODS, guides::run).needs([GO]).needs_programs(&[apt::KCAT, apt::PIP]),
+        case(USUAL, "combined", COMBINED_PODS, combined::run),
+        case(USUAL, "scale", COMBINED_PODS, scale::run),
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
-        TestCase { weight: WEIGHT, ..case("drain", autoscaling::PODS, drain::run) }.only_in_all(),
-        case("power-failure", COMBINED_PODS, power_failure::run).only_in_all(),
-        case("admission", COMBINED_PODS, admission::run).only_in_all(),
-        case("adopt", COMBINED_PODS, adopt::run).only_in_all(),
-        case("attach", COMBINED_PODS, attach::run).only_in_all(),
-        case("attacked", &[], overload::run).only_in_all(),
-        case("pod-certificates", COMBINED_PODS, pod_certificates::run).only_in_all(),
-        case("cert-manager", COMBINED_PODS, cert_manager::certificate_requests).only_in_all(),
-        case("cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).only_in_all(),
-        TestCase { weight: WHOLE_MACHINE, ..case("fleet", &[], fleet::run) }.only_in_all(),
-    ]
+        TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
+        case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
+        case(USUAL, "adopt", COMBINED_PODS, adopt::run),
+        case(USUAL, "attach", COMBINED_PODS, attach::run),
+        case(USUAL, "cert-manager", COMBINED_PODS, cert_manager::certificate_requests).needs([GO]),
+        case(USUAL, "cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).needs([GO]),
+        case(OLDEST, "oldest/chart", &[], chart::run),
+        case(OLDEST, "oldest/admission", COMBINED_PODS, admission::webhook),
+        case(OLDEST, "oldest/combined", COMBINED_PODS, combined::run),
+        case(NEWEST, "admission", COMBINED_PODS, admission::webhook_and_policies),
+        case(NEWEST, "pod-certificates", COMBINED_PODS, pod_certificates::run),
+        case(NEWEST, "guides-of-sources", &[], guides::other_sources),
+        case(NEWEST, "autoscaling", autoscaling::PODS, autoscaling::run),
+        case(NEWEST, "attacked", &[], overload::run),
+        TestCase { weight: WHOLE_MACHINE, ..case(NEWEST, "fleet", &[], fleet::run) },
+    ];
+    let on_request = [
+        case(USUAL, "three-rounds-4-4", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.4.0")),
+        case(USUAL, "three-rounds-4-3", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.3.1")),
+        case(USUAL, "three-rounds-3-9", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "3.9.2")),
+    ];
+    let mut cases = vec![case(DEV, "signer", signer::PODS, signer::run)];
+    cases.extend(of_all.map(TestCase::only_in_all));
+    cases.extend(on_request.map(TestCase::only_on_request));
+    cases
 }
 
 type PodsCaseBody = fn(&mut KafkaPods<'_>) -> Result<()>;
 
-fn case(name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
-    case_with(BuildProfile::Release, name, pods, body)
-}
-
-fn case_with(profile: BuildProfile, name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
+fn case(setup: KubernetesSetup, name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
+    let namespace = name.replace('/', "-");
     // All pods are in one cgroup, which gets one of two cores while another case is busy. Six JVMs that start at once
     // need about 1.4. That is the likely cause of a run in which their controllers did not respond for 15 s.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::standalone(CaseTag::Kubernetes, format!("kubernetes/{name}"), weight, move |context| {
-        context.testbed.kubernetes.with(context, profile, |cluster| {
-            let mut kafka = KafkaPods::new(context, cluster, name, pods)?;
+        context.testbed.kubernetes.with(context, setup, |cluster| {
+            let mut kafka = KafkaPods::new(context, cluster, &namespace, pods)?;
             if let Err(error) = body(&mut kafka).and_then(|()| verify_system_memory(&kafka)) {
-                context.note(kafka.cluster.pods_and_logs(name));
+                context.note(kafka.cluster.pods_and_logs(&namespace));
                 return Err(error);
             }
             kafka.delete()
         })
     })
+    .needs(machine::for_pods(setup.release))
     .exclusive(KUBERNETES)
     .exclusive(RELEASE_BUILD)
 }

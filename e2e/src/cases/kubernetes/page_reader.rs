@@ -18,15 +18,14 @@ use serde_json::json;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::node::NODE_IP;
 use crate::process::{output_of, run_command};
-use crate::testbed::repository;
+use crate::repository;
 
 /// The comment directly before a block that needs the reader's machine. `tests/it/readme.rs` counts them.
 const NOT_RUN: &str = "<!-- not run by the test: ";
 
 /// The images of the test cluster, and their names in the pages.
-const IMAGES: [(&str, &str); 3] = [
-    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.1.0"),
-    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.1.1"),
+const IMAGES: [(&str, &str); 2] = [
+    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.2.0"),
     ("localhost/apache/kafka:4.4.0", "docker.io/apache/kafka:4.4.0"),
 ];
 
@@ -95,15 +94,14 @@ impl<'a> PageReader<'a> {
 
     /// Runs commands, and checks that they print the lines of `want`.
     pub(super) fn run(&self, commands: &str, want: &str) -> Result<()> {
-        let (node, path) = (&self.kafka.cluster.node, std::env::var("PATH").unwrap_or_default());
+        let node = &self.kafka.cluster.node;
         let mut bash = node.in_network("unshare".as_ref());
         let script = format!("mount --bind hosts /etc/hosts\n{commands}");
         bash.args(["--mount", "timeout", TIMEOUT, "bash", "-e", "-c", &script]).current_dir(&self.folder);
-        bash.env("PATH", format!("{}:{}:{path}", self.folder.display(), node.binaries.display()));
+        bash.env("PATH", format!("{}:{}", self.folder.display(), node.programs.search_path()));
         bash.env("KUBECONFIG", self.folder.join("kubeconfig")).env("PYTHONPATH", self.folder.join("python"));
-        // So that `images/build.sh` builds neither again.
+        // So that `images/build.sh` does not build it again.
         bash.env("KRAFTLET", &self.kafka.cluster.kraftlet);
-        bash.env("KRAFTLET_ENGINE_JAR", &self.kafka.context.testbed.programs()?.engine_jar);
         let finished = run_command(&mut bash)?;
         self.kafka.context.note(format_args!("{commands}{}", finished.output()));
         let output = finished.require_success(commands)?.output();

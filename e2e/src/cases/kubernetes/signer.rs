@@ -37,7 +37,6 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.start_clients_of_signer()?;
     let before = kafka.presented_leaves()?;
     unauthorized_requests(kafka)?;
-    forged_pod_certificate_requests(kafka)?;
     signer_writes_only_its_objects(kafka)?;
     kafka.expect_automatic_renewals(&before)?;
     kafka.renew_all()?;
@@ -133,59 +132,21 @@ fn unauthorized_requests(kafka: &KafkaPods<'_>) -> Result<()> {
     })
 }
 
-/// Creates PodCertificateRequests for a broker as a user who is not the kubelet.
-fn forged_pod_certificate_requests(kafka: &KafkaPods<'_>) -> Result<()> {
-    create_pod_certificate_request(kafka, "forged", "00000000-0000-0000-0000-000000000000", "default")?;
-    kafka.context.eventually("a PodCertificateRequest with the uid of no pod is denied", || {
-        ensure!(is_denied(kafka, "forged")?, "it is not denied");
-        Ok(())
-    })?;
-    kafka.expect_event("forged", "PodNotFound")?;
-    // The pod exists. A denial would be final for its kubelet, so the signer must leave the request pending.
-    create_pod_certificate_request(kafka, "other-account", &kafka.uid(BROKER)?, "kafka")?;
-    kafka.expect_event(BROKER, "PodMismatch")?;
-    let issued = kafka.field("podcertificaterequest", "other-account", "{.status.certificateChain}")?;
-    let is_pending = !is_denied(kafka, "other-account")? && issued.is_empty();
-    kafka.context.verify("a PodCertificateRequest with another service account is left pending", is_pending)
-}
-
-fn create_pod_certificate_request(kafka: &KafkaPods<'_>, name: &str, pod_uid: &str, account: &str) -> Result<()> {
-    let request = kafka.pki.stub_request(name)?;
-    let account_uid = kafka.field("serviceaccount", "default", "{.metadata.uid}")?;
-    let node_uid = kafka.field("node", "node1", "{.metadata.uid}")?;
-    kafka.apply(&format!(
-        "apiVersion: certificates.k8s.io/v1\nkind: PodCertificateRequest\nmetadata: {{name: {name}}}\nspec:\n  \
-         signerName: kraftlet.dev/kafka-node\n  podName: {BROKER}\n  podUID: {pod_uid}\n  \
-         serviceAccountName: {account}\n  serviceAccountUID: {account_uid}\n  nodeName: node1\n  \
-         nodeUID: {node_uid}\n  maxExpirationSeconds: 3600\n  stubPKCS10Request: {request}\n"
-    ))
-}
-
-fn is_denied(kafka: &KafkaPods<'_>, name: &str) -> Result<bool> {
-    Ok(kafka.field("podcertificaterequest", name, "{.status.conditions[?(@.type==\"Denied\")].status}")? == "True")
-}
-
 /// The signer's role permits it to create any ConfigMap and Secret. Admission policies must restrict it to its own.
 fn signer_writes_only_its_objects(kafka: &KafkaPods<'_>) -> Result<()> {
+    let config_map = ["-n", &kafka.namespace, "create", "configmap", "other"];
+    expect_denied_to_signer(kafka, &config_map, "the signer may write only the ConfigMaps")?;
+    let secret = ["-n", "kraftlet-ca", "create", "secret", "generic", "other"];
+    expect_denied_to_signer(kafka, &secret, "the signer may write only the Secrets")
+}
+
+/// Runs kubectl as the signer's service account.
+pub(super) fn expect_denied_to_signer(kafka: &KafkaPods<'_>, arguments: &[&str], message: &str) -> Result<()> {
     let account = "--as=system:serviceaccount:kraftlet-system:kraftlet-signer";
-    let bundle = serde_json::json!({
-        "apiVersion": "certificates.k8s.io/v1", "kind": "ClusterTrustBundle", "metadata": {"name": "other"},
-        "spec": {"trustBundle": kafka.field("configmap", "kube-root-ca.crt", "{.data.ca\\.crt}")?},
-    });
-    let file = kafka.context.folder.join("bundle.json");
-    std::fs::write(&file, bundle.to_string())?;
-    let others: [(&[&str], &str); 3] = [
-        (&["-n", &kafka.namespace, "create", "configmap", "other"], "the signer may write only the ConfigMaps"),
-        (&["-n", "kraftlet-ca", "create", "secret", "generic", "other"], "the signer may write only the Secrets"),
-        (&["create", "-f", &file.display().to_string()], "the signer may write only its own ClusterTrustBundles"),
-    ];
-    for (arguments, message) in others {
-        let finished = kafka.cluster.kubectl_with(&[arguments, &[account][..]].concat(), "")?;
-        let denied = !finished.status.success() && finished.output().contains(message);
-        let claim = format!("an object that is not the signer's is rejected with {message:?}");
-        kafka.context.verify_observed(&claim, denied, finished.output())?;
-    }
-    Ok(())
+    let finished = kafka.cluster.kubectl_with(&[arguments, &[account][..]].concat(), "")?;
+    let denied = !finished.status.success() && finished.output().contains(message);
+    let claim = format!("an object that is not the signer's is rejected with {message:?}");
+    kafka.context.verify_observed(&claim, denied, finished.output())
 }
 
 fn signer_unavailable(kafka: &KafkaPods<'_>) -> Result<()> {

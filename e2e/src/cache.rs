@@ -38,7 +38,8 @@ impl TestCache {
         self.folder.join(name)
     }
 
-    /// Returns the folder of an entry. If it does not exist, `make` fills a new folder for it.
+    /// Returns the folder of an entry. If it does not exist, `make` fills a new folder for it, after a line of
+    /// progress on standard error.
     pub fn entry(&self, key: &str, make: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
         let entry = self.folder.join(key);
         if entry.exists() {
@@ -55,6 +56,7 @@ impl TestCache {
             fs::remove_dir_all(&unfinished)?;
         }
         fs::create_dir(&unfinished)?;
+        eprintln!("preparing {key} ...");
         make(&unfinished)?;
         fs::rename(&unfinished, &entry)?;
         Ok(entry)

@@ -1,0 +1,129 @@
+//! Upgrades from the earlier releases, whose webhook, signer and agents are built from their commits. The clients write
+//! with `acks=all` during all steps, and trust only the first CA.
+
+use std::os::unix::fs::symlink;
+
+use anyhow::{Result, ensure};
+
+use crate::cases::kubernetes::combined::create_volumes;
+use crate::cases::kubernetes::guides::split_page;
+use crate::cases::kubernetes::page_reader::PageReader;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine, with_anonymous_clients};
+use crate::kubernetes::{SYSTEM_NAMESPACE, images};
+use crate::testbed::earlier_release::EarlierRelease;
+
+/// The name of both earlier releases in the upgrade guide.
+const OLD_IMAGE: &str = "registry.example.com/kraftlet:0.1.0";
+
+const GUIDE: &str = "how-to/upgrade-kraftlet.md";
+
+const CA_NAMESPACE: &str = "kraftlet-ca";
+
+/// Follows the upgrade guide and its rollback with Helm. Then removes webhook and signer, and installs them again.
+pub(super) fn from_5609f74(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    let release = replace_installation(kafka, &reader, "5609f74")?;
+    let install = format!("helm install kraftlet old/manifests/chart -n {SYSTEM_NAMESPACE} --set image={OLD_IMAGE}");
+    reader.run(&format!("kubectl apply -f old/manifests/namespaces.yaml\n{install} --wait\n"), "")?;
+    start_cluster(kafka, &release)?;
+    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
+
+    let (upgrade, rollback) = split_page(GUIDE, "## Roll back")?;
+    let (servers, agents) = upgrade.split_once("## 3. ").unwrap_or((&upgrade, ""));
+    ensure!(!agents.is_empty(), "{GUIDE} has no third step");
+    reader.follow_text(servers)?;
+    expect_renewals(kafka, &ca, "the new signer and the old agents")?;
+    reader.follow_text(agents)?;
+    expect_renewals(kafka, &ca, "the new signer and the new agents")?;
+    // The reader's plugin stays the new one.
+    reader.follow_text(&rollback)?;
+    expect_renewals(kafka, &ca, "the old signer and the old agents")?;
+
+    reader.follow("how-to/uninstall.md")?;
+    kafka.cluster.install(kafka.context)?;
+    expect_renewals(kafka, &ca, "a new installation")?;
+    kafka.stop_clients()
+}
+
+/// The signer of this release kept its Secrets in its own namespace, in their first format.
+pub(super) fn from_3f19185(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    let release = replace_installation(kafka, &reader, "3f19185")?;
+    let install = format!(
+        "kubectl kustomize old/manifests/install | sed 's| kraftlet:0.1.0| {OLD_IMAGE}|' | kubectl apply -f -\n\
+         kubectl rollout status deployment -n {SYSTEM_NAMESPACE} --timeout=5m\n"
+    );
+    reader.run(&install, "")?;
+    start_cluster(kafka, &release)?;
+    let ca = ObservedCa::read(kafka, SYSTEM_NAMESPACE)?;
+
+    kafka.cluster.install(kafka.context)?;
+    expect_renewals(kafka, &ca, "the new signer and the old agents")?;
+    kafka.expect_plugin_succeeds(&["restart"])?;
+    let images = kafka.kubectl(&["get", "pods", "-o", "jsonpath={.items[*].spec.initContainers[*].image}"])?;
+    let is_upgraded = images.split(' ').all(|image| image == images::KRAFTLET_IMAGE);
+    kafka.context.verify_observed("every pod has the new agent", is_upgraded, &images)?;
+    expect_renewals(kafka, &ca, "the new signer and the new agents")?;
+    kafka.stop_clients()
+}
+
+/// Removes the present installation with its namespaces. The reader gets the release's files in the folder `old`.
+fn replace_installation(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, commit: &str) -> Result<EarlierRelease> {
+    let context = kafka.context;
+    let release = EarlierRelease::build(&context.testbed.cache, commit, &context.folder.join("build.log"))?;
+    let image = images::of_dev_binary(context, OLD_IMAGE, &release.kraftlet, &release.engine_jar)?;
+    kafka.cluster.node.import_image(&image)?;
+    symlink(&release.source, reader.folder.join("old"))?;
+    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
+    Ok(release)
+}
+
+/// Starts the release's own example, and the clients.
+fn start_cluster(kafka: &KafkaPods<'_>, release: &EarlierRelease) -> Result<()> {
+    create_volumes(kafka)?;
+    let folder = release.source.join("manifests/examples/combined");
+    let example = kafka.cluster.kubectl(&["kustomize", &folder.display().to_string()])?;
+    let example = with_anonymous_clients(&adapt_to_small_machine(&example, KafkaVolumes::Persistent)?);
+    // The webhook may still be registering its CA.
+    kafka.context.eventually("the example is admitted", || kafka.apply(&example))?;
+    kafka.expect_healthy()?;
+    kafka.start_clients_of_signer()
+}
+
+/// Renews every leaf, and verifies that the CA is unchanged. `releases` is the subject of the claims.
+fn expect_renewals(kafka: &KafkaPods<'_>, first: &ObservedCa, releases: &str) -> Result<()> {
+    let before = kafka.presented_leaves()?;
+    // A new signer must become the leader first.
+    kafka.context.eventually(&format!("{releases} renew all leaves"), || {
+        kafka.expect_plugin_succeeds(&["renew", "--all"])?;
+        let after = kafka.presented_leaves()?;
+        ensure!(after.iter().all(|leaf| !before.contains(leaf)), "before {before:?}, after {after:?}");
+        Ok(())
+    })?;
+    kafka.expect_healthy()?;
+    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
+    kafka.context.verify_observed(&format!("{releases} have the first CA"), ca == *first, format_args!("{ca:?}"))
+}
+
+/// The certificates of the cluster's CA and of the signer's own CA, wherever they are stored.
+#[derive(Debug, PartialEq, Eq)]
+struct ObservedCa {
+    in_secret: String,
+    published: String,
+    serving: String,
+}
+
+impl ObservedCa {
+    /// `namespace` is that of the Secrets.
+    fn read(kafka: &KafkaPods<'_>, namespace: &str) -> Result<Self> {
+        let secret = format!("{}.events", kafka.namespace);
+        let ca = Self {
+            in_secret: kafka.cluster.field(namespace, "secret", &secret, r"{.data.tls\.crt}")?,
+            published: kafka.field("configmap", "kraftlet-trust", r"{.data.events\.crt}")?,
+            serving: kafka.cluster.field(namespace, "secret", "kraftlet-serving", r"{.data.tls\.crt}")?,
+        };
+        ensure!([&ca.in_secret, &ca.published, &ca.serving].iter().all(|text| !text.is_empty()), "{ca:?}");
+        Ok(ca)
+    }
+}
