@@ -42,7 +42,7 @@ jobs:
           sudo apt-get update
           sudo apt-get install -y gcc-aarch64-linux-gnu libc6-dev-arm64-cross
           xargs -n 1 go install < images/release-tools.txt
-          go install -C e2e/kubernetes/module helm.sh/helm/v3/cmd/helm
+          go install helm.sh/helm/v3/cmd/helm@v3.22.0
       - run: images/release.py build dist
       - name: Log in to the registry
         env:

@@ -33,17 +33,19 @@ jobs:
       # The default run makes no release build.
       - run: sudo env "HOME=$HOME" "PATH=$PATH" ./e2e/test.sh --only release-binary
 
-  # Real Kafka and Kubernetes. The cases in pods need root and Go.
+  # Real Kafka and Kubernetes. The cases in pods need root and micromamba.
   clusters:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.options && 300 || 90 }}
     steps:
       - uses: actions/checkout@v7.0.1
-      - run: rustup toolchain install
-      - uses: actions/setup-go@v7.0.0
         with:
-          go-version-file: e2e/kubernetes/module/go.mod
-          cache: false
+          # The cases of upgrades build the earlier releases from their commits.
+          fetch-depth: 0
+      - run: rustup toolchain install
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # Kafka's releases, the programs of Kubernetes, and compiled crates.
       - uses: actions/cache@v5.0.5
         with:
