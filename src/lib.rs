@@ -37,6 +37,7 @@
 //! | [`reason`] | the reasons of errors, refusals, conditions and findings |
 //! | [`lock`](mod@lock) | locks of mutexes |
 //! | [`yaml_tree`] | YAML with the position of each value |
+//! | [`deprecated`] | the spellings of earlier releases that still work |
 //! | [`disk`] | changes to files, which are planned first and survive a crash |
 //! | [`pki`] | keys, certificates, chains, keystores and truststores |
 //! | [`network`] | TCP connections, the HTTP client and the HTTP server |
@@ -91,7 +92,8 @@
 //!    channel that cannot reload is reported with the time by which Kafka must be restarted.
 //! 7. During a CA rotation, every node trusts the leaves of all its peers ([`certificates::ca_rotation`]).
 //! 8. Kafka continues to run if the sidecar ends.
-//! 9. Input from outside has a maximum size, and an unknown value is an error.
+//! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another
+//!    agent, which may have another release. There it permits nothing ([`reporting::open_enum`]).
 //!
 //! # From a changed Secret to the new leaf
 //!
@@ -139,6 +141,7 @@ pub mod named_enum;
 pub mod reason;
 pub mod lock;
 pub mod yaml_tree;
+pub mod deprecated;
 pub mod disk;
 pub mod pki;
 pub mod network;

@@ -12,6 +12,7 @@ use crate::kafka::io as kafka_io;
 use crate::kafka::uuid::ClusterId;
 use crate::pki::reported_error::ReportedError;
 use crate::program::command_error::{CommandError, Exit};
+use crate::program::print_note;
 use crate::reason::Reason;
 
 #[derive(Debug, Args)]
@@ -32,9 +33,9 @@ pub struct NewClusterArgs {
     /// The number of brokers, or of combined nodes
     #[arg(long, default_value_t = 3)]
     replicas: u32,
-    /// The number of controllers with --mode dedicated; the default is 3
-    #[arg(long)]
-    controllers: Option<u32>,
+    /// The number of controllers with --mode dedicated
+    #[arg(long, default_value_t = DEFAULT_CONTROLLERS)]
+    controllers: u32,
     /// Whether each node is broker and controller (combined), or controllers have their own nodes (dedicated)
     #[arg(long, value_enum, default_value_t = NewClusterMode::Combined)]
     mode: NewClusterMode,
@@ -116,6 +117,9 @@ enum NewClusterReload {
     AdminApi,
 }
 
+/// The smallest quorum that survives the failure of a voter.
+const DEFAULT_CONTROLLERS: u32 = 3;
+
 /// The first node id of dedicated controllers. It leaves room for 1000 brokers. KubeDB uses the same number.
 const FIRST_CONTROLLER_ID: u32 = 1000;
 
@@ -141,7 +145,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
         let first = args.first_controller();
         let controllers = match args.mode {
             NewClusterMode::Combined => 0..args.replicas,
-            NewClusterMode::Dedicated => first..first.saturating_add(args.controllers()),
+            NewClusterMode::Dedicated => first..first.saturating_add(args.controllers),
         };
         for node_id in controllers {
             let directory_id = kafka_io::random_directory_id().map_err(no_random)?;
@@ -194,19 +198,16 @@ impl NewClusterSource {
 
 impl NewClusterArgs {
     fn check_flags_have_effect(&self, source: Option<NewClusterSource>) -> Result<(), CommandError> {
+        if self.controllers != DEFAULT_CONTROLLERS && self.mode == NewClusterMode::Combined {
+            print_note("warning: --controllers has no effect if each node is a controller; want --mode dedicated");
+        }
         let is_issued = self.local.is_some() || source.is_some_and(|source| source != NewClusterSource::Secret);
-        let message = if self.controllers.is_some() && self.mode == NewClusterMode::Combined {
-            "--controllers has no effect if each node is a controller; want --mode dedicated"
-        } else if self.lifetime.is_some() && !is_issued {
-            "--lifetime has no effect on certificates that another tool issues; want another --source, or --local"
-        } else {
-            return Ok(());
-        };
-        Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message))
-    }
-
-    fn controllers(&self) -> u32 {
-        self.controllers.unwrap_or(3)
+        if self.lifetime.is_some() && !is_issued {
+            let message =
+                "--lifetime has no effect on certificates that another tool issues; want another --source, or --local";
+            return Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message));
+        }
+        Ok(())
     }
 
     fn first_controller(&self) -> u32 {
@@ -226,7 +227,7 @@ impl NewClusterArgs {
         match self.mode {
             NewClusterMode::Combined => pool("", "broker, controller", self.replicas, 0, MAX_LOCAL_NODE_ID),
             NewClusterMode::Dedicated => {
-                pool("-controller", "controller", self.controllers(), first, MAX_LOCAL_NODE_ID)
+                pool("-controller", "controller", self.controllers, first, MAX_LOCAL_NODE_ID)
                     + &pool("-broker", "broker", self.replicas, 0, first - 1)
             }
         }

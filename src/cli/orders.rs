@@ -170,11 +170,11 @@ pub async fn wait_until_done(
                     OrderState::Done => return Ok(status),
                     OrderState::Failed => return Err(failure(Exit::Retryable)),
                     OrderState::Refused => return Err(failure(Exit::ActionRequired)),
-                    OrderState::Running if is_last => {
+                    OrderState::Running | OrderState::Unknown if is_last => {
                         let message = format!("{name}: not done after {} s: {message} ({reason})", timeout.as_secs());
                         return Err(CommandError::new(Exit::Retryable, Reason::OrderTimedOut, message));
                     }
-                    OrderState::Running => bar.set_message(format!("{name}: {reason}")),
+                    OrderState::Running | OrderState::Unknown => bar.set_message(format!("{name}: {reason}")),
                 }
             }
             Err(error @ AgentError::Refused { .. }) => return Err(agent_failure(name, &error)),

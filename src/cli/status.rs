@@ -14,8 +14,8 @@ use crate::doctor::agents::{MAX_CONCURRENT, fetch_status};
 use crate::health::client::io::AgentError;
 use crate::health::node_health::NodeHealth;
 use crate::health::page::health_label;
-use crate::health::probe;
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, Snapshot};
+use crate::health::{probe, status_document};
 use crate::operations::cluster_health;
 use crate::operations::cluster_health::{MissingPods, missing_pods_unknown};
 use crate::program;
@@ -190,7 +190,7 @@ impl StatusView {
                     "verdict": snapshot.health(self.now).name(),
                     "ready": not_ready.as_ref().map(Vec::is_empty),
                     "notReady": not_ready,
-                    "status": snapshot,
+                    "status": status_document::to_json(snapshot),
                 })
             }
             Err(error) => json!({

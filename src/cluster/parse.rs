@@ -7,11 +7,12 @@ use crate::cluster::finding::{SettingsError, SettingsFinding};
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::ClusterSettings;
 use crate::cluster::{schema_check, settings_tree, validate};
+use crate::deprecated;
 use crate::yaml_tree::TextPosition;
 
 /// The JSON schema of the settings (draft 2020-12).
 pub fn schema() -> Json {
-    schema_for!(ClusterSettings).to_value()
+    deprecated::settings::add_to_schema(schema_for!(ClusterSettings).to_value())
 }
 
 /// Parses and validates the settings; `file` is their name in messages.
@@ -22,12 +23,14 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError> {
     if !findings.is_empty() {
         return Err(invalid(findings));
     }
+    let text = std::str::from_utf8(bytes).unwrap_or_default();
+    let text = deprecated::settings::translate(text, &root)
+        .map_err(|error| invalid(vec![SettingsFinding::new(error.position, error.message)]))?;
     // A tree that matches the schema is expected to deserialize. If it does not, serde's message is reported. The
     // limits of the tree also apply here, because the text is the same and serde-saphyr's own limits (`Budget`: depth
     // 64, 250,000 nodes) are higher.
-    let text = std::str::from_utf8(bytes).unwrap_or_default();
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
-    let settings: ClusterSettings = serde_saphyr::from_str_with_options(text, options).map_err(|error| {
+    let settings: ClusterSettings = serde_saphyr::from_str_with_options(&text, options).map_err(|error| {
         let position = error.location().map_or(TextPosition::START, |at| {
             TextPosition::new(usize::try_from(at.line()).unwrap_or(1), usize::try_from(at.column()).unwrap_or(1))
         });

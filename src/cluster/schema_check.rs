@@ -69,7 +69,8 @@ impl<'a> SchemaCheck<'a> {
                 let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
                 self.check_value(value, schema, *position, &path);
             } else {
-                let known: Vec<&str> = properties.into_iter().flatten().map(|(key, _)| key.as_str()).collect();
+                let current = properties.into_iter().flatten().filter(|(_, schema)| schema.get("deprecated").is_none());
+                let known: Vec<&str> = current.map(|(key, _)| key.as_str()).collect();
                 let hint = match nearest(key, &known) {
                     Some(near) => format!("did you mean `{near}`?"),
                     None => format!("known here: {}", known.join(", ")),

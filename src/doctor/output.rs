@@ -7,6 +7,7 @@ use anstyle::Style;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
+use crate::deprecated::json_keys;
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
@@ -88,13 +89,14 @@ impl DoctorView<'_> {
         }
         let with_command = |finding| FindingWithCommand { next: self.next_command(&finding), finding };
         let findings: Vec<FindingWithCommand> = self.report.findings().into_iter().map(with_command).collect();
-        json!({
+        let report = json!({
             "nodes": self.nodes,
             "checks": self.report.check_count,
             "durationMs": u64::try_from(self.duration.as_millis()).unwrap_or(u64::MAX),
             "findings": findings,
             "notChecked": self.report.unchecked,
-        })
+        });
+        json_keys::add_old_keys(report, json_keys::DOCTOR)
     }
 
     fn next_command(&self, finding: &DoctorFinding) -> Option<BoundedText> {

@@ -3,6 +3,7 @@
 //! Responses come from memory: they are made from the latest snapshot, and an order is only queued. The one exception
 //! is the preStop hook, whose purpose is to wait.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
@@ -25,12 +26,16 @@ use crate::health::prestop::PrestopWait;
 use crate::health::probe::Probe;
 use crate::health::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::health::snapshot::Snapshot;
+use crate::health::waiting_callers::WaitingCallers;
 use crate::health::watchdog::Watchdog;
 use crate::health::{metrics, page, prestop, probe, routes, status_document};
 use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
 use crate::network::http_server::io as http_server;
-use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response};
+use crate::network::http_server::io::{
+    HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
+};
 use crate::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
+use crate::quorum::status::StopDecision;
 use crate::reason::Reason;
 use crate::reporting::text::{BoundedText, rfc3339};
 
@@ -63,6 +68,8 @@ struct AgentServerState {
     /// The start time of the agent in milliseconds, so that numbers are unique across restarts.
     first_order: u64,
     next_order: AtomicU64,
+    /// The callers of the deprecated preStop route.
+    waiting_hooks: WaitingCallers,
 }
 
 pub fn listen(addresses: &AgentListenAddresses) -> io::Result<AgentSockets> {
@@ -83,7 +90,13 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
     let read = HttpPort { encryption, ..HttpPort::plain(listeners.read, response_timeout) };
     let orders = HttpPort::plain(listeners.orders, response_timeout);
     let next_order = AtomicU64::new(first_order);
-    let server = AgentServerState { context, probe_durations: metrics::probe_durations(), first_order, next_order };
+    let server = AgentServerState {
+        context,
+        probe_durations: metrics::probe_durations(),
+        first_order,
+        next_order,
+        waiting_hooks: WaitingCallers::default(),
+    };
     let server = Arc::new(server);
     let respond_at = |port| {
         let server = Arc::clone(&server);
@@ -107,6 +120,10 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
     match routes::route(port, host_names, &head.method, head.uri.path(), &head.headers) {
         Ok(HttpRoute::Probe(probe)) => probe_response(&server, probe, routes::is_verbose(head.uri.query())),
         Ok(HttpRoute::Prestop) => prestop_response(&server.context).await,
+        Ok(HttpRoute::DeprecatedPrestop) => {
+            let caller = head.extensions.get::<HttpCaller>();
+            deprecated_prestop_response(&server, caller.map_or(IpAddr::from([0; 4]), |caller| caller.address)).await
+        }
         Ok(HttpRoute::Renew) => accept_order(&server, OrderKind::parse_renew(&body)),
         Ok(HttpRoute::ForgetOldTrust) => accept_order(&server, OrderKind::parse_forget_old_trust(&body)),
         Ok(HttpRoute::LogLevel) => accept_order(&server, OrderKind::parse_log_level(&body)),
@@ -114,7 +131,7 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::Rebalance(step)) => accept_order(&server, Ok(OrderKind::Rebalance(step))),
         Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, &body),
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
-        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &**snapshots.borrow()),
+        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &status_document::to_json(&snapshots.borrow())),
         Ok(HttpRoute::Metrics) => {
             let (resident_bytes, durations) = (resident_bytes(), server.probe_durations.clone());
             let text = metrics::render(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);
@@ -143,15 +160,18 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
         Probe::SafeToRemove => probe::safe_to_remove(&snapshot, SystemTime::now()),
     };
     let status = if result.passes() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let document = |verb: &str, details| {
+    let message = |verb: &str| {
         let failed: Vec<_> = result.failed().map(|one| one.message.as_str()).collect();
-        let message = if failed.is_empty() { format!("this node is safe to {verb}") } else { failed.join("; ") };
-        response(status, "application/json", status_document::render_stop(result.passes(), &message, details))
+        if failed.is_empty() { format!("this node is safe to {verb}") } else { failed.join("; ") }
     };
     let answer = match probe {
-        Probe::SafeToStop => document("stop", snapshot.stop.as_ref()),
-        // Without details, because the webhook reads only a short response.
-        Probe::SafeToRemove => document("remove", None),
+        Probe::SafeToStop => {
+            let document = status_document::render_stop(result.passes(), &message("stop"), snapshot.stop.as_ref());
+            response(status, "application/json", document)
+        }
+        Probe::SafeToRemove => {
+            response(status, "application/json", status_document::render_removal(result.passes(), &message("remove")))
+        }
         Probe::Startupz | Probe::Livez | Probe::Readyz => {
             response(status, "text/plain; charset=utf-8", if verbose { result.verbose() } else { result.brief() })
         }
@@ -179,10 +199,24 @@ fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) 
 /// Announces the shutdown of this node, and responds when it is safe to stop, or after the longest wait. The kubelet
 /// then stops Kafka in any case. So the response is always a success, and lists what was not resolved.
 async fn prestop_response(context: &AgentServerContext) -> HttpResponse {
-    let mut snapshots = context.snapshots.clone();
-    let before = snapshots.borrow().stop.as_ref().and_then(|stop| stop.released_at);
+    let before = context.snapshots.borrow().stop.as_ref().and_then(|stop| stop.released_at);
     context.prestop_calls.notify_one();
-    let is_over = |snapshot: &Arc<Snapshot>| prestop::is_released(snapshot.stop.as_ref(), before);
+    wait_for_stop(context, |stop| prestop::is_released(stop, before)).await
+}
+
+/// Responds when nothing blocks a stop. Every pod can call this, so it announces nothing, and few callers may wait.
+async fn deprecated_prestop_response(server: &AgentServerState, source: IpAddr) -> HttpResponse {
+    let Some(_place) = server.waiting_hooks.admit(source) else {
+        let message = "too many callers wait for the stop of this node; try again later";
+        return refusal_response(StatusCode::SERVICE_UNAVAILABLE, Reason::RequestLimitExceeded, message);
+    };
+    let called_at = SystemTime::now();
+    wait_for_stop(&server.context, |stop| prestop::is_unblocked(stop, called_at)).await
+}
+
+async fn wait_for_stop(context: &AgentServerContext, may_stop: impl Fn(Option<&StopDecision>) -> bool) -> HttpResponse {
+    let mut snapshots = context.snapshots.clone();
+    let is_over = |snapshot: &Arc<Snapshot>| may_stop(snapshot.stop.as_ref());
     let waited = match timeout(context.max_prestop_wait, snapshots.wait_for(is_over)).await {
         Ok(Ok(_)) => PrestopWait::Released,
         Ok(Err(_)) => PrestopWait::AgentShutdown,
@@ -228,7 +262,7 @@ fn accept_order(server: &AgentServerState, order: Result<OrderKind, String>) -> 
 fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse {
     let snapshot = server.context.snapshots.borrow();
     if let Some(order) = snapshot.orders.iter().find(|order| order.number == number) {
-        return json_response(StatusCode::OK, order);
+        return json_response(StatusCode::OK, &status_document::order_to_json(order));
     }
     let is_issued = (server.first_order..server.next_order.load(Ordering::Relaxed)).contains(&number);
     let is_dropped = snapshot.orders.iter().any(|order| order.number > number);
@@ -243,7 +277,7 @@ fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse
         reason: Reason::OrderAccepted.into(),
         message: BoundedText::new("the order is queued and has not started yet"),
     };
-    json_response(StatusCode::OK, &order)
+    json_response(StatusCode::OK, &status_document::order_to_json(&order))
 }
 
 /// The resident memory of this process, from procfs, which needs no disk access.

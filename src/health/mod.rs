@@ -5,6 +5,7 @@ pub mod order;
 pub mod snapshot;
 pub mod log_dir_condition;
 pub mod status_document;
+pub mod peer_status;
 pub mod pod_events;
 pub mod probe;
 pub mod node_health;
@@ -15,6 +16,7 @@ pub mod address;
 pub mod page;
 pub mod client;
 pub mod prestop;
+pub mod waiting_callers;
 pub mod io;
 
 #[cfg(test)]

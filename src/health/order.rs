@@ -1,15 +1,18 @@
 //! Orders: what a person can request from the agent, and the status of such a request.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
 use crate::health::log_level::LogLevel;
 use crate::named_enum::{NamedEnum, named_enum};
 use crate::reason::Reason;
-use crate::reporting::json_format;
+use crate::reporting::open_enum::OpenEnum;
 use crate::reporting::text::{BoundedText, ReasonText};
+use crate::reporting::{json_format, open_enum};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcceptedOrder {
@@ -61,7 +64,7 @@ pub struct OrderStatus {
     pub number: u64,
     #[serde(with = "json_format")]
     pub accepted_at: SystemTime,
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub state: OrderState,
     /// The result, or why the order is still running: `LeafRenewed`, `Waiting`.
     pub reason: ReasonText,
@@ -77,22 +80,28 @@ pub enum OrderState {
     Failed,
     /// Not done; a person must change something before it can succeed.
     Refused,
+    /// Only read, from a newer agent. No agent writes it.
+    Unknown,
 }
 
 /// The state, the reason and the message with which an order ends.
 pub type OrderResult = (OrderState, Reason, String);
 
-named_enum!(OrderState: Running, Done, Failed, Refused);
+named_enum!(OrderState: Running, Done, Failed, Refused, Unknown);
+
+impl OpenEnum for OrderState {
+    const FALLBACK: Self = Self::Unknown;
+}
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct OrderBody {
     certificate: Option<String>,
+    #[serde(flatten)]
+    unknown: BTreeMap<BoundedText, IgnoredAny>,
 }
 
 /// The body of a request to [`SCALE_DOWN_PATH`]. It is no order, because other pods may be allowed to send it.
 #[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct ScaleDownBody {
     pub replicas: u32,
 }
@@ -169,6 +178,10 @@ fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {
     }
     let unreadable = |error: serde_json::Error| format!("the order cannot be read: {}", BoundedText::new(error));
     let body: OrderBody = serde_json::from_slice(body).map_err(unreadable)?;
+    // A newer plugin may add keys. But an order without a certificate is for all of them, so it has no unknown key.
+    if let (None, Some(key)) = (&body.certificate, body.unknown.keys().next()) {
+        return Err(format!("the order cannot be read: unknown field `{key}`; want `certificate`"));
+    }
     Ok(body.certificate.map(BoundedText::new))
 }
 
@@ -185,9 +198,11 @@ mod tests {
             ("{}", Ok(None)),
             (r#"{"certificate": null}"#, Ok(None)),
             (r#"{"certificate": "node"}"#, Ok(node())),
+            (r#"{"certificate": "node", "newer": [1]}"#, Ok(node())),
             (r#"{"certifikate": "node"}"#, Err("the order cannot be read: unknown field `certifikate`")),
             (r#"{"certificate": 7}"#, Err("the order cannot be read: invalid type: integer `7`")),
-            ("[", Err("the order cannot be read: EOF")),
+            ("{", Err("the order cannot be read: EOF")),
+            ("[", Err("the order cannot be read: invalid type: sequence")),
             ("\u{0}", Err("the order cannot be read: expected value")),
         ] {
             match (OrderKind::parse_renew(body.as_bytes()), want) {

@@ -32,6 +32,11 @@ pub fn is_released(stop: Option<&StopDecision>, before: Option<SystemTime>) -> b
     stop.is_some_and(|stop| stop.released_at.is_some() && stop.released_at != before)
 }
 
+/// Whether a stop check that is not older than the call of the deprecated hook has found no blocker.
+pub fn is_unblocked(stop: Option<&StopDecision>, called_at: SystemTime) -> bool {
+    stop.is_some_and(|stop| stop.blockers.is_empty() && stop.observed_at.is_some_and(|at| called_at <= at))
+}
+
 /// Whether the node may be stopped, and a message with everything that still blocks the shutdown.
 pub fn outcome(waited: PrestopWait, stop: Option<&StopDecision>) -> (bool, String) {
     let blockers = stop.map(|stop| stop.blockers.as_slice()).unwrap_or_default();

@@ -244,7 +244,15 @@ fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> Probe
     let results: Vec<Option<String>> = checked.map(|one| listener_failure(one, now)).collect();
     let is_one_working = results.contains(&None) || of_kind(ChannelKind::RaftClient).next().is_none();
     let failures: Vec<String> = results.into_iter().flatten().collect();
-    ProbeCheck::new("listeners", failures.is_empty() || (is_one_enough && is_one_working), failures.join("; "))
+    let passes = failures.is_empty() || (is_one_enough && is_one_working);
+    match of_kind(ChannelKind::Unknown).find(|one| listener_failure(one, now).is_some()) {
+        Some(unknown) if passes => {
+            let message =
+                format_args!("{} has a kind that this release does not have; it may be a listener", unknown.name);
+            ProbeCheck::unknown("listeners", Reason::ListenersNotObserved, message)
+        }
+        _ => ProbeCheck::new("listeners", passes, failures.join("; ")),
+    }
 }
 
 /// Why a listener does not present a leaf that is valid now; `None` if it does.

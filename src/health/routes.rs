@@ -9,12 +9,13 @@
 //! - `Host` must be one of the [`HostNames`]. The read port checks this too, so that no website can read the status.
 //!
 //! The preStop hook calls the orders port, because other pods can reach the read port. They may neither let the kubelet
-//! stop Kafka, nor announce a shutdown, for which other nodes wait.
+//! stop Kafka, nor announce a shutdown, for which other nodes wait. The deprecated hook at the read port only waits.
 
 use std::net::IpAddr;
 
 use hyper::{HeaderMap, Method, StatusCode, header};
 
+use crate::deprecated::PRESTOP_HEADER_VALUE;
 use crate::health::order::{
     CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH, FINALIZE_FEATURES_PATH,
     FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, REBALANCE_PATH, RENEW_PATH, RebalanceStep, SCALE_DOWN_PATH,
@@ -36,6 +37,8 @@ pub enum HttpRoute {
     Probe(Probe),
     /// Waits until this node can be stopped safely.
     Prestop,
+    /// The same wait, without an announcement of the stop.
+    DeprecatedPrestop,
     Page,
     Status,
     Metrics,
@@ -77,6 +80,8 @@ pub enum RouteRefusal {
         "requests from a browser are refused; want no Origin header, and the header {ORDER_HEADER}: {ORDER_HEADER_VALUE}"
     )]
     FromBrowser,
+    #[error("the request is not that of a preStop hook; want the header {ORDER_HEADER}: {PRESTOP_HEADER_VALUE}")]
+    HookHeaderMissing,
 }
 
 pub const ORDER_HEADER: &str = "x-kraftlet";
@@ -119,7 +124,7 @@ impl RouteRefusal {
             Self::NotFound => (StatusCode::NOT_FOUND, Reason::PathNotFound),
             Self::MethodNotAllowed(_) => (StatusCode::METHOD_NOT_ALLOWED, Reason::MethodNotAllowed),
             Self::UnknownHost => (StatusCode::MISDIRECTED_REQUEST, Reason::HostHeaderNotAllowed),
-            Self::FromBrowser => (StatusCode::FORBIDDEN, Reason::BrowserRequestRejected),
+            Self::FromBrowser | Self::HookHeaderMissing => (StatusCode::FORBIDDEN, Reason::BrowserRequestRejected),
         }
     }
 }
@@ -152,6 +157,12 @@ pub fn route(
         (AgentPort::Orders, CHECK_REBALANCE_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::Check)),
         (AgentPort::Orders, REBALANCE_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::Move)),
         (AgentPort::Orders, _) => ("GET", HttpRoute::OrderStatus(order_number(path).ok_or(RouteRefusal::NotFound)?)),
+        (AgentPort::Read, PRESTOP_PATH) if method == Method::GET => {
+            if headers.get(ORDER_HEADER).is_none_or(|found| found != PRESTOP_HEADER_VALUE) {
+                return Err(RouteRefusal::HookHeaderMissing);
+            }
+            ("GET", HttpRoute::DeprecatedPrestop)
+        }
         (AgentPort::Read, "/") => ("GET", HttpRoute::Page),
         (AgentPort::Read, "/v1/status") => ("GET", HttpRoute::Status),
         (AgentPort::Read, "/metrics") => ("GET", HttpRoute::Metrics),
@@ -218,6 +229,7 @@ mod tests {
             (Method::POST, RENEW_PATH, Err(RouteRefusal::NotFound)),
             (Method::GET, "/v1/orders/1", Err(RouteRefusal::NotFound)),
             (Method::POST, PRESTOP_PATH, Err(RouteRefusal::NotFound)),
+            (Method::GET, PRESTOP_PATH, Err(RouteRefusal::HookHeaderMissing)),
             (Method::GET, "/livez/", Err(RouteRefusal::NotFound)),
             (Method::GET, "/../livez", Err(RouteRefusal::NotFound)),
             (Method::GET, "", Err(RouteRefusal::NotFound)),

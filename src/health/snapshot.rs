@@ -19,8 +19,9 @@ use crate::reason::Reason;
 use crate::reload::channel::{ChannelName, NodeClient};
 use crate::reload::channel_status::LeafStatus;
 use crate::reporting::condition::HealthCondition;
-use crate::reporting::json_format;
+use crate::reporting::open_enum::OpenEnum;
 use crate::reporting::text::{BoundedText, ReasonText};
+use crate::reporting::{json_format, open_enum};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -51,14 +52,16 @@ pub struct Snapshot {
     #[serde(default)]
     pub unfinished: UnfinishedChanges,
     pub conditions: Vec<HealthCondition>,
+    #[serde(default)]
     pub events: RecentItems<AgentEvent>,
+    #[serde(default)]
     pub orders: RecentItems<OrderStatus>,
 }
 
 /// Changes of the cluster that a person has yet to finish. Kafka serves as before, so they are not conditions. One
 /// agent of the cluster reports each of them, for `doctor`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct UnfinishedChanges {
     /// Controllers that were removed, and whose registrations may block an upgrade.
     pub removed_controllers: Vec<NodeId>,
@@ -89,7 +92,7 @@ pub struct NodeInfo {
     /// The name of the pod, or of the host if there is no pod.
     pub pod: BoundedText,
     pub node_id: NodeId,
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub roles: ProcessRoles,
     /// From the settings; `None` for an attached agent.
     pub cluster_name: Option<BoundedText>,
@@ -103,11 +106,11 @@ pub struct AgentInfo {
     pub version: BoundedText,
     #[serde(with = "json_format")]
     pub started_at: SystemTime,
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub mode: AgentMode,
-    /// How Kafka loads a new certificate.
-    #[serde(with = "json_format")]
-    pub reload: ReloadSetting,
+    /// How Kafka loads a new certificate; `None` if a newer agent reports another method.
+    #[serde(default, serialize_with = "json_format::serialize", deserialize_with = "open_enum::deserialize_or_none")]
+    pub reload: Option<ReloadSetting>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,10 +119,21 @@ pub enum AgentMode {
     Managed,
     /// They are managed elsewhere. The agent only makes Kafka reload its certificates, and observes.
     Attached,
+    /// Only read, from a newer agent. No agent writes it.
+    Unknown,
 }
 
-named_enum!(AgentMode: Managed = "managed", Attached = "attached");
+named_enum!(AgentMode: Managed = "managed", Attached = "attached", Unknown = "unknown");
 named_enum!(ReloadSetting: Engine = "engine", AdminApi = "adminApi");
+
+impl OpenEnum for AgentMode {
+    const FALLBACK: Self = Self::Unknown;
+}
+
+impl OpenEnum for ProcessRoles {
+    /// A node with both roles must pass the checks of both.
+    const FALLBACK: Self = Self::Combined;
+}
 
 /// The status of one certificate of the node: its installed leaf, its renewal, and the trust anchors.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,7 +143,7 @@ pub struct CertificateSnapshot {
     pub name: BoundedText,
     /// The leaf in the keystore; `None` if there is none or it cannot be read.
     pub installed: Option<InstalledLeaf>,
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub phase: RenewalPhase,
     #[serde(default, with = "json_format")]
     pub next_renewal_at: Option<SystemTime>,
@@ -141,6 +155,7 @@ pub struct CertificateSnapshot {
     #[serde(default)]
     pub errors: RecentItems<RenewalOutcome>,
     /// The number of renewals since the agent started, by the reason they ended with.
+    #[serde(default)]
     pub renewals_by_reason: BTreeMap<ReasonText, u64>,
     pub trust: TrustSnapshot,
 }
@@ -173,9 +188,15 @@ pub enum RenewalPhase {
     /// The last attempt failed or must wait; it will be retried.
     Waiting,
     RollingBack,
+    /// Only read, from a newer agent. No agent writes it.
+    Unknown,
 }
 
-named_enum!(RenewalPhase: Serving, Fetching, Installing, Reloading, Verifying, Waiting, RollingBack);
+named_enum!(RenewalPhase: Serving, Fetching, Installing, Reloading, Verifying, Waiting, RollingBack, Unknown);
+
+impl OpenEnum for RenewalPhase {
+    const FALLBACK: Self = Self::Unknown;
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -228,7 +249,7 @@ pub struct ChannelSnapshot {
     pub certificate: BoundedText,
     /// `None` if it is unknown which leaf is in use.
     pub leaf: Option<LeafInUse>,
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub status: LeafStatus,
     #[serde(default, with = "json_format")]
     pub observed_at: Option<SystemTime>,
@@ -244,6 +265,9 @@ pub enum ChannelKind {
     /// The client for the controller listeners. It is a channel only if these use TLS.
     RaftClient,
     OtherClient,
+    /// Only read, from a newer agent. No agent writes it.
+    #[serde(other)]
+    Unknown,
 }
 
 /// A leaf that a channel uses. If only the SSL engine has reported it, only its fingerprint may be known.
@@ -259,6 +283,10 @@ pub struct LeafInUse {
 
 named_enum!(LeafStatus: Served = "served", Loaded = "loaded", InUseUntilReconnect = "inUseUntilReconnect",
     InUseUntilRestart = "inUseUntilRestart", Unknown = "unknown");
+
+impl OpenEnum for LeafStatus {
+    const FALLBACK: Self = Self::Unknown;
+}
 
 /// A log directory, with the space on its disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -317,7 +345,7 @@ impl Snapshot {
         let is_dynamic = self.quorum.as_ref().and_then(QuorumEvaluation::is_dynamic) == Some(true);
         let is_listed =
             |stop: &StopDecision| stop.removal_blockers.iter().any(|one| one.reason == Reason::NodeInSettings);
-        let is_known = self.agent.mode == AgentMode::Managed && (self.node.roles.is_broker() || is_dynamic);
+        let is_known = self.agent.mode != AgentMode::Attached && (self.node.roles.is_broker() || is_dynamic);
         is_known && self.stop.as_ref().is_some_and(|stop| !is_listed(stop))
     }
 

@@ -1,48 +1,35 @@
 //! The status document, which `/v1/status` serves: the snapshot as JSON, written and parsed.
 //!
-//! A document from a peer has a bounded size. Unknown fields are ignored, because the peer may be newer. An invalid
-//! name or date is an error, never a default, because CA rotation depends on these values.
+//! A document from a peer has a bounded size. The peer may be newer, so unknown keys are ignored, and an unknown value
+//! of an enum is read as one that permits nothing. An invalid fingerprint or date is an error, never a default.
+//!
+//! Agents of 5609f74 refuse a whole status that lacks a key or has an unknown value in an enum. So the document may only
+//! gain keys.
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
 
+use crate::deprecated::json_keys;
+use crate::deprecated::json_keys::RenamedKey;
 use crate::health::order::OrderStatus;
-use crate::health::snapshot::{Snapshot, StatusApiVersion};
-use crate::quorum::status::{QuorumEvaluation, StopDecision};
+use crate::health::snapshot::Snapshot;
+use crate::quorum::status::StopDecision;
 use crate::reporting::text::BoundedText;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct DocumentError(String);
 
-/// Fifty events and fifty orders with the longest messages in four-byte characters take 250 KB; certificates the rest.
+/// Fifty events and fifty orders with the longest messages in four-byte characters take 500 KB with their deprecated
+/// keys; certificates the rest.
 pub const MAX_BYTES: usize = 1024 * 1024;
 
-/// The part of the status that an agent needs from its peers.
-#[derive(Debug, PartialEq, Eq)]
-pub struct PeerStatus {
-    pub stop: Option<StopDecision>,
-    /// `None` as well if it has unknown names.
-    pub quorum: Option<QuorumEvaluation>,
-}
-
+/// What a client needs from the output of [`render_stop`] and [`render_removal`].
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[expect(dead_code, reason = "the version is only validated")]
-struct StopField {
-    api_version: StatusApiVersion,
-    stop: Option<StopDecision>,
-}
-
-#[derive(Deserialize)]
-struct QuorumField {
-    quorum: Option<QuorumEvaluation>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct StopDocument {
+struct StopVerdict {
     safe: bool,
     message: BoundedText,
-    stop: Option<StopDecision>,
 }
 
 pub fn render(document: &impl Serialize) -> String {
@@ -50,39 +37,52 @@ pub fn render(document: &impl Serialize) -> String {
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
 }
 
+/// The document as it is published, with its deprecated keys.
+pub fn to_json(snapshot: &Snapshot) -> Json {
+    json_keys::add_old_keys(json!(snapshot), json_keys::STATUS)
+}
+
+/// The same for the status of an order.
+pub fn order_to_json(order: &OrderStatus) -> Json {
+    json_keys::add_old_keys(json!(order), json_keys::ORDER)
+}
+
 /// Renders whether this node can be stopped safely, with a message and the details.
 pub fn render_stop(safe: bool, message: &str, stop: Option<&StopDecision>) -> String {
-    render(&StopDocument { safe, message: BoundedText::new(message), stop: stop.cloned() })
+    let document = json!({"safe": safe, "message": BoundedText::new(message), "stop": stop});
+    render(&json_keys::add_old_keys(document, json_keys::STOP))
+}
+
+/// Renders whether this node can be removed. It has no details, because the webhook reads only a short response.
+pub fn render_removal(safe: bool, message: &str) -> String {
+    render(&json!({"safe": safe, "message": BoundedText::new(message), "stop": null}))
 }
 
 pub fn parse(bytes: &[u8]) -> Result<Snapshot, DocumentError> {
-    from_json_bytes(bytes)
-}
-
-/// Parses what another agent needs to know before its node stops. The rest of the document may be of a newer kraftlet
-/// with unknown names. If it were an error, two nodes could stop at the same time during an update.
-pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
-    let StopField { stop, .. } = from_json_bytes(bytes)?;
-    let quorum = from_json_bytes(bytes).ok().and_then(|QuorumField { quorum }| quorum);
-    Ok(PeerStatus { stop, quorum })
+    from_json_bytes(bytes, json_keys::STATUS)
 }
 
 pub fn parse_order(bytes: &[u8]) -> Result<OrderStatus, DocumentError> {
-    from_json_bytes(bytes)
+    from_json_bytes(bytes, json_keys::ORDER)
 }
 
-/// Parses the output of [`render_stop`]. The inner error is the reason why the node must not be stopped.
+/// Parses the output of [`render_stop`] or [`render_removal`]. The inner error is the reason why the node must stay.
 pub fn parse_stop(bytes: &[u8]) -> Result<Result<(), BoundedText>, DocumentError> {
-    let StopDocument { safe, message, .. } = from_json_bytes(bytes)?;
+    let StopVerdict { safe, message } = from_json_bytes(bytes, json_keys::STOP)?;
     Ok(if safe { Ok(()) } else { Err(message) })
 }
 
-fn from_json_bytes<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DocumentError> {
+/// `old_keys` are those that an old agent has in this document instead of the current ones.
+pub(crate) fn from_json_bytes<T: DeserializeOwned>(bytes: &[u8], old_keys: &[RenamedKey]) -> Result<T, DocumentError> {
     let size = bytes.len();
     if size > MAX_BYTES {
         return Err(DocumentError(format!("the status document has {size} bytes; want at most {MAX_BYTES}")));
     }
-    serde_json::from_slice(bytes).map_err(|error| {
+    let parsed = serde_json::from_slice(bytes).or_else(|error| {
+        let translated = json_keys::translate_old_document(bytes, old_keys).ok_or(error)?;
+        serde_json::from_slice(translated.to_string().as_bytes())
+    });
+    parsed.map_err(|error| {
         let error = BoundedText::new(error);
         DocumentError(format!("not a status document of version kraftlet.dev/v1: {error}"))
     })
@@ -145,16 +145,15 @@ mod tests {
     }
 
     #[test]
-    fn newer_names_do_not_hide_that_a_peer_stops() {
-        let Snapshot { stop, quorum, .. } = full_snapshot();
-        assert!(stop.is_some() && quorum.is_some());
-        let text = render(&full_snapshot());
-        let newer = text.replacen("\"phase\": \"Serving\"", "\"phase\": \"Newer\"", 1);
-        assert!(parse(newer.as_bytes()).is_err());
-        assert_eq!(parse_peer_status(newer.as_bytes()).unwrap(), PeerStatus { stop: stop.clone(), quorum });
-        let newer = text.replacen("\"state\": \"Degraded\"", "\"state\": \"Newer\"", 1);
-        assert_eq!(parse_peer_status(newer.as_bytes()).unwrap(), PeerStatus { stop, quorum: None });
-        assert!(parse_peer_status(b"{}").is_err());
+    fn deprecated_keys_do_not_change_what_is_read() {
+        assert_eq!(parse(render(&to_json(&full_snapshot())).as_bytes()).unwrap(), full_snapshot());
+    }
+
+    #[test]
+    fn verdict_is_read_whatever_its_details_are() {
+        let newer = br#"{"safe": false, "message": "no", "stop": {"blockers": 7}, "newer": 1}"#;
+        assert_eq!(parse_stop(newer).unwrap(), Err(BoundedText::new("no")));
+        assert!(parse_stop(br#"{"safe": "probably", "message": ""}"#).is_err());
     }
 
     #[test]
@@ -163,9 +162,7 @@ mod tests {
         check("\"pod\"", "\"pot\"", Err("missing field `pod`"));
         check("kraftlet.dev/v1", "kraftlet.dev/v2", Err("unknown variant `kraftlet.dev/v2`"));
         check("\"nodeId\": 0", "\"nodeId\": -1", Err("node id \"-1\" is not a whole number"));
-        check("broker,controller", "broker,broker", Err("\"broker,broker\" is unknown; want one of broker controller"));
-        check("adminApi", "magic", Err("\"magic\" is unknown; want one of engine adminApi"));
-        check("\"Serving\"", "\"Sleeping\"", Err("\"Sleeping\" is unknown; want one of Serving Fetching"));
+        check("\"Serving\"", "7", Err("invalid type: integer `7`"));
         check("2027-01-15T08:01:00Z", "tomorrow", Err("at line 3"));
         check(
             "9f91161f43433e49a6de6db680d79f60159f2e4ac9172621a12846428158440b",
@@ -179,7 +176,9 @@ mod tests {
         );
         check("\"durationMs\": 1234", "\"durationMs\": -1", Err("invalid value: integer `-1`"));
         check("\"restartPending\": true", "\"restartPending\": 7", Err("invalid type: integer `7`"));
-        for optional in ["nextRenewalAt", "verifyDurationMs", "leader", "announcedAt", "changedKeys"] {
+        for optional in
+            ["nextRenewalAt", "verifyDurationMs", "leader", "announcedAt", "changedKeys", "events", "orders"]
+        {
             check(&format!("\"{optional}\":"), "\"unknown\":", Ok(()));
         }
         check("demo-0", "a\\u001b[2Jb", Ok(()));

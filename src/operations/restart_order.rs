@@ -52,7 +52,7 @@ pub fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) -> Resu
         let name = one.pod.name();
         if is_restart_pending(snapshot) {
             pending.insert(name.to_owned());
-        } else if snapshot.restart_pending.is_none() && snapshot.agent.mode == AgentMode::Managed {
+        } else if snapshot.restart_pending.is_none() && snapshot.agent.mode != AgentMode::Attached {
             let message = "has not yet compared the settings with those that Kafka was started with";
             return Err(format!("the agent of {name} {message}"));
         }
@@ -119,7 +119,7 @@ pub fn check_restarted(found: &ObservedPod, uid: &str) -> Result<(), String> {
     match (&snapshot.quorum, snapshot.agent.mode) {
         (Some(quorum), _) if quorum.state == QuorumState::Healthy => Ok(()),
         (Some(quorum), _) => Err(format!("the quorum is {}: {}", quorum.state, quorum.message)),
-        (None, AgentMode::Managed) => Err("its agent has not observed the quorum yet".to_owned()),
+        (None, AgentMode::Managed | AgentMode::Unknown) => Err("its agent has not observed the quorum yet".to_owned()),
         // An attached agent may be unable to query any controller. Then it is enough that the pod is ready.
         (None, AgentMode::Attached) => Ok(()),
     }

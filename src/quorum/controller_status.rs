@@ -148,6 +148,7 @@ fn status_of_voter(voter: &QuorumVoter, is_stalled: bool, epoch: i32, of: &str) 
         }
         VoterStatus::Behind => (ControllerStatus::Behind, format!("a voter {of}, {lag} records behind")),
         VoterStatus::Silent => (ControllerStatus::Silent, describe_silence("a voter", voter, of)),
+        VoterStatus::Unknown => (ControllerStatus::Unknown, format!("a voter {of} with an unknown status")),
     }
 }
 

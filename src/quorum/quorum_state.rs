@@ -147,6 +147,7 @@ pub fn describe_voter(voter: &QuorumVoter) -> String {
         (VoterStatus::Behind, _) => format!("voter {id} is {} records behind", describe_lag(voter)),
         (VoterStatus::Silent, Some(ago)) => format!("voter {id} has not fetched for {}", format_seconds(ago)),
         (VoterStatus::Silent, None) => format!("voter {id} has not fetched from this leader"),
+        (VoterStatus::Unknown, _) => format!("voter {id} has an unknown status"),
     }
 }
 

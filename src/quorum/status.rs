@@ -11,14 +11,15 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
 use crate::named_enum::named_enum;
 use crate::reason::Reason;
-use crate::reporting::json_format;
+use crate::reporting::open_enum::OpenEnum;
 use crate::reporting::text::ReasonText;
+use crate::reporting::{json_format, open_enum};
 
 /// The quorum as this node observes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QuorumEvaluation {
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub state: QuorumState,
     #[serde(with = "json_format")]
     pub message: String,
@@ -30,6 +31,7 @@ pub struct QuorumEvaluation {
     pub leader: Option<NodeId>,
     pub epoch: Option<i32>,
     /// Epochs that began in the last minute.
+    #[serde(default)]
     pub epochs_per_minute: u32,
     pub high_watermark: Option<i64>,
     /// By node id.
@@ -69,7 +71,7 @@ pub struct QuorumVoter {
     pub node_id: NodeId,
     /// The id of its metadata directory, if the leader reports one.
     pub directory_id: Option<Uuid>,
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub status: VoterStatus,
     /// Records between the end of its log and the end of the leader's; `None` if the leader does not report it.
     pub lag: Option<u64>,
@@ -87,12 +89,14 @@ pub enum VoterStatus {
     Behind,
     /// It has not fetched for longer than the fetch timeout.
     Silent,
+    /// Only read, from a newer agent. No agent writes it.
+    Unknown,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ControllerEvaluation {
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub status: ControllerStatus,
     #[serde(with = "json_format")]
     pub message: String,
@@ -128,7 +132,7 @@ pub enum ControllerStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerEvaluation {
-    #[serde(with = "json_format")]
+    #[serde(with = "open_enum")]
     pub status: BrokerStatus,
     #[serde(with = "json_format")]
     pub message: String,
@@ -188,6 +192,7 @@ pub struct StopDecision {
     /// Why this node must not stop now. Empty: it may stop, provided that `observed_at` is set.
     pub blockers: Vec<StopFinding>,
     /// Effects of a stop that waiting does not avoid.
+    #[serde(default)]
     pub notes: Vec<StopFinding>,
     /// Why this node must not be removed permanently, such as its replicas or its vote.
     #[serde(default)]
@@ -258,6 +263,22 @@ impl ControllerStatus {
 }
 
 named_enum!(QuorumState: Unknown, Forming, Healthy, Degraded, MajorityLost, Leaderless, Unstable, Wedged);
-named_enum!(VoterStatus: Leader, CaughtUp, Behind, Silent);
+named_enum!(VoterStatus: Leader, CaughtUp, Behind, Silent, Unknown);
 named_enum!(ControllerStatus: Unknown, Leader, CaughtUp, Behind, Silent, Wedged, Observer, NotAVoter, LostIdentity, Unseen);
 named_enum!(BrokerStatus: Unknown, Starting, Unfenced, Fenced, Stale, Frozen);
+
+impl OpenEnum for QuorumState {
+    const FALLBACK: Self = Self::Unknown;
+}
+
+impl OpenEnum for VoterStatus {
+    const FALLBACK: Self = Self::Unknown;
+}
+
+impl OpenEnum for ControllerStatus {
+    const FALLBACK: Self = Self::Unknown;
+}
+
+impl OpenEnum for BrokerStatus {
+    const FALLBACK: Self = Self::Unknown;
+}

@@ -45,12 +45,18 @@ pub struct StopInputs<'a> {
 pub struct PeerShutdown {
     pub node_id: NodeId,
     pub roles: ProcessRoles,
-    /// When the shutdown was announced, by that node's clock.
-    pub announced_at: Option<SystemTime>,
-    /// When the node was allowed to stop, by its own clock.
-    pub released_at: Option<SystemTime>,
+    pub phase: PeerShutdownPhase,
     /// When its agent was queried, by this machine's clock.
     pub queried_at: SystemTime,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PeerShutdownPhase {
+    NotAnnounced,
+    /// The node waits until it may stop.
+    Announced,
+    /// The node was allowed to stop, and is not back yet.
+    Released,
 }
 
 /// How old an observation may be. Observations come every second, those of many topics every few seconds. The last
@@ -198,12 +204,12 @@ impl StopInputs<'_> {
         }
         let mut peers: Vec<_> = self.peers.iter().filter(|peer| self.is_relevant(peer)).collect();
         peers.sort_by_key(|peer| peer.node_id);
-        if let Some(peer) = peers.iter().find(|peer| peer.released_at.is_some()) {
+        if let Some(peer) = peers.iter().find(|peer| peer.phase == PeerShutdownPhase::Released) {
             let message = format!("node {} is stopping; this node waits until it is back", peer.node_id);
             return Some(StopFinding::new(Reason::PeerStopping, message));
         }
         let goes_first = |peer: &PeerShutdown| peer.node_id < own_id || self.announced_at.is_none();
-        if let Some(peer) = peers.iter().find(|peer| peer.announced_at.is_some() && goes_first(peer)) {
+        if let Some(peer) = peers.iter().find(|peer| peer.phase == PeerShutdownPhase::Announced && goes_first(peer)) {
             let message = format!("node {} is about to stop and goes first", peer.node_id);
             return Some(StopFinding::new(Reason::PeerStopAnnounced, message));
         }
@@ -433,8 +439,11 @@ mod tests {
             .map(|&(id, announced, released, ago)| PeerShutdown {
                 node_id: node(id),
                 roles: if id < 100 { ProcessRoles::Controller } else { ProcessRoles::Broker },
-                announced_at: announced.then(|| at(NOW + 7_777)),
-                released_at: released.then(|| at(1)),
+                phase: match (announced, released) {
+                    (_, true) => PeerShutdownPhase::Released,
+                    (true, false) => PeerShutdownPhase::Announced,
+                    (false, false) => PeerShutdownPhase::NotAnnounced,
+                },
                 queried_at: at(NOW - ago),
             })
             .collect();
@@ -478,8 +487,8 @@ mod tests {
             (ProcessRoles::Broker, 105, vec!["PeerStopping"]),
             (ProcessRoles::Combined, 104, vec!["PeerStopping"]),
         ] {
-            let (announced_at, released_at) = (Some(at(NOW)), Some(at(NOW)));
-            let peers = [PeerShutdown { node_id: node(104), roles, announced_at, released_at, queried_at: at(NOW) }];
+            let phase = PeerShutdownPhase::Released;
+            let peers = [PeerShutdown { node_id: node(104), roles, phase, queried_at: at(NOW) }];
             let config = NodeConfig { roles, ..node_config(101) };
             let mut evaluator = observed(config, &quorum(QuorumState::Healthy, 99, "lcc"));
             evaluator.partitions.insert(in_sync(&[101, 102, 103])).may_stop_with = [node(may_stop_with)].into();
@@ -492,8 +501,7 @@ mod tests {
         let peers = [PeerShutdown {
             node_id: node(1),
             roles: ProcessRoles::Combined,
-            announced_at: Some(at(NOW)),
-            released_at: Some(at(NOW)),
+            phase: PeerShutdownPhase::Released,
             queried_at: at(NOW),
         }];
         for (state, roles, want) in [

@@ -155,6 +155,7 @@ mod tests {
                 VoterStatus::CaughtUp => 'c',
                 VoterStatus::Behind => 'b',
                 VoterStatus::Silent => 's',
+                VoterStatus::Unknown => '?',
             })
             .collect();
         assert_eq!((status.as_str(), count_spare(&report.voters)), (want_status, want_spare), "{voters:?}");

@@ -2,4 +2,5 @@
 
 pub mod text;
 pub mod json_format;
+pub mod open_enum;
 pub mod condition;

@@ -179,9 +179,7 @@ pub async fn query_peer_agents(context: Rc<SidecarContext>) -> Vec<(PeerShutdown
         let target = AgentTarget::between_nodes(&inputs.cluster, node, agents.as_ref());
         async move {
             let status = agent_client::fetch_peer_status(&target?, deadline).await.ok()?;
-            let announced_at = status.stop.as_ref().and_then(|stop| stop.announced_at);
-            let released_at = status.stop.as_ref().and_then(|stop| stop.released_at);
-            Some((PeerShutdown { node_id, roles, announced_at, released_at, queried_at }, status.quorum))
+            Some((PeerShutdown { node_id, roles, phase: status.shutdown, queried_at }, status.quorum))
         }
     });
     run_concurrently(nodes.len(), queries).await.into_iter().flatten().collect()

@@ -15,7 +15,7 @@ use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
-use crate::health::snapshot::Snapshot;
+use crate::health::peer_status::PeerCertificate;
 use crate::kafka::endpoint::{Endpoint, EndpointTls};
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
@@ -153,7 +153,7 @@ impl RenewalExecutor {
             let target = AgentTarget::between_nodes(&inputs.cluster, node, agents.as_ref());
             let (pod, name, known) = (node.pod.to_string(), name.to_owned(), known.clone());
             async move {
-                let status = async { client::fetch_status(&target?, deadline).await.ok() };
+                let status = async { client::fetch_peer_certificates(&target?, deadline).await.ok() };
                 let probes = async {
                     let mut all = Vec::new();
                     for endpoint in &endpoints {
@@ -239,8 +239,8 @@ fn endpoints(cluster: &Cluster, name: &str, node: &ClusterNode, client: &TlsClie
     with_certificate.filter(|one| one.is_for_controllers() || one.is_for_brokers()).filter_map(endpoint).collect()
 }
 
-fn trust_report(status: &Snapshot, name: &str) -> Option<PeerTrustReport> {
-    let certificate = status.certificates.iter().find(|one| one.name.as_str() == name)?;
+fn trust_report(certificates: &[PeerCertificate], name: &str) -> Option<PeerTrustReport> {
+    let certificate = certificates.iter().find(|one| one.name.as_str() == name)?;
     let trusted = certificate.trust.loaded_anchors.iter().copied().collect();
     // The agent reports the issuers only if all channels use the same leaf.
     let leaves = certificate.trust.needed_anchors.iter().map(|issuers| issuers.iter().copied().collect()).collect();

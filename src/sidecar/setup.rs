@@ -185,6 +185,7 @@ fn new_publisher(
         Some(cluster) => (AgentMode::Managed, cluster.reload),
         None => (AgentMode::Attached, ReloadSetting::AdminApi),
     };
+    let reload = Some(reload);
     let agent = AgentInfo { version: BoundedText::new(env!("CARGO_PKG_VERSION")), started_at: now, mode, reload };
     let mut snapshot = Snapshot::new(node, agent);
     let names = certificate_stores.iter().map(|one| BoundedText::new(&one.profile().name));

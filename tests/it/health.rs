@@ -130,7 +130,7 @@ async fn run_orders(
         let state = script(&pod);
         let (reason, message) = match state {
             OrderState::Done => ("LeafRenewed", "leaf 9f91161f is served by every listener"),
-            OrderState::Running => ("Verifying", "listener CLIENT still presents leaf 5f3a91c2"),
+            OrderState::Running | OrderState::Unknown => ("Verifying", "listener CLIENT still presents leaf 5f3a91c2"),
             OrderState::Failed => ("SignerUnreachable", "the source does not answer"),
             OrderState::Refused => ("KeyMismatch", "the key is of another leaf"),
         };

@@ -407,6 +407,18 @@ fn old_ca_is_removed_from_all_pods_that_can_do_without_it() {
 }
 
 #[test]
+fn order_in_an_unknown_state_is_not_done() {
+    let proxied = cluster();
+    for (state, want_code, want) in [("Done", 0, "events-0: Newer: text"), ("Newer", 1, "not done after 1 s: text")] {
+        let responses =
+            [("/v1/renew", (202, json!({"order": 1}))), ("/v1/orders/1", (200, order(state, "Newer", "text")))];
+        proxied.agents.lock().unwrap().get_mut("events-0").unwrap().extend(responses);
+        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "renew --pod events-0 --wait --timeout 1s");
+        assert!(code == want_code && format!("{printed}{failed}").contains(want), "{state}: {printed}{failed}");
+    }
+}
+
+#[test]
 fn pods_are_selected_as_in_kubectl() {
     let proxied = cluster();
     for (line, code, want) in [
@@ -415,6 +427,12 @@ fn pods_are_selected_as_in_kubectl() {
         ("restart --dry-run sts/logs", 64, "error: cluster events has no statefulset/logs; it has the pods events-0, "),
         ("restart --dry-run events-0 -l role=broker", 64, "error: the argument '[POD]...' cannot be used with"),
         ("restart --dry-run --selector=", 64, "error: invalid value '' for '--selector <LABELS>': want labels"),
+        ("restart --dry-run --pod events-0", 0, "events-0: can stop now\n"),
+        ("restart --dry-run --pod events-0 --pod events-1", 0, "events-1: can stop now\nevents-0: can stop now\n"),
+        ("restart --dry-run --pod", 64, "error: a value is required for '--pod <POD>'"),
+        ("renew --pod events-7", 64, "error: cluster events has no pod/events-7"),
+        ("renew --all --pod events-0", 64, "error: the argument '--all' cannot be used with"),
+        ("explain", 64, "error: the following required arguments were not provided"),
         ("renew --all events-0", 64, "error: the argument '--all' cannot be used with"),
     ] {
         let (found, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
@@ -636,6 +654,7 @@ fn explain_renders_the_properties_of_a_pod() {
         printed.starts_with("events-1: node 1, ") && printed.contains("Kafka was started with these lines."),
         "{printed}"
     );
+    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1").1, printed);
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": "kind: KafkaCluster\n"}}));
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain events-1").0, 64);
 }

@@ -33,6 +33,8 @@ mod manifests;
 #[cfg(test)]
 mod probes;
 #[cfg(test)]
+mod other_releases;
+#[cfg(test)]
 mod renewal;
 #[cfg(test)]
 mod simulation;

@@ -496,7 +496,7 @@ fn flags_of_new_cluster_are_used_or_refused() {
     let run = |line: &str| cluster.run(&Vec::from_iter(format!("new-cluster {line}").split(' ')), &[]);
     assert!(text(&run("-o all --lifetime 7d").stdout).contains("lifetime: \"7d\"\n"));
     assert_exit(&run("--source secret --lifetime 7d"), 64, &["--lifetime has no effect"]);
-    assert_exit(&run("--controllers 5"), 64, &["want --mode dedicated"]);
+    assert_exit(&run("--controllers 5"), 0, &["want --mode dedicated"]);
 }
 
 #[test]

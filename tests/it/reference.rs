@@ -8,6 +8,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use kraftlet::deprecated::json_keys::RenamedKey;
+use kraftlet::deprecated::{PRESTOP_HEADER_VALUE, json_keys, metrics, reasons, settings};
 use kraftlet::inject::annotations;
 use kraftlet::named_enum::NamedEnum;
 use kraftlet::reason::Reason;
@@ -121,6 +123,43 @@ fn metrics_are_in_the_reference() {
                 no sample.\n\n\
                 | metric | type | labels | meaning |\n|---|---|---|---|\n";
     check_page("metrics", &(head.to_owned() + &rows.into_values().collect::<String>()));
+}
+
+#[test]
+fn deprecated_names_are_in_the_reference() {
+    let metric_row = |metric: &metrics::RenamedMetric| {
+        let label = metric.old_state_label.map(|label| format!(" with the label `{label}`")).unwrap_or_default();
+        format!("| `{}`{label} | `{}` |\n", metric.old, metric.current)
+    };
+    let documents = [
+        ("status", json_keys::STATUS),
+        ("order", json_keys::ORDER),
+        ("stop", json_keys::STOP),
+        ("doctor", json_keys::DOCTOR),
+    ];
+    let keys: String = documents.iter().map(|(document, keys)| key_rows(document, keys, "", "")).collect();
+    let reasons = reasons::REASONS.map(|(old, reason)| format!("| `{old}` | `{reason}` |\n")).concat();
+    let page = include_str!("../fixtures/deprecated.md.in")
+        .replace("@OLD_KEY@", settings::OLD_KEY)
+        .replace("@CURRENT_KEY@", settings::CURRENT_KEY)
+        .replace("@HEADER_VALUE@", PRESTOP_HEADER_VALUE)
+        .replace("@METRICS@\n", &metrics::METRICS.iter().map(metric_row).collect::<String>())
+        .replace("@KEYS@\n", &keys)
+        .replace("@REASONS@\n", &reasons);
+    check_page("deprecated", &page);
+}
+
+/// A row for each renamed key, each followed by the rows of the keys in its value.
+fn key_rows(document: &str, keys: &[RenamedKey], old_prefix: &str, current_prefix: &str) -> String {
+    let mut rows = String::new();
+    for key in keys {
+        let parent = if key.parent.is_empty() { String::new() } else { format!(".{}", key.parent) };
+        let old = format!("{old_prefix}{parent}.{}", key.old);
+        let current = format!("{current_prefix}{parent}.{}", key.current);
+        rows += &format!("| {document} | `{old}` | `{current}` |\n");
+        rows += &key_rows(document, key.inside, &old, &current);
+    }
+    rows
 }
 
 /// Checks the file and the heading of each link between the documents.

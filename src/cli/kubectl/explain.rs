@@ -14,6 +14,7 @@ use crate::cluster::kafka_rules;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::settings::StoreType;
+use crate::deprecated::flags::PodFlag;
 use crate::init::explain;
 use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
@@ -38,11 +39,13 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
 64 wrong settings or usage.")]
 pub struct KubectlExplainArgs {
     /// The pod, as NAME or pod/NAME
-    #[arg(value_name = "POD", value_parser = ObjectName::parse_pod)]
-    pod: String,
+    #[arg(value_name = "POD", required = true, value_parser = ObjectName::parse_pod)]
+    pod: Option<String>,
     /// Output format
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
+    #[command(flatten)]
+    pod_flag: PodFlag,
 }
 
 struct PodPropertiesView {
@@ -55,7 +58,9 @@ struct PodPropertiesView {
 }
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlExplainArgs) -> Result<String, CommandError> {
-    let view = with_cluster(cluster, CommandAccess::Change, async |session| read_view(&session, &args.pod).await)?;
+    // clap requires one of the two.
+    let pod = args.pod.as_deref().or(args.pod_flag.pod.as_deref()).unwrap_or_default();
+    let view = with_cluster(cluster, CommandAccess::Change, async |session| read_view(&session, pod).await)?;
     Ok(args.output.render(|| view.table(), || view.json()))
 }
 

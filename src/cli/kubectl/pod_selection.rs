@@ -4,13 +4,14 @@ use clap::Args;
 
 use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::session::{ClusterSession, OrdersPortArgs};
+use crate::deprecated::flags::PodsFlag;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::object_name::ObjectName;
 use crate::operations::pods::ClusterPod;
 use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[group(multiple = false)]
 pub struct PodSelectionArgs {
     /// The pods, each as NAME or pod/NAME; statefulset/NAME selects all its pods
@@ -22,6 +23,13 @@ pub struct PodSelectionArgs {
 }
 
 impl PodSelectionArgs {
+    /// This selection and the pods of the deprecated flag.
+    pub fn with(&self, flag: &PodsFlag) -> Self {
+        let mut selection = self.clone();
+        selection.names.extend(flag.pods.iter().cloned().map(ObjectName::Pod));
+        selection
+    }
+
     pub fn is_empty(&self) -> bool {
         self.names.is_empty() && self.selector.is_none()
     }

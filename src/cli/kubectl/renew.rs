@@ -8,6 +8,7 @@ use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
 use crate::cli::orders::parse_timeout;
+use crate::deprecated::flags::PodsFlag;
 use crate::health::order::OrderKind;
 use crate::program::command_error::CommandError;
 use crate::reporting::text::BoundedText;
@@ -22,7 +23,7 @@ Pods renew one after the other: the next one starts when the previous one is ver
 the remaining pods are skipped, unless --keep-going is set.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-#[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all"]))]
+#[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod_flag"]))]
 pub struct KubectlRenewArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
@@ -43,12 +44,14 @@ pub struct KubectlRenewArgs {
     keep_going: bool,
     #[command(flatten)]
     orders: OrdersPortArgs,
+    #[command(flatten)]
+    pods_flag: PodsFlag,
 }
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
     let order = OrderKind::Renew { certificate: args.certificate.as_ref().map(BoundedText::new) };
     with_cluster(cluster, CommandAccess::Change, async |session| {
-        let agents = args.selection.orders_ports(&session, &args.orders).await?;
+        let agents = args.selection.with(&args.pods_flag).orders_ports(&session, &args.orders).await?;
         let waits = args.wait || args.all || agents.len() > 1;
         orders::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
     })

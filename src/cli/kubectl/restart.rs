@@ -21,6 +21,7 @@ use crate::cli::kubectl::session::{
 };
 use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
+use crate::deprecated::flags::PodsFlag;
 use crate::doctor::checks::finding::NextCommand;
 use crate::health::client::io as client;
 use crate::health::snapshot::{AgentMode, Snapshot};
@@ -73,6 +74,8 @@ pub struct KubectlRestartArgs {
     dry_run: bool,
     #[command(flatten)]
     orders: OrdersPortArgs,
+    #[command(flatten)]
+    pods_flag: PodsFlag,
 }
 
 /// After a pod becomes ready, the controller of PodDisruptionBudgets needs a moment to update its counts.
@@ -169,7 +172,7 @@ impl RollingRestart<'_> {
     /// The names of the pods to restart, and a line for each pod that is skipped.
     async fn remaining(&self) -> Result<(BTreeSet<String>, Vec<String>), CommandError> {
         let (mut remaining, mut skipped) = (BTreeSet::new(), Vec::new());
-        for pod in self.args.selection.select(&self.session).await? {
+        for pod in self.args.selection.with(&self.args.pods_flag).select(&self.session).await? {
             let name = pod.name().to_owned();
             match pod.created_at().filter(|created| self.args.created_until.is_some_and(|until| *created > until)) {
                 Some(created) => skipped.push(format!("{name}: already restarted at {created}")),
@@ -235,7 +238,7 @@ impl RollingRestart<'_> {
     fn prepare_resume_command(&mut self, remaining: &BTreeSet<String>) {
         let mut command = format!("kubectl kraftlet restart{} --cluster {}", self.session.flags, self.session.cluster);
         // With names, because labels such as controller-revision-hash change during a restart.
-        if !self.args.selection.is_empty() {
+        if !self.args.selection.with(&self.args.pods_flag).is_empty() {
             command.extend(remaining.iter().map(|pod| format!(" {pod}")));
         }
         let KubectlRestartArgs { only_pending, parallel_racks, no_elections, .. } = *self.args;

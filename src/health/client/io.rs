@@ -11,16 +11,18 @@ use tokio_rustls::TlsConnector;
 
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus, SCALE_DOWN_PATH, ScaleDownBody};
+use crate::health::peer_status::{PeerCertificate, PeerStatus};
 use crate::health::probe::Probe;
 use crate::health::snapshot::Snapshot;
-use crate::health::status_document::{DocumentError, PeerStatus};
-use crate::health::{routes, status_document};
+use crate::health::status_document::DocumentError;
+use crate::health::{peer_status, routes, status_document};
 use crate::kubernetes::error::ApiError;
 use crate::network::dial_error::DialError;
 use crate::network::http_client::io as http_client;
 use crate::network::http_server::io::RefusalBody;
 use crate::network::io::{ByteStream, connect_tcp};
 use crate::quorum::conditions::REMEDIES;
+use crate::quorum::stop::PeerShutdownPhase;
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 
@@ -75,6 +77,12 @@ impl AgentError {
         }
     }
 
+    /// Whether the response to the TLS handshake was not TLS. A wrong certificate is another error.
+    fn is_from_port_without_tls(&self) -> bool {
+        let Self::NotAuthenticated { source, .. } = self else { return false };
+        matches!(source.get_ref().and_then(|inner| inner.downcast_ref()), Some(rustls::Error::InvalidMessage(_)))
+    }
+
     /// Whether the same request may succeed later.
     pub fn may_pass(&self) -> bool {
         match self {
@@ -113,8 +121,29 @@ pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Sna
 }
 
 /// Reads from the read port of another agent what matters before a stop.
+///
+/// An agent of 3f19185 has no TLS. Its response is not authenticated, so only an announced stop is taken from it: that
+/// makes this node wait, and permits nothing.
 pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Result<PeerStatus, AgentError> {
-    fetch(target, "/v1/status", status_document::parse_peer_status, deadline).await
+    let error = match fetch(target, "/v1/status", peer_status::parse, deadline).await {
+        Err(error) if error.is_from_port_without_tls() => error,
+        result => return result,
+    };
+    let without_tls = AgentTarget::Direct(target.to_string());
+    match fetch(&without_tls, "/v1/status", peer_status::parse, deadline).await {
+        Ok(PeerStatus { shutdown, .. }) if shutdown != PeerShutdownPhase::NotAnnounced => {
+            Ok(PeerStatus { shutdown, quorum: None })
+        }
+        _ => Err(error),
+    }
+}
+
+/// Reads from the read port of another agent what matters in a CA rotation.
+pub async fn fetch_peer_certificates(
+    target: &AgentTarget,
+    deadline: Instant,
+) -> Result<Vec<PeerCertificate>, AgentError> {
+    fetch(target, "/v1/status", peer_status::parse_certificates, deadline).await
 }
 
 pub async fn check_liveness(target: &AgentTarget, deadline: Instant) -> Result<(), AgentError> {

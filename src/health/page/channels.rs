@@ -127,6 +127,7 @@ fn phase_label(phase: RenewalPhase) -> StatusLabel {
         RenewalPhase::Verifying => (DisplayLevel::Neutral, "verifying"),
         RenewalPhase::Waiting => (DisplayLevel::Warn, "waiting"),
         RenewalPhase::RollingBack => (DisplayLevel::Bad, "rolling back"),
+        RenewalPhase::Unknown => (DisplayLevel::Neutral, "unknown"),
     }
 }
 

@@ -139,8 +139,9 @@ fn footer(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("<a href=\"/readyz?verbose\">checks</a>, <a href=/v1/status>status</a>, ");
     page.raw("<a href=/metrics>metrics</a>.</p><p>kraftlet ").text(&agent.version).raw(", ");
     page.text(agent.mode).raw(match agent.reload {
-        ReloadSetting::Engine => ", reloads through its SSL engine in Kafka",
-        ReloadSetting::AdminApi => ", reloads through Kafka's Admin API",
+        Some(ReloadSetting::Engine) => ", reloads through its SSL engine in Kafka",
+        Some(ReloadSetting::AdminApi) => ", reloads through Kafka's Admin API",
+        None => "",
     });
     page.raw(", started ").ago(agent.started_at, now).raw("</p></footer></body></html>\n");
 }

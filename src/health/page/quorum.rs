@@ -70,5 +70,6 @@ pub fn voter_label(status: VoterStatus) -> StatusLabel {
         VoterStatus::CaughtUp => (DisplayLevel::Good, "caught up"),
         VoterStatus::Behind => (DisplayLevel::Warn, "behind"),
         VoterStatus::Silent => (DisplayLevel::Bad, "silent"),
+        VoterStatus::Unknown => (DisplayLevel::Neutral, "unknown"),
     }
 }

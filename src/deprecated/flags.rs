@@ -1,0 +1,17 @@
+//! The former flag `--pod` of `kubectl kraftlet`. The help does not list it: pods are positional arguments.
+
+use clap::Args;
+
+/// For `renew` and `restart`, beside the arguments that select pods.
+#[derive(Debug, Args)]
+pub struct PodsFlag {
+    #[arg(id = "pod_flag", long = "pod", value_name = "POD", hide = true, conflicts_with_all = ["names", "selector"])]
+    pub pods: Vec<String>,
+}
+
+/// For `explain`. The conflict lets it replace the required argument.
+#[derive(Debug, Args)]
+pub struct PodFlag {
+    #[arg(id = "pod_flag", long = "pod", value_name = "POD", hide = true, conflicts_with = "pod")]
+    pub pod: Option<String>,
+}
