@@ -35,6 +35,8 @@ mod probes;
 #[cfg(test)]
 mod other_releases;
 #[cfg(test)]
+mod releases;
+#[cfg(test)]
 mod renewal;
 #[cfg(test)]
 mod simulation;
