@@ -1,4 +1,6 @@
 //! The request paths and response formats of `kraftlet signer`, shared by the server and the `signer` source.
+//!
+//! Agents and signers of different releases run together, so a reader ignores unknown keys and unknown reasons.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +30,22 @@ pub struct SignerApiResponse {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
 pub struct SignerApiRefusal {
     pub reason: String,
     pub message: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_of_a_newer_signer_are_read() {
+        let json = r#"{"trustAnchors":"a","servingAnchors":"b","revoked":[{"serial":1}]}"#;
+        let response: SignerApiResponse = serde_json::from_str(json).unwrap();
+        assert_eq!([response.trust_anchors, response.serving_anchors], ["a", "b"]);
+        let refusal: SignerApiRefusal = serde_json::from_str(r#"{"reason":"NewReason","details":{}}"#).unwrap();
+        assert_eq!(refusal.reason, "NewReason");
+    }
 }
