@@ -3,3 +3,7 @@ image: kraftlet:0.1.0
 
 # Whether to install the signer, which has a CA for each cluster. Without it, certificates come from other sources.
 signer: true
+
+# Whether the signer may read Secrets in kraftlet-system, to copy the CAs that the first release kept there. Set it to false if
+# that namespace has no CAs.
+migrateCas: true

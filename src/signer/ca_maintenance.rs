@@ -11,8 +11,11 @@ use crate::program::log::LoggedReasons;
 use crate::signer::ca_replacement::CaReplacementSchedule;
 use crate::signer::ca_store::io::CaStore;
 use crate::signer::election::io::Leadership;
-use crate::signer::objects::SecretKeys;
+use crate::signer::objects::{CaOwner, SecretKeys};
 use crate::signer::{CA_CHECK_INTERVAL, RETRY_INTERVAL};
+
+/// An order has no label, so the watch does not report it, nor that the trust anchors of a removed cluster are gone.
+const LOST_CA_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs as long as the process.
 pub async fn run(ca_store: &CaStore, mut leadership: Leadership, schedule: CaReplacementSchedule) {
@@ -24,6 +27,17 @@ pub async fn run(ca_store: &CaStore, mut leadership: Leadership, schedule: CaRep
         tokio::select! {
             () = leadership.wait_until(false) => {}
             _ = maintain(ca_store, interval) => {}
+            _ = check_lost_cas(ca_store, interval.min(LOST_CA_INTERVAL)) => {}
+        }
+        ca_store.clear_lost_cas();
+    }
+}
+
+async fn check_lost_cas(ca_store: &CaStore, interval: Duration) -> Infallible {
+    loop {
+        sleep(interval).await;
+        for (owner, _) in ca_store.lost_cas().iter() {
+            ca_store.maintain(owner).await;
         }
     }
 }
@@ -68,8 +82,13 @@ async fn watch(ca_store: &CaStore, version: &mut String, end: Instant) -> ApiRes
                 }
                 secret.metadata.resource_version
             }
-            // A new CA is created only when a pod needs one.
-            WatchEvent::Deleted(secret) => secret.metadata.resource_version,
+            // The loss is reported at once, before a pod needs the CA.
+            WatchEvent::Deleted(secret) => {
+                if let Some(owner) = CaOwner::from_secret_name(&secret.metadata.name) {
+                    ca_store.maintain(&owner).await;
+                }
+                secret.metadata.resource_version
+            }
             WatchEvent::Bookmark(bookmark) => bookmark.metadata.resource_version,
             // The client returns it as an error.
             WatchEvent::Error(_) => break,

@@ -9,14 +9,20 @@
 //!
 //! Secrets that the signer creates have the annotation [`CA_ANNOTATION`]. All others are CAs that users provide:
 //! they are used as they are and never written. To replace such a CA, a user keeps both in `ca.crt` for a while.
+//!
+//! | format | [`CA_ANNOTATION`] | label of a user's CA |
+//! |---|---|---|
+//! | 1 | `own` | none |
+//! | 2 | the Secret's name | [`COMPONENT`] |
+//!
+//! The annotation [`FORMAT`] has the number. A Secret without it has one of these two formats. Keys, labels and
+//! annotations that are not listed here are kept, so a release can add some without a new format.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 
 use crate::events::event::whole_time;
-use crate::kubernetes::object_meta::ObjectMeta;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
@@ -24,7 +30,7 @@ use crate::pki::sign::CertificateAuthority;
 use crate::pki::{chain, stores};
 use crate::reason::Reason;
 use crate::signer::ca_replacement::{CaReplacementState, NextCa};
-use crate::signer::objects::{CaSecret, SecretBytes};
+use crate::signer::objects::{CaSecret, SecretBytes, SecretMetadata};
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};
 
 #[derive(Debug)]
@@ -41,6 +47,17 @@ pub struct IssuingCa {
 
 /// On Secrets that the signer created: the Secret's name.
 pub const CA_ANNOTATION: &str = "kraftlet.dev/ca";
+
+/// The value of [`CA_ANNOTATION`] in format 1. No CA has a Secret with this name.
+const CREATED_IN_FORMAT_1: &str = "own";
+
+/// The version of the Secret's format.
+pub const FORMAT: &str = "kraftlet.dev/ca-format";
+
+/// The format that the signer writes.
+const CURRENT_FORMAT: &str = "2";
+
+const KNOWN_FORMATS: [&str; 2] = ["1", CURRENT_FORMAT];
 
 pub const COMPONENT: &str = "kraftlet.dev/component";
 
@@ -59,7 +76,8 @@ pub const NEXT_TRUSTED_SINCE: &str = "kraftlet.dev/next-trusted-since";
 const OLD_UNTIL: &str = "kraftlet.dev/old-until";
 
 pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
-    let ObjectMeta { name, labels, annotations, .. } = &secret.metadata;
+    check_format(secret)?;
+    let SecretMetadata { name, labels, annotations, .. } = &secret.metadata;
     // The name of a Secret is not enough.
     if labels.get(COMPONENT).is_none_or(|value| value != COMPONENT_CA) {
         let message =
@@ -88,7 +106,7 @@ pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
         return Ok(IssuingCa { ca, intermediates, anchors, allowed_names, replacement_state: None });
     };
     // With a copied CA, a certificate for one cluster would be accepted by another.
-    if original != name {
+    if original != name && original != CREATED_IN_FORMAT_1 {
         let message = format!(
             "Secret {name} is a copy of {original}, which the signer created for another cluster; to use it as your \
              own CA, remove the annotation {CA_ANNOTATION}"
@@ -111,13 +129,50 @@ pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
     Ok(IssuingCa { ca, intermediates: Vec::new(), anchors, allowed_names, replacement_state: Some(state) })
 }
 
-pub fn new_ca_secret(namespace: &str, name: &str, ca: &CertificateAuthority) -> CaSecret {
-    let mut metadata = ObjectMeta::named(namespace, name);
-    metadata.annotations.insert(CA_ANNOTATION.to_owned(), name.to_owned());
-    metadata.labels.insert(COMPONENT.to_owned(), COMPONENT_CA.to_owned());
-    let mut secret = CaSecret { metadata, data: BTreeMap::new() };
-    put_ca(&mut secret, "tls", ca);
+/// Refuses a format of a newer release: its keys and annotations may have another meaning.
+pub fn check_format(secret: &CaSecret) -> Result<(), ReportedError> {
+    match secret.metadata.annotations.get(FORMAT) {
+        Some(format) if !KNOWN_FORMATS.contains(&format.as_str()) => {
+            let name = &secret.metadata.name;
+            let message = format!(
+                "Secret {name} has the format \"{format:.16}\" ({FORMAT}); want at most {CURRENT_FORMAT}, or the \
+                 release of kraftlet that has written it"
+            );
+            Err(ReportedError::new(Reason::CaSecretFormatUnsupported, message))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Whether the signer has created the Secret, and has not recorded the current format in it.
+pub fn has_outdated_format(secret: &CaSecret) -> bool {
+    let annotations = &secret.metadata.annotations;
+    annotations.contains_key(CA_ANNOTATION) && annotations.get(FORMAT).is_none_or(|format| format != CURRENT_FORMAT)
+}
+
+/// Converts a Secret that [`check_format`] has accepted.
+pub fn in_current_format(mut secret: CaSecret) -> CaSecret {
+    let SecretMetadata { name, labels, annotations, .. } = &mut secret.metadata;
+    if let Some(original) = annotations.get_mut(CA_ANNOTATION)
+        && original == CREATED_IN_FORMAT_1
+    {
+        original.clone_from(name);
+    }
+    annotations.insert(FORMAT.to_owned(), CURRENT_FORMAT.to_owned());
+    labels.insert(COMPONENT.to_owned(), COMPONENT_CA.to_owned());
     secret
+}
+
+pub fn new_ca_secret(namespace: &str, name: &str, ca: &CertificateAuthority) -> CaSecret {
+    with_first_ca(CaSecret::empty(namespace, name), ca)
+}
+
+/// Replaces the data of a Secret by a CA that the signer has created.
+pub fn with_first_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
+    secret.data.clear();
+    secret.metadata.annotations.insert(CA_ANNOTATION.to_owned(), secret.metadata.name.clone());
+    put_ca(&mut secret, "tls", ca);
+    in_current_format(secret)
 }
 
 pub fn with_next_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
@@ -237,6 +292,27 @@ mod tests {
     }
 
     #[test]
+    fn format_1_is_read_and_converted() {
+        let mut secret = new_ca_secret("s", "prod.events", &ca(1));
+        let current = secret.metadata.annotations.clone();
+        assert!(!has_outdated_format(&secret));
+        secret.metadata.annotations = [(CA_ANNOTATION.to_owned(), "own".to_owned())].into();
+        assert_eq!(parse(&secret).unwrap().origin(), CaOrigin::OfOneCluster);
+        assert!(has_outdated_format(&secret));
+        assert_eq!(in_current_format(secret).metadata.annotations, current);
+    }
+
+    #[test]
+    fn an_unknown_format_is_refused() {
+        for format in ["3", "10", "two", ""] {
+            let mut secret = new_ca_secret("s", "prod.events", &ca(1));
+            secret.metadata.annotations.insert(FORMAT.to_owned(), format.to_owned());
+            secret.data.clear();
+            assert_eq!(parse(&secret).unwrap_err().reason(), Reason::CaSecretFormatUnsupported, "{format}");
+        }
+    }
+
+    #[test]
     fn every_stage_is_stored_in_the_secret() {
         let now = testing::now();
         let later = now + Duration::from_secs(1000);
@@ -268,7 +344,7 @@ mod tests {
         let root = testing::root("root");
         let above = root.sign(testing::ca_params("above"));
         let between = above.sign(testing::ca_params("between"));
-        let mut secret = CaSecret { metadata: ObjectMeta::named("s", "prod.events"), data: BTreeMap::new() };
+        let mut secret = CaSecret::empty("s", "prod.events");
         let unmarked = parse(&secret).unwrap_err();
         let want = "Secret prod.events does not have the label kraftlet.dev/component: signer-ca, which marks it \
                     as a CA";

@@ -30,7 +30,7 @@ use crate::signer::ca_store::io::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
 use crate::signer::election::io::Leadership;
 use crate::signer::metrics::SignerMetrics;
-use crate::signer::objects::{CaOwner, SettingsConfigMap, SignerPod, TokenReview};
+use crate::signer::objects::{SettingsConfigMap, SignerPod, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
@@ -97,7 +97,7 @@ impl SigningService {
     }
 
     pub fn metrics(&self) -> String {
-        self.metrics.render(self.is_leader())
+        self.metrics.render(self.is_leader(), &self.ca_store.lost_cas())
     }
 
     /// Issues a certificate for the key in `csr` to the pod that the token identifies; without `csr`, only the
@@ -122,7 +122,7 @@ impl SigningService {
             let csr = csr.map(KeyOnlyRequest::from_pem).transpose().map_err(invalid_csr)?;
             let wanted = self.configured_certificate(&claim, pod, certificate, CertificateRequestOrigin::Pod).await?;
             // Before the leaf is issued: every certificate in the audit log is also returned to its pod.
-            let serving_anchors = self.ca_store.issuing_ca(&CaOwner::Signer, Duration::ZERO).await?.anchors_pem();
+            let serving_anchors = self.ca_store.serving_anchors().await?;
             let (certificate_chain, issuer) = match csr {
                 None => (String::new(), self.ca_store.issuing_ca(&wanted.ca, Duration::ZERO).await?),
                 Some(csr) => {

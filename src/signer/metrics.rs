@@ -3,10 +3,11 @@
 use prometheus_client::encoding::text;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
 use crate::reason::Reason;
+use crate::signer::lost_cas::LostCas;
 
 #[derive(Debug, Default)]
 pub struct SignerMetrics {
@@ -19,11 +20,16 @@ impl SignerMetrics {
     }
 
     /// In the text format of OpenMetrics 1.0.
-    pub fn render(&self, is_leader: bool) -> String {
+    pub fn render(&self, is_leader: bool, lost_cas: &LostCas) -> String {
         let mut metrics = Registry::default();
         metrics.register("kraftlet_signer_responses", "Responses by reason", self.responses.clone());
         let is_leader = ConstGauge::new(i64::from(is_leader));
         metrics.register("kraftlet_signer_is_leader", "Whether this replica is the leader: 1 or 0", is_leader);
+        let lost = Family::<[(&str, String); 2], Gauge>::default();
+        for (owner, reason) in lost_cas.iter() {
+            lost.get_or_create(&[("ca", owner.to_string()), ("reason", reason.to_string())]).set(1);
+        }
+        metrics.register("kraftlet_signer_ca_lost", "1 for each published CA that is not in its Secret", lost);
         let mut written = String::new();
         // Writing to a string cannot fail.
         let _ = text::encode(&mut written, &metrics);

@@ -5,8 +5,9 @@
 //! in the certificate. Only the public key is taken from the request.
 //!
 //! [`pod_claim`] checks the pod, [`configured_certificate`] determines the certificate, [`policy`] permits it,
-//! [`ca_replacement`] plans the replacement of a CA, and [`election`] elects the leader. [`client_certificates`] signs
-//! the requests for Kafka clients that a person has approved.
+//! [`ca_replacement`] plans the replacement of a CA, [`ca_recovery`] decides about a CA that is not in its Secret, and
+//! [`election`] elects the leader. [`client_certificates`] signs the requests for Kafka clients that a person has
+//! approved.
 
 pub mod refusal;
 pub mod objects;
@@ -14,6 +15,9 @@ pub mod configured_certificate;
 pub mod policy;
 pub mod ca_replacement;
 pub mod ca_secret;
+pub mod trust;
+pub mod ca_recovery;
+pub mod lost_cas;
 pub mod pod_claim;
 pub mod settings_cache;
 pub mod ca_store;
@@ -59,7 +63,8 @@ use crate::signer::io::{SignerRateLimits, SigningService};
 #[derive(Debug, Args)]
 #[command(
     after_help = "The CA of a cluster is stored in the Secret <namespace>.<cluster>, in the namespace --ca-namespace. \
-The signer creates it when it is first needed. To use your own CA, create the Secret yourself, with the label \
+The signer creates it when it is first needed, and replaces a lost one only on order (docs/how-to/back-up-ca.md). \
+To use your own CA, create the Secret yourself, with the label \
 kraftlet.dev/component: signer-ca and the keys tls.crt, tls.key and, for an intermediate CA, ca.crt (trust anchors)."
 )]
 pub struct SignerArgs {
@@ -78,6 +83,9 @@ pub struct SignerArgs {
     /// The namespace of the Secrets with the CAs; the signer's own by default
     #[arg(long, env = "KRAFTLET_CA_NAMESPACE", value_name = "NAMESPACE")]
     ca_namespace: Option<String>,
+    /// The namespace in which an earlier installation has its CAs; each is copied when it is first needed
+    #[arg(long, env = "KRAFTLET_FORMER_CA_NAMESPACE", value_name = "NAMESPACE")]
+    former_ca_namespace: Option<String>,
     /// The share of its lifetime after which a CA is replaced, in percent
     #[arg(long, env = "KRAFTLET_CA_RENEW_AT_PERCENT", default_value_t = 80, value_name = "PERCENT")]
     ca_renew_at_percent: u64,
@@ -142,7 +150,8 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let (events, queued_events) = mpsc::channel(events_io::MAX_QUEUED_EVENTS);
     let ca_namespace = args.ca_namespace.as_deref().unwrap_or_else(|| api.namespace());
     let max_lifetime = args.max_leaf_lifetime;
-    let ca_store = Arc::new(CaStore::new(api.clone(), ca_namespace, &args.signer_name, max_lifetime, schedule, events));
+    let ca_store = CaStore::new(api.clone(), ca_namespace, &args.signer_name, max_lifetime, schedule, events);
+    let ca_store = Arc::new(ca_store.with_former_namespace(args.former_ca_namespace.as_deref()));
     let first = tokio::select! {
         first = first_serving_certificate(&ca_store, &service_names) => first,
         () = &mut stop => return Ok(()),

@@ -9,6 +9,7 @@ use k8s_openapi::api::authentication::v1::TokenReviewStatus;
 use k8s_openapi::api::core::v1::PodIP;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
 use crate::inject::annotations;
@@ -88,11 +89,30 @@ pub struct SecretKeys {
     pub data: BTreeMap<String, IgnoredAny>,
 }
 
+/// A Secret that is written back as a whole, so it keeps every field that was read.
 #[derive(Debug, Clone, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct CaSecret {
-    pub metadata: ObjectMeta,
+    pub metadata: SecretMetadata,
     pub data: BTreeMap<String, SecretBytes>,
+    /// Such as `type` and `immutable`.
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct SecretMetadata {
+    pub name: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
+    /// Such as `resourceVersion`, `finalizers` and `ownerReferences`.
+    #[serde(flatten)]
+    other: Map<String, Value>,
 }
 
 /// The response to a TokenReview, without its `spec`, which repeats the token.
@@ -151,6 +171,13 @@ impl SecretKeys {
     /// `None` if the Secret has no certificate yet, or a name that the signer does not use.
     pub fn ca_owner(&self) -> Option<CaOwner> {
         CaOwner::from_secret_name(&self.metadata.name).filter(|_| self.data.contains_key("tls.crt"))
+    }
+}
+
+impl CaSecret {
+    pub fn empty(namespace: &str, name: &str) -> Self {
+        let metadata = SecretMetadata { namespace: namespace.to_owned(), name: name.to_owned(), ..Default::default() };
+        Self { metadata, ..Self::default() }
     }
 }
 
@@ -239,6 +266,17 @@ mod tests {
         assert_eq!(secret.data["tls.key"].expose(), b"hallo");
         assert_eq!(serde_json::to_string(&secret).unwrap(), json);
         assert!(!format!("{secret:?}").contains("hallo") && !format!("{secret:?}").contains("aGFs"));
+    }
+
+    #[test]
+    fn a_secret_keeps_the_fields_that_the_signer_does_not_use() {
+        let owner = serde_json::json!({"kind": "Backup", "name": "b", "uid": "u", "blockOwnerDeletion": true});
+        let json = serde_json::json!({
+            "metadata": {"name": "a", "resourceVersion": "7", "finalizers": ["a.test/b"], "ownerReferences": [owner]},
+            "type": "kubernetes.io/tls", "immutable": false, "data": {},
+        });
+        let secret: CaSecret = serde_json::from_value(json.clone()).unwrap();
+        assert_eq!(serde_json::to_value(secret).unwrap(), json);
     }
 
     #[test]

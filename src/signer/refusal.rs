@@ -6,6 +6,7 @@ use http::StatusCode;
 
 use crate::kubernetes::error::ApiError;
 use crate::pki::io::PkiError;
+use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::SignError;
 use crate::reason::Reason;
 
@@ -64,6 +65,11 @@ impl SignerRefusal {
             let message = format!("cannot access {what} at the API server");
             Self::new(RefusalKind::Unavailable, error.reason(), message).with_source(error)
         }
+    }
+
+    /// For a Secret that cannot be parsed.
+    pub fn unusable_ca(error: ReportedError) -> Self {
+        Self::new(RefusalKind::Unavailable, error.reason(), "the CA of the cluster cannot be used").with_source(error)
     }
 
     pub fn reason(&self) -> Reason {

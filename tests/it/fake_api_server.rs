@@ -40,6 +40,10 @@ struct FakeApiState {
     token_reviews: usize,
     /// The largest number of objects in one response.
     max_listed: usize,
+    /// The paths and last states of removed objects, for watches.
+    removed: Vec<(String, Value)>,
+    /// How many more writes of CAs and trust anchors are stored. The last one gets no response, like all later requests.
+    writes_until_outage: Option<usize>,
 }
 
 /// The server ends when this is dropped.
@@ -67,7 +71,25 @@ impl FakeApiObjects {
     }
 
     pub(crate) fn remove(&self, path: &str) {
-        self.0.lock().unwrap().objects.remove(path);
+        let mut state = self.0.lock().unwrap();
+        if let Some(mut object) = state.objects.remove(path) {
+            state.version += 1;
+            object["metadata"]["resourceVersion"] = json!(state.version.to_string());
+            state.removed.push((path.to_owned(), object));
+        }
+    }
+
+    /// `None` ends the outage.
+    pub(crate) fn set_writes_until_outage(&self, writes: Option<usize>) {
+        self.0.lock().unwrap().writes_until_outage = writes;
+    }
+
+    pub(crate) fn has_outage(&self) -> bool {
+        self.0.lock().unwrap().writes_until_outage == Some(0)
+    }
+
+    pub(crate) fn clear_refusal(&self, path: &str) {
+        self.0.lock().unwrap().refusals.remove(path);
     }
 
     pub(crate) fn add_token(&self, token: &str, status: Value) {
@@ -99,6 +121,20 @@ impl FakeApiObjects {
 
     fn response_to(&self, method: &Method, path: &str, query: &str, body: &Value) -> (u16, Value) {
         let mut state = self.0.lock().unwrap();
+        let outage = error_response(503, "the API server is down");
+        if state.writes_until_outage == Some(0) {
+            return outage;
+        }
+        let version = state.version;
+        let response = Self::execute(&mut state, method, path, query, body);
+        let is_of_ca = ["/secrets", "/configmaps", "/clustertrustbundles"].iter().any(|plural| path.contains(plural));
+        if is_of_ca && state.version != version {
+            state.writes_until_outage = state.writes_until_outage.map(|writes| writes - 1);
+        }
+        if state.writes_until_outage == Some(0) { outage } else { response }
+    }
+
+    fn execute(state: &mut FakeApiState, method: &Method, path: &str, query: &str, body: &Value) -> (u16, Value) {
         if state.unserved_paths.iter().any(|missing| path.starts_with(missing.as_str())) {
             return error_response(404, "the server could not find the requested resource");
         }
@@ -127,12 +163,20 @@ impl FakeApiObjects {
                 let version =
                     |one: &Value| one["metadata"]["resourceVersion"].as_str().unwrap().parse::<u64>().unwrap();
                 let plural = path.rsplit('/').next().unwrap();
-                let news = state
-                    .objects
-                    .iter()
-                    .filter(|(at, one)| at.contains(&format!("/{plural}/")) && version(one) > after);
+                let is_watched = |at: &str| {
+                    if path.contains("/namespaces/") {
+                        at.starts_with(path)
+                    } else {
+                        at.contains(&format!("/{plural}/"))
+                    }
+                };
+                let modified = state.objects.iter().map(|(at, one)| ("MODIFIED", at, one));
+                let deleted = state.removed.iter().map(|(at, one)| ("DELETED", at, one));
+                let mut news: Vec<_> =
+                    modified.chain(deleted).filter(|(_, at, one)| is_watched(at) && version(one) > after).collect();
+                news.sort_by_key(|(_, _, one)| version(one));
                 let lines: Vec<String> =
-                    news.map(|(_, one)| json!({"type": "MODIFIED", "object": one}).to_string()).collect();
+                    news.iter().map(|(kind, _, one)| json!({"type": kind, "object": one}).to_string()).collect();
                 (200, json!(lines.join("\n")))
             }
             Method::GET => match state.objects.get(&object) {

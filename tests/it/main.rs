@@ -57,6 +57,8 @@ mod api_client;
 #[cfg(test)]
 mod signer;
 #[cfg(test)]
+mod signer_cas;
+#[cfg(test)]
 mod fake_kubectl_proxy;
 #[cfg(test)]
 mod cert_manager;

@@ -12,7 +12,9 @@ use serde_json::{Value as Json, json};
 
 use kraftlet::health::{metrics, status_document};
 use kraftlet::reason::Reason;
+use kraftlet::signer::lost_cas::LostCas;
 use kraftlet::signer::metrics::SignerMetrics;
+use kraftlet::signer::objects::CaOwner;
 use kraftlet::webhook::metrics::WebhookMetrics;
 
 use crate::program::text;
@@ -56,8 +58,10 @@ pub(crate) fn all_metrics() -> String {
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
     signer.count_response(Reason::CertificateIssued);
+    let mut lost_cas = LostCas::default();
+    lost_cas.insert(&CaOwner::Signer, Reason::CaLost);
     let agent = metrics::render(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations());
-    agent + &webhook.render() + &signer.render(true)
+    agent + &webhook.render() + &signer.render(true, &lost_cas)
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! Runs `kraftlet signer` with a fake API server, and fetches certificates from it.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
 use std::process::{Child, ChildStderr, Command, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use base64::Engine;
@@ -16,6 +18,7 @@ use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::{chain, csr};
 use kraftlet::signer::ca_secret::LEAVES_UNTIL;
 use kraftlet::signer::client_certificates::new_request;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use rustls_pki_types::CertificateSigningRequestDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};
@@ -25,14 +28,14 @@ use crate::fake_api_server::{FakeApiObjects, FakeApiServer};
 use crate::fake_kafka::LONG_TIMEOUT;
 
 const POD: &str = "/api/v1/namespaces/prod/pods/kafka-0";
-const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events-settings";
-const TRUST: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-trust";
+pub(crate) const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events-settings";
+pub(crate) const TRUST: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-trust";
 const SECRET: &str = "/api/v1/namespaces/system/secrets/prod.events";
-const SERVING: &str = "/api/v1/namespaces/system/configmaps/kraftlet-serving-ca";
+pub(crate) const SERVING: &str = "/api/v1/namespaces/system/configmaps/kraftlet-serving-ca";
 const REQUESTS: &str = "/apis/certificates.k8s.io/v1/namespaces/prod/podcertificaterequests";
-const BUNDLE: &str = "/apis/certificates.k8s.io/v1/clustertrustbundles/kraftlet.dev:kafka-node:prod.events";
+pub(crate) const BUNDLE: &str = "/apis/certificates.k8s.io/v1/clustertrustbundles/kraftlet.dev:kafka-node:prod.events";
 
-const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
+pub(crate) const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
     clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
     pools:\n- {statefulSet: kafka, roles: [broker, controller], replicas: 3}\n\
     certificates:\n  node: {source: {signer: {}}, lifetime: 2h}\n  web: {source: {podCertificate: {}}, lifetime: 1d}\n";
@@ -44,19 +47,16 @@ fn token(name: &str) -> String {
 }
 
 /// Signers and their API server.
-struct SignerTestBench {
+pub(crate) struct SignerTestBench {
     home: tempfile::TempDir,
-    objects: FakeApiObjects,
+    pub(crate) objects: FakeApiObjects,
     api: FakeApiServer,
     signers: Vec<(Child, BufReader<ChildStderr>, u16)>,
 }
 
 impl Drop for SignerTestBench {
     fn drop(&mut self) {
-        for (signer, ..) in &mut self.signers {
-            let _ = signer.kill();
-            let _ = signer.wait();
-        }
+        self.kill_signers();
     }
 }
 
@@ -84,8 +84,14 @@ pub(crate) fn wait_for<T>(what: &str, poll: impl Fn() -> Option<T>) -> T {
 }
 
 impl SignerTestBench {
-    /// A namespace `prod` with a pod `kafka-0` whose token is `token-0`.
     fn start(arguments: &[&str]) -> Self {
+        let mut bench = Self::without_signer();
+        bench.start_signer("one", arguments);
+        bench
+    }
+
+    /// A namespace `prod` with a pod `kafka-0` whose token is `token-0`.
+    pub(crate) fn without_signer() -> Self {
         let home = tempfile::tempdir().unwrap();
         let objects = FakeApiObjects::default();
         let owner = json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "kafka", "uid": "s-1", "controller": true}]);
@@ -115,12 +121,18 @@ impl SignerTestBench {
         );
         std::fs::write(home.path().join("pod-token"), token("token-0") + "\n").unwrap();
         let api = fake_api_server::serve(&objects, home.path(), "system");
-        let mut bench = Self { home, objects, api, signers: Vec::new() };
-        bench.start_signer("one", arguments);
-        bench
+        Self { home, objects, api, signers: Vec::new() }
     }
 
-    fn start_signer(&mut self, name: &str, arguments: &[&str]) -> u16 {
+    pub(crate) fn start_signer(&mut self, name: &str, arguments: &[&str]) -> u16 {
+        self.spawn_signer(name, arguments);
+        let (_, log, port) = self.signers.last_mut().unwrap();
+        *port = port_in(log);
+        *port
+    }
+
+    /// Does not wait until the signer listens.
+    pub(crate) fn spawn_signer(&mut self, name: &str, arguments: &[&str]) {
         let mut signer = Command::new(env!("CARGO_BIN_EXE_kraftlet"))
             .args(["signer", "--identity", name, "--service", "localhost", "--port", "0"])
             .arg("--service-account")
@@ -131,17 +143,57 @@ impl SignerTestBench {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut log = BufReader::new(signer.stderr.take().unwrap());
-        let port = port_in(&mut log);
-        self.signers.push((signer, log, port));
-        port
+        let log = BufReader::new(signer.stderr.take().unwrap());
+        self.signers.push((signer, log, 0));
+    }
+
+    /// Reads the log of the last signer until it has this reason, and returns that line.
+    pub(crate) fn log_line(&mut self, reason: &str) -> String {
+        let (signer, log, _) = self.signers.last_mut().unwrap();
+        let wanted = format!("\"reason\":\"{reason}\"");
+        std::thread::scope(|scope| {
+            let (found, is_found) = std::sync::mpsc::channel();
+            scope.spawn(move || found.send(log.lines().map(Result::unwrap).find(|line| line.contains(&wanted))));
+            let line = is_found.recv_timeout(LONG_TIMEOUT).ok().flatten();
+            line.unwrap_or_else(|| {
+                // This ends the log, and so its reader.
+                signer.kill().unwrap();
+                panic!("the log has no {reason}")
+            })
+        })
+    }
+
+    /// Also removes their Lease, so that the next signer does not wait until it expires.
+    pub(crate) fn kill_signers(&mut self) {
+        for (mut signer, ..) in self.signers.drain(..) {
+            let _ = signer.kill();
+            let _ = signer.wait();
+        }
+        self.objects.remove("/apis/coordination.k8s.io/v1/namespaces/system/leases/kraftlet-signer");
+    }
+
+    /// The response of the last signer to `GET /metrics`.
+    pub(crate) fn metrics(&self) -> String {
+        let mut roots = RootCertStore::empty();
+        let anchors = chain::parse_pem(self.serving_ca().as_bytes()).unwrap();
+        roots.add_parsable_certificates(anchors.iter().map(|anchor| anchor.der().clone()));
+        let config = ClientConfig::builder_with_provider(kraftlet::pki::io::crypto_provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let connection = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
+        let mut stream = StreamOwned::new(connection, TcpStream::connect((Ipv4Addr::LOCALHOST, self.port())).unwrap());
+        stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+        let lines = BufReader::new(stream).lines().map(Result::unwrap);
+        lines.take_while(|line| line != "# EOF").collect::<Vec<_>>().join("\n")
     }
 
     fn port(&self) -> u16 {
         self.signers.last().unwrap().2
     }
 
-    fn serving_ca(&self) -> String {
+    pub(crate) fn serving_ca(&self) -> String {
         let text = |found: Value| found["data"]["ca.crt"].as_str().map(str::to_owned);
         wait_for("the signer's CA", || self.objects.get(SERVING).and_then(text))
     }
@@ -154,18 +206,18 @@ impl SignerTestBench {
         source
     }
 
-    fn fetch(&self) -> Result<CertificateBundle, String> {
+    pub(crate) fn fetch(&self) -> Result<CertificateBundle, String> {
         let fetched = self.source(FETCH_RETRY_TIMEOUT).fetch(&request(), SystemTime::now());
         fetched.map_err(|error| kraftlet::error_chain::error_chain(&error))
     }
 
     /// The error of one attempt.
-    fn fetch_error(&self) -> String {
+    pub(crate) fn fetch_error(&self) -> String {
         let refused = self.source(Duration::ZERO).fetch(&request(), SystemTime::now()).unwrap_err();
         kraftlet::error_chain::error_chain(&refused)
     }
 
-    fn create_pod_certificate_request(&self, name: &str, uid: &str) {
+    pub(crate) fn create_pod_certificate_request(&self, name: &str, uid: &str) {
         let pem = csr::create_key_only(&generate_key(KeyAlgorithm::default()).unwrap()).unwrap();
         let der = CertificateSigningRequestDer::from_pem_slice(pem.as_bytes()).unwrap();
         self.objects.put(
@@ -179,13 +231,13 @@ impl SignerTestBench {
         );
     }
 
-    fn status_of_request(&self, name: &str) -> Option<Value> {
+    pub(crate) fn status_of_request(&self, name: &str) -> Option<Value> {
         let status = self.objects.get(&format!("{REQUESTS}/{name}"))?["status"].clone();
         (!status.is_null()).then_some(status)
     }
 
     /// Stops the last signer and returns its log.
-    fn log(mut self) -> String {
+    pub(crate) fn log(mut self) -> String {
         let (mut signer, mut rest, _) = self.signers.pop().unwrap();
         signer.kill().unwrap();
         let mut log = String::new();
@@ -299,7 +351,7 @@ fn requests_that_do_not_match_are_refused() {
 }
 
 /// A CA that a person has created: its certificate and its key.
-fn create_user_ca(name: &str) -> (String, String) {
+pub(crate) fn create_user_ca(name: &str) -> (String, String) {
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::default();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);

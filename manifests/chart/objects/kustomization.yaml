@@ -7,6 +7,7 @@ labels:
 resources:
 - priority-quota.yaml
 - signer-rbac.yaml
+- signer-migration.yaml
 - signer-policy.yaml
 - signer.yaml
 - webhook-rbac.yaml

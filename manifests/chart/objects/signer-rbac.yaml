@@ -42,7 +42,7 @@ rules:
   verbs: [sign, attest]
 - apiGroups: [certificates.k8s.io]
   resources: [clustertrustbundles]
-  verbs: [create, patch]
+  verbs: [get, create, patch]
 # Certificates of Kafka clients. Each cluster has a signer name in this domain.
 - apiGroups: [certificates.k8s.io]
   resources: [certificatesigningrequests]

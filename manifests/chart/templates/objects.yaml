@@ -6,8 +6,15 @@
 {{- $_ := set $labels "app.kubernetes.io/version" .Chart.AppVersion }}
 {{- $_ := set $labels "app.kubernetes.io/managed-by" .Release.Service }}
 {{- $image := print "kraftlet:" .Chart.AppVersion }}
-{{- range .Files.Glob (ternary "objects/{priority,signer,webhook}*" "objects/{priority,webhook}*" .Values.signer) }}
-{{-   range splitList "\n---\n" (toString . | replace $image $.Values.image) }}
+{{- /* helm upgrade --reuse-values has no defaults for new values, so only false turns the migration off. */}}
+{{- $migratesCas := ne (toString .Values.migrateCas) "false" }}
+{{- range $path, $file := .Files.Glob (ternary "objects/{priority,signer,webhook}*" "objects/{priority,webhook}*" .Values.signer) }}
+{{-   $text := toString $file | replace $image $.Values.image }}
+{{-   if not $migratesCas }}
+{{-     if eq $path "objects/signer-migration.yaml" }}{{ continue }}{{ end }}
+{{-     $text = regexReplaceAll ".*KRAFTLET_FORMER_CA_NAMESPACE.*\n" $text "" }}
+{{-   end }}
+{{-   range splitList "\n---\n" $text }}
 {{-     $object := fromYaml . }}
 {{-     range list $object (dig "spec" "template" dict $object) }}
 {{-       with .metadata }}{{ $_ := set . "labels" (merge (.labels | default dict) $labels) }}{{ end }}

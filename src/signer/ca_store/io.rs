@@ -1,23 +1,19 @@
-//! Reads and writes the Secrets with the CAs, and publishes their trust anchors: in a ConfigMap beside each cluster,
-//! and in a ClusterTrustBundle if the API server has them.
+//! Reads and writes the Secrets with the CAs, and has their trust anchors published.
 //!
 //! Each write names the version of the Secret that was read, so a concurrent change is noticed and the Secret is
 //! read again. A CA is cached for a minute only, because users may replace the Secret with a CA of their own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
 use kube::core::params::{ListParams, WatchParams};
 use rustls::server::WebPkiClientVerifier;
-use serde::de::IgnoredAny;
-use serde_json::{Value, json};
 use tokio::sync::{OwnedMutexGuard, mpsc};
 
 use crate::error_chain::error_chain;
 use crate::events::event::{InvolvedObject, NewEvent};
 use crate::health::pod_events::EventType;
-use crate::inject::annotations;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
@@ -31,10 +27,13 @@ use crate::program::https_server::ServingCertificate;
 use crate::reason::Reason;
 use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
 use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE};
+use crate::signer::lost_cas::LostCas;
 use crate::signer::objects::{CaOwner, CaSecret, SecretKeys};
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
-use crate::signer::{ca_replacement, ca_secret};
+use crate::signer::trust::PublishedTrust;
+use crate::signer::trust::io::TrustPublisher;
+use crate::signer::{ca_recovery, ca_replacement, ca_secret};
 
 #[derive(Debug)]
 pub struct CaStore {
@@ -42,6 +41,8 @@ pub struct CaStore {
     pub signer_name: String,
     /// The namespace of the Secrets.
     namespace: String,
+    /// Where an earlier installation has its Secrets. They are only read.
+    former_namespace: Option<String>,
     pub max_leaf_lifetime: Duration,
     schedule: CaReplacementSchedule,
     events: mpsc::Sender<NewEvent>,
@@ -54,9 +55,14 @@ pub struct CaStore {
     creation_lock: tokio::sync::Mutex<()>,
     /// When a namespace was found to have the maximum number of CAs: to count them, all have to be listed.
     full_namespaces: Mutex<BTreeMap<String, Instant>>,
-    /// When the API server answered that it has no ClusterTrustBundles.
-    no_bundles_at: Mutex<Option<Instant>>,
+    publisher: TrustPublisher,
+    lost: Mutex<LostCas>,
+    /// PEM: the trust anchors of the signer's own CA, as they were read last.
+    serving_anchors: Mutex<Option<String>>,
 }
+
+/// A Secret as it was read, and its CA.
+type StoredCa = (CaSecret, IssuingCa);
 
 /// How long a CA is used without reading its Secret again.
 const CACHE_TTL: Duration = Duration::from_secs(60);
@@ -73,9 +79,6 @@ const MAX_STEPS: usize = 6;
 /// Of the signer's serving certificate: renewal costs nothing, and a stolen leaf should expire soon.
 const SERVING_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// An API server without ClusterTrustBundles may get them by an upgrade, and then pods wait for theirs.
-const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5 * 60);
-
 const CA_SECRET: &str = "the Secret with the CA";
 
 impl CaStore {
@@ -89,9 +92,11 @@ impl CaStore {
         events: mpsc::Sender<NewEvent>,
     ) -> Self {
         Self {
+            publisher: TrustPublisher::new(api.clone(), signer_name, namespace),
             api,
             signer_name: signer_name.to_owned(),
             namespace: namespace.to_owned(),
+            former_namespace: None,
             max_leaf_lifetime,
             schedule,
             events,
@@ -99,7 +104,35 @@ impl CaStore {
             owner_locks: Mutex::default(),
             creation_lock: tokio::sync::Mutex::default(),
             full_namespaces: Mutex::default(),
-            no_bundles_at: Mutex::default(),
+            lost: Mutex::default(),
+            serving_anchors: Mutex::default(),
+        }
+    }
+
+    /// A CA that has no Secret is copied from `former`, if it is there.
+    pub fn with_former_namespace(self, former: Option<&str>) -> Self {
+        let former_namespace = former.filter(|former| *former != self.namespace).map(str::to_owned);
+        Self { former_namespace, ..self }
+    }
+
+    /// The CAs whose trust anchors are published, but which are not in their Secrets.
+    pub fn lost_cas(&self) -> LostCas {
+        lock(&self.lost).clone()
+    }
+
+    /// PEM: the trust anchors of the signer's own CA. While it is lost, these are the last ones, so that all clusters
+    /// are served as long as the serving certificate is valid.
+    pub async fn serving_anchors(&self) -> Result<String, SignerRefusal> {
+        let while_lost = || {
+            let is_lost = lock(&self.lost).contains(&CaOwner::Signer);
+            if is_lost { lock(&self.serving_anchors).clone() } else { None }
+        };
+        if let Some(anchors) = while_lost() {
+            return Ok(anchors);
+        }
+        match self.issuing_ca(&CaOwner::Signer, Duration::ZERO).await {
+            Ok(issuer) => Ok(issuer.anchors_pem()),
+            Err(refusal) => while_lost().ok_or(refusal),
         }
     }
 
@@ -143,8 +176,8 @@ impl CaStore {
 
     /// Refuses if there is no such CA. [`Self::issuing_ca`] would create one, which no node trusts.
     pub async fn check_exists(&self, owner: &CaOwner) -> Result<(), SignerRefusal> {
-        let found = self.api.find::<IgnoredAny>(&self.secret_path(&owner.to_string())?).await;
-        found.map_err(SignerRefusal::api_error(CA_SECRET))?.map(drop).ok_or_else(|| {
+        let _lock = self.lock_owner(owner).await;
+        self.find(owner).await?.map(drop).ok_or_else(|| {
             let message = format!("the signer has no CA {owner}; want a cluster with certificates from the signer");
             SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaSecretMissing, message)
         })
@@ -154,23 +187,31 @@ impl CaStore {
     /// user-provided CAs. Only the leader may call this. Returns the resource version of the list of Secrets.
     pub async fn maintain_all(&self) -> Result<String, SignerRefusal> {
         let (secrets, version) = self.list_ca_secrets().await?;
-        for owner in secrets.iter().filter_map(SecretKeys::ca_owner) {
+        let mut owners: BTreeSet<CaOwner> = secrets.iter().filter_map(SecretKeys::ca_owner).collect();
+        // No watch reports a Secret that was deleted just before the list.
+        owners.extend(lock(&self.cache).keys().cloned());
+        for owner in owners {
             self.maintain(&owner).await;
         }
         Ok(version)
     }
 
-    /// The same for one CA, unless its Secret has been deleted. Errors are logged.
+    /// The same for one CA. No CA is created without an order. Errors are logged.
     pub async fn maintain(&self, owner: &CaOwner) {
         let _lock = self.lock_owner(owner).await;
         // A user may have deleted the published objects.
         lock(&self.cache).remove(owner);
         let apply = async {
-            let found = parse(self.api.get(&self.secret_path(&owner.to_string())?).await)?;
-            self.apply_due_steps(owner, found).await
+            if let Some(found) = self.find(owner).await? {
+                let (_, issuer) = self.apply_due_steps(owner, found).await?;
+                self.insert_cached(owner, issuer);
+            }
+            Ok::<_, SignerRefusal>(())
         };
         match apply.await {
-            Ok((_, issuer)) => drop(self.insert_cached(owner, issuer)),
+            Ok(()) => {}
+            // The loss was logged when it was found.
+            Err(refusal) if lock(&self.lost).reason(owner) == Some(refusal.reason()) => {}
             Err(refusal) if refusal.is_not_found() => {
                 tracing::debug!("CA {owner} is not published, because its namespace or its Secret no longer exists");
             }
@@ -190,6 +231,11 @@ impl CaStore {
     /// Forgets what was published: another replica may have been the leader since.
     pub fn clear_cache(&self) {
         lock(&self.cache).clear();
+    }
+
+    /// For a replica that is no longer the leader: it would not notice that a CA has been restored.
+    pub fn clear_lost_cas(&self) {
+        *lock(&self.lost) = LostCas::default();
     }
 
     /// Also returns the resource version of the list.
@@ -215,8 +261,11 @@ impl CaStore {
     async fn apply_due_steps(
         &self,
         owner: &CaOwner,
-        (mut secret, mut issuer): (CaSecret, IssuingCa),
-    ) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
+        (mut secret, mut issuer): StoredCa,
+    ) -> Result<StoredCa, SignerRefusal> {
+        if ca_secret::has_outdated_format(&secret) {
+            (secret, issuer) = self.replace(&ca_secret::in_current_format(secret)).await?;
+        }
         for _ in 0..MAX_STEPS {
             let Some(state) = issuer.replacement_state else { break };
             let now = SystemTime::now();
@@ -245,11 +294,7 @@ impl CaStore {
             };
             (secret, issuer) = self.replace(&changed).await?;
             tracing::info!(reason = reason.name(), ca = %owner, "CA {owner}: {message}");
-            if let CaOwner::Cluster { namespace, cluster } = owner {
-                let about = InvolvedObject::TrustConfigMap { cluster: cluster.clone() };
-                let note = format!("the CA of cluster {cluster}: {message}");
-                self.queue_event(NewEvent::new(namespace, about, EventType::Normal, reason, &note));
-            }
+            self.queue_ca_event(owner, EventType::Normal, reason, &message);
         }
         self.publish(owner, &issuer).await?;
         Ok((secret, issuer))
@@ -260,19 +305,29 @@ impl CaStore {
         let _ = self.events.try_send(event);
     }
 
-    async fn read_or_create(&self, owner: &CaOwner) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
-        let name = owner.to_string();
-        let place = self.secret_path(&name)?;
-        match self.api.get(&place).await {
-            Err(error) if error.is_not_found() => {}
-            found => return parse(found),
+    fn queue_ca_event(&self, owner: &CaOwner, kind: EventType, reason: Reason, message: &str) {
+        if let CaOwner::Cluster { namespace, cluster } = owner {
+            let about = InvolvedObject::TrustConfigMap { cluster: cluster.clone() };
+            let note = format!("the CA of cluster {cluster}: {message}");
+            self.queue_event(NewEvent::new(namespace, about, kind, reason, &note));
+        }
+    }
+
+    async fn read_or_create(&self, owner: &CaOwner) -> Result<StoredCa, SignerRefusal> {
+        if let Some(found) = self.find(owner).await? {
+            return Ok(found);
+        }
+        if let Some(former) = self.find_former(owner).await? {
+            return self.migrate(owner, former).await;
         }
         // Also before the lock: a refused request would keep the lock of other owners while it waits.
         self.check_full_namespaces(owner)?;
         let _lock = self.creation_lock.lock().await;
         self.check_ca_count(owner).await?;
+        let name = owner.to_string();
         let ca = self.new_ca(owner)?;
         let secret = ca_secret::new_ca_secret(&self.namespace, &name, &ca);
+        let place = self.secret_path(&name)?;
         let created = self.api.create(&place.collection(), &secret).await;
         if created.as_ref().is_err_and(ApiError::is_conflict) {
             // Another replica has created it meanwhile.
@@ -282,6 +337,115 @@ impl CaStore {
         let fingerprint = ca.certificate().fingerprint();
         tracing::info!(reason = Reason::CaCreated.name(), ca = %owner, %fingerprint, "CA {owner} has been created");
         Ok(created)
+    }
+
+    /// Reads a CA, after it has been migrated or replaced if [`ca_recovery`] permits that. `None` if it has no Secret
+    /// and no published trust anchors.
+    async fn find(&self, owner: &CaOwner) -> Result<Option<StoredCa>, SignerRefusal> {
+        let found = match self.find_secret(&self.namespace, owner).await? {
+            Some(secret) if !ca_recovery::is_order(&secret) => Some(self.accept(owner, secret).await?),
+            Some(_) | None => self.recover(owner).await?,
+        };
+        lock(&self.lost).remove(owner);
+        Ok(found)
+    }
+
+    /// Parses a Secret. Before its first conversion, checks that no earlier installation has the CA that is in use.
+    async fn accept(&self, owner: &CaOwner, secret: CaSecret) -> Result<StoredCa, SignerRefusal> {
+        let (secret, issuer) = parse(Ok(secret))?;
+        if self.former_namespace.is_some()
+            && ca_secret::has_outdated_format(&secret)
+            && let Some(published) = self.publisher.observe(owner).await?
+            && !published.has_any_of(&issuer.anchors)
+            && let Some(former) = self.find_former(owner).await?
+        {
+            let checked = ca_recovery::check_conflict(&self.namespace, former, &published);
+            checked.inspect_err(|refusal| self.report_lost(owner, refusal))?;
+        }
+        Ok((secret, issuer))
+    }
+
+    /// [`Self::find`] for a CA that was not in its Secret.
+    async fn recover(&self, owner: &CaOwner) -> Result<Option<StoredCa>, SignerRefusal> {
+        let published = self.publisher.observe(owner).await?;
+        // A Secret is written before its trust anchors. So only a read after theirs shows that it is lost, and that
+        // another replica has not created it a moment ago.
+        let recovered = match (self.find_secret(&self.namespace, owner).await?, &published) {
+            (Some(secret), _) if !ca_recovery::is_order(&secret) => return self.accept(owner, secret).await.map(Some),
+            (Some(order), _) => self.replace_on_order(owner, order, published.as_ref()).await,
+            (None, Some(published)) => self.migrate_published(owner, published).await,
+            (None, None) => return Ok(None),
+        };
+        recovered.map(Some).inspect_err(|refusal| self.report_lost(owner, refusal))
+    }
+
+    async fn migrate_published(&self, owner: &CaOwner, published: &PublishedTrust) -> Result<StoredCa, SignerRefusal> {
+        // After the migration, the former Secret is outdated: a person may have deleted the copy to end its use.
+        let former = if published.is_from(&self.namespace) { None } else { self.find_former(owner).await? };
+        self.migrate(owner, ca_recovery::check_migration(&self.namespace, owner, former, published)?).await
+    }
+
+    /// The migration is this one write, so it cannot be left half done. The former Secret is not changed.
+    async fn migrate(&self, owner: &CaOwner, former: CaSecret) -> Result<StoredCa, SignerRefusal> {
+        let message = format!("its Secret has been copied from the namespace {}", former.metadata.namespace);
+        let (copy, _) = ca_recovery::migrated(&self.namespace, former)?;
+        let place = self.secret_path(&copy.metadata.name)?;
+        let created = self.api.create(&place.collection(), &copy).await;
+        self.finish_recovery(owner, created, EventType::Normal, Reason::CaMigrated, &message).await
+    }
+
+    /// One write stores the new CA and removes the order.
+    async fn replace_on_order(
+        &self,
+        owner: &CaOwner,
+        order: CaSecret,
+        published: Option<&PublishedTrust>,
+    ) -> Result<StoredCa, SignerRefusal> {
+        ca_recovery::check_order(&order, published)?;
+        let secret = ca_secret::with_first_ca(order, &self.new_ca(owner)?);
+        let replaced = self.api.replace(&self.secret_path(&secret.metadata.name)?, &secret).await;
+        let message = "a new CA has been created as ordered; clients need it, and a new certificate";
+        self.finish_recovery(owner, replaced, EventType::Warning, Reason::CaReplaced, message).await
+    }
+
+    /// Reports a write. After a conflict, returns what the other replica has written.
+    async fn finish_recovery(
+        &self,
+        owner: &CaOwner,
+        written: ApiResult<CaSecret>,
+        kind: EventType,
+        reason: Reason,
+        message: &str,
+    ) -> Result<StoredCa, SignerRefusal> {
+        if written.as_ref().is_err_and(ApiError::is_conflict) {
+            return parse(self.api.get(&self.secret_path(&owner.to_string())?).await);
+        }
+        let (secret, issuer) = parse(written)?;
+        let fingerprint = issuer.ca.certificate().fingerprint();
+        tracing::info!(reason = reason.name(), ca = %owner, %fingerprint, "CA {owner}: {message}");
+        self.queue_ca_event(owner, kind, reason, message);
+        Ok((secret, issuer))
+    }
+
+    fn report_lost(&self, owner: &CaOwner, refusal: &SignerRefusal) {
+        let reason = refusal.reason();
+        if lock(&self.lost).insert(owner, reason) {
+            let causes = error_chain(refusal);
+            tracing::error!(reason = reason.name(), ca = %owner, "CA {owner} issues no certificates: {causes}");
+            self.queue_ca_event(owner, EventType::Warning, reason, &causes);
+        }
+    }
+
+    async fn find_former(&self, owner: &CaOwner) -> Result<Option<CaSecret>, SignerRefusal> {
+        match &self.former_namespace {
+            Some(namespace) => self.find_secret(namespace, owner).await,
+            None => Ok(None),
+        }
+    }
+
+    async fn find_secret(&self, namespace: &str, owner: &CaOwner) -> Result<Option<CaSecret>, SignerRefusal> {
+        let find = async { self.api.find(&ApiResource::SECRETS.named(namespace, &owner.to_string())?).await };
+        find.await.map_err(SignerRefusal::api_error(CA_SECRET))
     }
 
     /// Refuses one more CA for a namespace with the maximum number.
@@ -317,7 +481,7 @@ impl CaStore {
         Ok(CertificateAuthority::self_signed(&name, key, serial, self.schedule.lifetime, SystemTime::now())?)
     }
 
-    async fn replace(&self, secret: &CaSecret) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
+    async fn replace(&self, secret: &CaSecret) -> Result<StoredCa, SignerRefusal> {
         parse(self.api.replace(&self.secret_path(&secret.metadata.name)?, secret).await)
     }
 
@@ -337,61 +501,13 @@ impl CaStore {
             return Ok(());
         }
         let (anchors, policy) = current;
-        let published = self.publish_config_map(owner, &anchors, &policy).await;
-        published.map_err(SignerRefusal::api_error("the ConfigMap with the trust anchors"))?;
-        if let CaOwner::Cluster { namespace, cluster } = owner {
-            let name = annotations::trust_bundle_name(&self.signer_name, namespace, cluster);
-            let published = self.publish_trust_bundle(&name, &anchors).await;
-            published.map_err(SignerRefusal::api_error("the ClusterTrustBundle"))?;
-        }
-        Ok(())
-    }
-
-    async fn publish_config_map(&self, owner: &CaOwner, anchors: &str, policy: &ClusterSigningPolicy) -> ApiResult<()> {
-        let (namespace, name, data) = config_map_entries(owner, self.api.namespace(), anchors, policy);
-        let labels = json!({"app.kubernetes.io/managed-by": "kraftlet-signer"});
-        let metadata = json!({"namespace": namespace, "name": name, "labels": labels});
-        let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
-        self.patch_or_create(&ApiResource::CONFIG_MAPS.named(namespace, name)?, "data", &config_map).await
-    }
-
-    async fn publish_trust_bundle(&self, name: &str, pem: &str) -> ApiResult<()> {
-        if lock(&self.no_bundles_at).is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
-            return Ok(());
-        }
-        let bundle = json!({
-            "apiVersion": "certificates.k8s.io/v1", "kind": "ClusterTrustBundle",
-            "metadata": {"name": name},
-            "spec": {"signerName": self.signer_name, "trustBundle": pem},
-        });
-        match self.patch_or_create(&ApiResource::CLUSTER_TRUST_BUNDLES.cluster_scoped(name)?, "spec", &bundle).await {
-            // The API server is older than 1.37, or its ClusterTrustBundles are disabled.
-            Err(error) if error.is_not_found() => {
-                if lock(&self.no_bundles_at).replace(Instant::now()).is_none() {
-                    let reason = Reason::ClusterTrustBundlesUnsupported;
-                    tracing::info!(reason = reason.name(), "the API server has no ClusterTrustBundles");
-                }
-                Ok(())
-            }
-            published => published,
-        }
-    }
-
-    /// Merges `field` of `object` into the existing object at `place`, or creates the object.
-    async fn patch_or_create(&self, place: &ResourcePath, field: &str, object: &Value) -> ApiResult<()> {
-        let patch = json!({field: object.get(field)});
-        match self.api.patch(place, &patch).await {
-            Err(error) if error.is_not_found() => {}
-            patched => return patched,
-        }
-        match self.api.create::<IgnoredAny>(&place.collection(), object).await {
-            // Another replica has created it meanwhile.
-            Err(error) if error.is_conflict() => self.api.patch(place, &patch).await,
-            created => created.map(drop),
-        }
+        self.publisher.publish(owner, &anchors, &policy).await
     }
 
     fn insert_cached(&self, owner: &CaOwner, issuer: IssuingCa) -> Arc<IssuingCa> {
+        if *owner == CaOwner::Signer {
+            *lock(&self.serving_anchors) = Some(issuer.anchors_pem());
+        }
         let mut known = lock(&self.cache);
         if known.len() >= MAX_CACHED && !known.contains_key(owner) {
             known.clear();
@@ -406,30 +522,10 @@ fn ca_selector() -> String {
     format!("{}={}", ca_secret::COMPONENT, ca_secret::COMPONENT_CA)
 }
 
-fn parse(response: ApiResult<CaSecret>) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
+fn parse(response: ApiResult<CaSecret>) -> Result<StoredCa, SignerRefusal> {
     let secret = response.map_err(SignerRefusal::api_error(CA_SECRET))?;
-    let issuer = ca_secret::parse(&secret).map_err(|error| {
-        let message = "the CA of the cluster cannot be used";
-        SignerRefusal::new(RefusalKind::Unavailable, error.reason(), message).with_source(error)
-    })?;
+    let issuer = ca_secret::parse(&secret).map_err(SignerRefusal::unusable_ca)?;
     Ok((secret, issuer))
-}
-
-/// Namespace and name of the ConfigMap for a CA of this owner, and its keys. `own` is the signer's namespace.
-fn config_map_entries<'a>(
-    owner: &'a CaOwner,
-    own: &'a str,
-    anchors: &str,
-    policy: &ClusterSigningPolicy,
-) -> (&'a str, &'static str, Value) {
-    match owner {
-        CaOwner::Cluster { namespace, cluster } => {
-            let policy = json!(policy).to_string();
-            let data = json!({format!("{cluster}.crt"): anchors, annotations::policy_key(cluster): policy});
-            (namespace, annotations::TRUST_CONFIG_MAP, data)
-        }
-        CaOwner::Signer => (own, annotations::SERVING_CA_CONFIG_MAP, json!({"ca.crt": anchors})),
-    }
 }
 
 #[cfg(test)]
@@ -443,7 +539,6 @@ mod tests {
 
     use super::*;
     use crate::pki::validity::RenewPoint;
-    use crate::signer::policy::CaOrigin;
 
     #[tokio::test]
     async fn work_on_one_ca_does_not_delay_others() {
@@ -463,21 +558,5 @@ mod tests {
         drop(locks);
         drop(store.lock_owner(&CaOwner::Signer).await);
         assert_eq!(store.owner_locks.lock().unwrap().len(), 1);
-    }
-
-    #[test]
-    fn trust_anchors_are_published_beside_the_pods() {
-        let owner = CaOwner::Cluster { namespace: "prod".into(), cluster: "events".into() };
-        let lifetime = Duration::from_secs(3600);
-        let policy = ClusterSigningPolicy::new(lifetime, CaOrigin::OfOneCluster, ".example.com, a.test");
-        let published = r#"{"maxLeafLifetimeSeconds":3600,"maxNames":64,"ca":"ofOneCluster","allowedNames":[".example.com","a.test"]}"#;
-        let published: Value = serde_json::from_str(published).unwrap();
-        let data = json!({"events.crt": "x", "events.policy.json": published.to_string()});
-        let want = ("prod", annotations::TRUST_CONFIG_MAP, data);
-        assert_eq!(config_map_entries(&owner, "kraftlet-system", "x", &policy), want);
-        let want = ("kraftlet-system", annotations::SERVING_CA_CONFIG_MAP, json!({"ca.crt": "x"}));
-        assert_eq!(config_map_entries(&CaOwner::Signer, "kraftlet-system", "x", &policy), want);
-        let name = annotations::trust_bundle_name("kraftlet.dev/kafka-node", "prod", "events");
-        assert_eq!(name, "kraftlet.dev:kafka-node:prod.events");
     }
 }

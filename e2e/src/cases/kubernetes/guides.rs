@@ -20,6 +20,8 @@ use crate::repository;
 
 const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.2";
 
+const ORDER_HEADING: &str = "## Order a new CA";
+
 /// The guides use the cluster of "Getting started", so they come before its last step.
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let (start, removal) = split_page("getting-started.md", "## 6. Remove everything")?;
@@ -46,6 +48,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow("how-to/resize.md")?;
     reader.follow("how-to/own-statefulset.md")?;
     reader.run("kubectl delete -f audit.yaml; kubectl delete pod audit-0 --grace-period=1 --ignore-not-found\n", "")?;
+    order_ca(&reader)?;
     reader.follow_text(&removal)?;
     // The page ends with the removal of webhook and signer, which the next cases need.
     kafka.cluster.install(kafka.context)
@@ -123,13 +126,22 @@ fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, routes: &str) -> 
     kafka.context.eventually("a client consumes through the gateway", || reader.run(consume, "first order"))
 }
 
-/// Deletes the CA between the backup and the restore.
+/// Deletes the CA between the backup and the restore. The running signer must not replace it.
 fn restore_ca(reader: &PageReader<'_>) -> Result<()> {
-    let (backup, restore) = split_page("how-to/back-up-ca.md", "## Restore")?;
+    let (backup, rest) = split_page("how-to/back-up-ca.md", "## Restore")?;
+    let (restore, _) = rest.split_once(ORDER_HEADING).context("the page has no order")?;
     reader.follow_text(&backup)?;
-    let stop = "kubectl scale deployment kraftlet-signer -n kraftlet-system --replicas=0\n\
-                kubectl wait pods -n kraftlet-system -l kraftlet.dev/component=signer --for=delete --timeout=5m\n";
-    reader.follow_text(&format!("```sh\n{stop}kubectl delete secret default.events -n kraftlet-ca\n```{restore}"))
+    reader.follow_text(
+        "```sh\nkubectl delete secret default.events -n kraftlet-ca\n```\n\nRepeat until the signer reports the loss:\n\n\
+         ```sh\nkubectl events --for configmap/kraftlet-trust\n```\n```text\nCaLost\n```\n",
+    )?;
+    reader.follow_text(restore)
+}
+
+/// Locks out the clients of the other guides, so it comes after them.
+fn order_ca(reader: &PageReader<'_>) -> Result<()> {
+    let (_, order) = split_page("how-to/back-up-ca.md", ORDER_HEADING)?;
+    reader.follow_text(&order)
 }
 
 /// Empties two disks, and follows the guide.

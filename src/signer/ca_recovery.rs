@@ -1,0 +1,116 @@
+//! What the signer may do about a CA that is not in its Secret.
+//!
+//! A new CA would lock out every client that trusts the published one. So the signer creates one only for a cluster
+//! without published trust anchors, or on a person's order.
+//!
+//! | Secret | trust anchors | Secret in the former namespace | result |
+//! |---|---|---|---|
+//! | none | none | none | a new CA |
+//! | none | none | a CA | it is copied |
+//! | none | published | has all of them, and was not copied before | it is copied |
+//! | none | published | any other, or none | `CaLost` |
+//! | an order | those that it names, or none | | a new CA |
+//! | an order | others | | `CaOrderMismatch` |
+//! | a CA, not yet converted | only others | has all of them | `CaSecretConflict` |
+//!
+//! An order is a Secret in the place of the lost one, with [`ORDER_KEY`] as its only key. So it needs the permission
+//! to write CAs, it ends with the write of a new or a restored CA, and a copy of it does not fit the next CA.
+
+use crate::pki::reported_error::ReportedError;
+use crate::reason::Reason;
+use crate::signer::ca_secret;
+use crate::signer::ca_secret::IssuingCa;
+use crate::signer::objects::{CaOwner, CaSecret};
+use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::signer::trust::PublishedTrust;
+
+/// Its value is the SHA-256 of the published trust anchors, in hex.
+const ORDER_KEY: &str = "replace-ca";
+
+const RESTORE_GUIDE: &str = "docs/how-to/back-up-ca.md";
+
+/// Prefixes of the labels and annotations with which kubectl, Helm, Argo CD and Flux mark their objects. Such a tool
+/// could prune a copy that has them, because the copy is not in its manifests.
+const DEPLOYMENT_TOOL_PREFIXES: [&str; 8] = [
+    "app.kubernetes.io/instance",
+    "app.kubernetes.io/managed-by",
+    "applyset.kubernetes.io/",
+    "argocd.argoproj.io/",
+    "helm.toolkit.fluxcd.io/",
+    "kubectl.kubernetes.io/",
+    "kustomize.toolkit.fluxcd.io/",
+    "meta.helm.sh/",
+];
+
+pub fn is_order(secret: &CaSecret) -> bool {
+    secret.data.keys().eq([ORDER_KEY])
+}
+
+/// Refuses an order for other trust anchors than the published ones.
+pub fn check_order(order: &CaSecret, published: Option<&PublishedTrust>) -> Result<(), SignerRefusal> {
+    ca_secret::check_format(order).map_err(SignerRefusal::unusable_ca)?;
+    let Some(published) = published else { return Ok(()) };
+    let ordered = order.data.get(ORDER_KEY).map(|value| value.expose().trim_ascii());
+    if ordered == Some(published.digest().to_string().as_bytes()) {
+        return Ok(());
+    }
+    let message = format!(
+        "Secret {}/{} orders a new CA, but its key {ORDER_KEY} is not the SHA-256 of the published trust anchors; \
+         restore the CA, or order a new one again: {RESTORE_GUIDE}",
+        order.metadata.namespace, order.metadata.name
+    );
+    Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaOrderMismatch, message))
+}
+
+/// Returns the `former` Secret if it has the published CA, which has no Secret in `namespace`.
+pub fn check_migration(
+    namespace: &str,
+    owner: &CaOwner,
+    former: Option<CaSecret>,
+    published: &PublishedTrust,
+) -> Result<CaSecret, SignerRefusal> {
+    let mut found = format!("Secret {namespace}/{owner} does not exist, but its trust anchors are still published");
+    if let Some(former) = former {
+        let (_, issuer) = migrated(namespace, former.clone())?;
+        if published.is_covered_by(&issuer.anchors) {
+            return Ok(former);
+        }
+        found += &format!(", and the Secret in {} does not have all of them", former.metadata.namespace);
+    }
+    let message = format!("{found}; restore the CA, or order a new one: {RESTORE_GUIDE}");
+    Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLost, message))
+}
+
+/// For a Secret in `namespace` whose CA is not published: refuses if the `former` Secret has the published one. An
+/// upgrade that created a second CA and was rolled back leaves both.
+pub fn check_conflict(namespace: &str, former: CaSecret, published: &PublishedTrust) -> Result<(), SignerRefusal> {
+    let message = format!(
+        "Secret {namespace}/{name} does not have the published CA, but Secret {}/{name} has it; delete the Secret of \
+         the CA that is not in use: {RESTORE_GUIDE}",
+        former.metadata.namespace,
+        name = former.metadata.name
+    );
+    if migrated(namespace, former).is_ok_and(|(_, issuer)| published.is_covered_by(&issuer.anchors)) {
+        return Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaSecretConflict, message));
+    }
+    Ok(())
+}
+
+/// The copy of a `former` Secret for `namespace`, in the current format, and its CA.
+///
+/// The copy has no owners and no finalizers: Kubernetes deletes an object whose owner is in another namespace.
+pub fn migrated(namespace: &str, former: CaSecret) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
+    let unusable = |error| {
+        let message = format!("the CA in the namespace {} cannot be copied", former.metadata.namespace);
+        SignerRefusal::unusable_ca(ReportedError::context(error, message))
+    };
+    ca_secret::check_format(&former).map_err(unusable)?;
+    let is_kept = |(name, _): &(String, String)| !DEPLOYMENT_TOOL_PREFIXES.iter().any(|tool| name.starts_with(tool));
+    let mut copy = CaSecret::empty(namespace, &former.metadata.name);
+    copy.metadata.labels = former.metadata.labels.into_iter().filter(is_kept).collect();
+    copy.metadata.annotations = former.metadata.annotations.into_iter().filter(is_kept).collect();
+    copy.data = former.data;
+    let copy = ca_secret::in_current_format(copy);
+    let issuer = ca_secret::parse(&copy).map_err(unusable)?;
+    Ok((copy, issuer))
+}

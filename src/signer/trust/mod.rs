@@ -1,0 +1,130 @@
+//! The published trust anchors of a CA: in a ConfigMap beside each cluster, and in a ClusterTrustBundle if the API
+//! server has them. They outlive the CA's Secret, and so show that nodes and clients depend on that CA.
+
+pub mod io;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use crate::inject::annotations;
+use crate::pki::certificate::{Certificate, Fingerprint};
+use crate::pki::chain;
+use crate::signer::objects::CaOwner;
+use crate::signer::policy::ClusterSigningPolicy;
+
+/// The trust anchors of one CA, as they were read back.
+#[derive(Debug)]
+pub struct PublishedTrust {
+    /// The SHA-256 of the published text.
+    digest: Fingerprint,
+    /// Empty if the text cannot be parsed.
+    anchors: BTreeSet<Fingerprint>,
+    /// The namespace of the Secret that they are from. Signers before 0.2.0 did not publish it.
+    ca_namespace: Option<String>,
+}
+
+/// The longest name of a namespace, a DNS label.
+const MAX_NAMESPACE_BYTES: usize = 63;
+
+impl PublishedTrust {
+    /// `None` if the text is blank. Any other text counts as published, also if it is damaged.
+    pub fn from_pem(pem: &str) -> Option<Self> {
+        if pem.trim().is_empty() {
+            return None;
+        }
+        let certificates = chain::parse_public_pem(pem.as_bytes()).unwrap_or_default();
+        let anchors = certificates.iter().map(Certificate::fingerprint).collect();
+        Some(Self { digest: Fingerprint::of(pem.as_bytes()), anchors, ca_namespace: None })
+    }
+
+    pub fn from_config_map(owner: &CaOwner, data: &BTreeMap<String, String>) -> Option<Self> {
+        let published = Self::from_pem(data.get(&anchors_key(owner))?)?;
+        let ca_namespace = data.get(&namespace_key(owner)).filter(|name| name.len() <= MAX_NAMESPACE_BYTES).cloned();
+        Some(Self { ca_namespace, ..published })
+    }
+
+    pub fn digest(&self) -> Fingerprint {
+        self.digest
+    }
+
+    /// Whether a signer has published them from a Secret in this namespace.
+    pub fn is_from(&self, ca_namespace: &str) -> bool {
+        self.ca_namespace.as_deref() == Some(ca_namespace)
+    }
+
+    pub fn has_any_of(&self, anchors: &[Certificate]) -> bool {
+        anchors.iter().any(|anchor| self.anchors.contains(&anchor.fingerprint()))
+    }
+
+    /// Whether to publish `anchors` instead would remove none.
+    pub fn is_covered_by(&self, anchors: &[Certificate]) -> bool {
+        let fingerprints = anchors.iter().map(Certificate::fingerprint).collect();
+        !self.anchors.is_empty() && self.anchors.is_subset(&fingerprints)
+    }
+}
+
+/// Namespace and name of the ConfigMap for a CA of this owner. `own` is the signer's namespace.
+fn config_map_name<'a>(owner: &'a CaOwner, own: &'a str) -> (&'a str, &'static str) {
+    match owner {
+        CaOwner::Cluster { namespace, .. } => (namespace, annotations::TRUST_CONFIG_MAP),
+        CaOwner::Signer => (own, annotations::SERVING_CA_CONFIG_MAP),
+    }
+}
+
+fn config_map_data(owner: &CaOwner, ca_namespace: &str, anchors: &str, policy: &ClusterSigningPolicy) -> Value {
+    let mut data = BTreeMap::new();
+    data.insert(anchors_key(owner), anchors.to_owned());
+    data.insert(namespace_key(owner), ca_namespace.to_owned());
+    if let CaOwner::Cluster { cluster, .. } = owner {
+        data.insert(annotations::policy_key(cluster), json!(policy).to_string());
+    }
+    json!(data)
+}
+
+fn anchors_key(owner: &CaOwner) -> String {
+    match owner {
+        CaOwner::Cluster { cluster, .. } => format!("{cluster}.crt"),
+        CaOwner::Signer => "ca.crt".to_owned(),
+    }
+}
+
+fn namespace_key(owner: &CaOwner) -> String {
+    match owner {
+        CaOwner::Cluster { cluster, .. } => format!("{cluster}.ca-namespace"),
+        CaOwner::Signer => "ca-namespace".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::signer::policy::CaOrigin;
+
+    #[test]
+    fn trust_anchors_are_published_beside_the_pods() {
+        let owner = CaOwner::Cluster { namespace: "prod".into(), cluster: "events".into() };
+        let lifetime = Duration::from_secs(3600);
+        let policy = ClusterSigningPolicy::new(lifetime, CaOrigin::OfOneCluster, ".example.com, a.test");
+        let published = r#"{"maxLeafLifetimeSeconds":3600,"maxNames":64,"ca":"ofOneCluster","allowedNames":[".example.com","a.test"]}"#;
+        let published: Value = serde_json::from_str(published).unwrap();
+        let want =
+            json!({"events.crt": "x", "events.ca-namespace": "cas", "events.policy.json": published.to_string()});
+        assert_eq!(config_map_name(&owner, "system"), ("prod", annotations::TRUST_CONFIG_MAP));
+        assert_eq!(config_map_data(&owner, "cas", "x", &policy), want);
+        let want = json!({"ca.crt": "x", "ca-namespace": "cas"});
+        assert_eq!(config_map_name(&CaOwner::Signer, "system"), ("system", annotations::SERVING_CA_CONFIG_MAP));
+        assert_eq!(config_map_data(&CaOwner::Signer, "cas", "x", &policy), want);
+        let name = annotations::trust_bundle_name("kraftlet.dev/kafka-node", "prod", "events");
+        assert_eq!(name, "kraftlet.dev:kafka-node:prod.events");
+    }
+
+    #[test]
+    fn a_damaged_text_counts_as_published() {
+        assert!(PublishedTrust::from_pem(" \n").is_none());
+        let damaged = PublishedTrust::from_pem("-----BEGIN CERT").unwrap();
+        assert!(!damaged.is_covered_by(&[]));
+    }
+}
