@@ -651,3 +651,21 @@ tests:
         description: No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no renewal.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletsignerhasnoleader
+- name: one CA is lost until it is restored, and another one is replaced on order
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_signer_ca_lost{job="kraftlet-system", component="signer", pod="signer-a", ca="prod.events", reason="CaLost"}', values: "_x10 1x9 stale"}
+  - {series: 'kraftlet_signer_ca_lost{job="kraftlet-system", component="signer", pod="signer-a", ca="prod.events", reason="CaOrderMismatch"}', values: "_x20 1x9 stale"}
+  - {series: 'kraftlet_signer_ca_lost{job="kraftlet-system", component="signer", pod="signer-a", ca="prod.audit", reason="CaLost"}', values: "_x20 1x1 stale"}
+  alert_rule_test:
+  - {alertname: KraftletSignerCaLost, eval_time: 14m}
+  - alertname: KraftletSignerCaLost
+    eval_time: 21m
+    exp_alerts:
+    - exp_labels: {ca: prod.events, severity: critical}
+      exp_annotations:
+        summary: The CA prod.events is lost
+        description: The CA prod.events is published, but it is not in its Secret. The signer issues no certificates for it and creates no new CA. Restore it as docs/how-to/back-up-ca.md describes.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletsignercalost
+  - {alertname: KraftletSignerCaLost, eval_time: 31m}

@@ -407,3 +407,15 @@ groups:
         renewal.
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletsignerhasnoleader
+
+  - alert: KraftletSignerCaLost
+    expr: max by (ca) (kraftlet_signer_ca_lost) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: The CA {{ $labels.ca }} is lost
+      description: >-
+        The CA {{ $labels.ca }} is published, but it is not in its Secret. The signer issues no certificates for it and creates no
+        new CA. Restore it as docs/how-to/back-up-ca.md describes.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletsignercalost
