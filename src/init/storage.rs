@@ -114,7 +114,8 @@ fn remember_leader(run_folder: &Path, cluster_id: &ClusterId) {
 
 fn has_seen_leader(run_folder: &Path, cluster_id: &ClusterId) -> bool {
     let note = cluster_io::read_no_follow(&run_folder.join(LEADER_SEEN_FILE));
-    note.is_ok_and(|note| *note == cluster_id.to_string().as_bytes())
+    // A later release may add lines after the cluster id.
+    note.is_ok_and(|note| String::from_utf8_lossy(&note).lines().next() == Some(&cluster_id.to_string()))
 }
 
 /// An id for each directory. They are generated before the plan, so that planning is a pure function.

@@ -5,6 +5,10 @@
 //! their state. An instance has only its listener's prefix and whether it was used as a server or as a client: the
 //! raft client and the broker-to-controller channels share a prefix. The file is untrusted input, and may be
 //! malformed or large.
+//!
+//! Engine and agent may be of different releases. A key never changes its meaning, so the reader takes the keys that it
+//! needs from a report of any format version. The version is the prefix `v<number>-` of the process, because agents of
+//! 0.1.0 reject unknown keys. Engines of 0.1.0 write version 1 without the prefix.
 
 use std::time::{Duration, SystemTime};
 
@@ -40,7 +44,9 @@ pub struct EngineState {
 pub enum EngineUsage {
     Server,
     Client,
-    /// Kafka verifies the inter-broker listener with a handshake with itself when it starts.
+    /// Kafka verifies the inter-broker listener with a handshake with itself when it starts. An unknown value
+    /// counts for both sides too, so that outdated stores are not overlooked.
+    #[serde(other)]
     Both,
 }
 
@@ -50,26 +56,34 @@ pub const MAX_BYTES: usize = 64 * 1024;
 /// The engine cuts its error messages here.
 const MAX_ERROR_CHARS: usize = 300;
 
+/// The format version that the built-in engine writes (`StatusFile.FORMAT_VERSION`).
+const FORMAT_VERSION: u32 = 1;
+
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct EngineReportHeader {
-    /// Differs after each start of Kafka.
+    /// The format version, and an id that differs after each start of Kafka.
+    #[serde(default)]
     process: String,
     lines: usize,
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 struct EngineReportLine {
     listener: String,
     side: EngineUsage,
     leaf: Option<String>,
     trust: Option<String>,
-    /// The first eight hex digits of each anchor's fingerprint, for people who read the file.
-    anchors: Vec<String>,
     at_ms: u64,
     error: Option<String>,
     instances: u32,
+}
+
+impl EngineReportHeader {
+    fn format_version(&self) -> u32 {
+        let prefix = self.process.strip_prefix('v').and_then(|rest| rest.split_once('-'));
+        prefix.and_then(|(number, _)| number.parse().ok()).unwrap_or(1)
+    }
 }
 
 impl EngineState {
@@ -89,17 +103,29 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<EngineState>, ReportedError> {
     let mut lines = bytes.split(|byte| *byte == b'\n').zip(1..);
     let (head, number) = lines.next().unwrap_or((b"", 1));
     let head: EngineReportHeader = serde_json::from_slice(head).map_err(|error| malformed(number, &error))?;
-    if !is_name(&head.process) {
-        return Err(malformed(number, "the process name is invalid"));
-    }
+    let version = head.format_version();
+    parse_states(lines, head.lines).map_err(|error| {
+        if version > FORMAT_VERSION {
+            error.context(format_args!("format version {version} is newer than version {FORMAT_VERSION} of this agent"))
+        } else {
+            error
+        }
+    })
+}
+
+/// `lines` have their numbers in the report.
+fn parse_states<'a>(
+    lines: impl Iterator<Item = (&'a [u8], usize)>,
+    wanted: usize,
+) -> Result<Vec<EngineState>, ReportedError> {
     let mut states = Vec::new();
     for (line, number) in lines {
         let line: EngineReportLine = serde_json::from_slice(line).map_err(|error| malformed(number, &error))?;
         states.push(state(line).map_err(|what| malformed(number, what))?);
     }
-    if states.len() != head.lines {
+    if states.len() != wanted {
         // Without all states, the report does not describe the whole node.
-        let (found, wanted) = (states.len(), head.lines);
+        let found = states.len();
         let message = format!("the engine's report has {found} states; want the {wanted} that it counts");
         return Err(ReportedError::new(Reason::EngineReportIncomplete, message));
     }
@@ -117,9 +143,6 @@ fn state(line: EngineReportLine) -> Result<EngineState, &'static str> {
     };
     if !is_name(&line.listener) {
         return Err("the listener name is invalid");
-    }
-    if !line.anchors.iter().all(|anchor| is_name(anchor)) {
-        return Err("an anchor's fingerprint is invalid");
     }
     Ok(EngineState {
         listener: line.listener,
@@ -178,6 +201,20 @@ mod tests {
     }
 
     #[test]
+    fn reports_of_other_releases_are_read() {
+        let known = line("client", "null", "0", "null");
+        let want = of(&known).unwrap();
+        let newer = known.replace(r#""anchors":["0a1b2c3d"]"#, r#""anchors":{"count":1},"more":[1]"#);
+        for head in [HEAD, r#"{"process":"v1-5d16","lines":1}"#, r#"{"process":"v2-5d16","lines":1,"more":{}}"#] {
+            for line in [&known, &newer] {
+                assert_eq!(parse(format!("{head}\n{line}\n").as_bytes()).unwrap(), want, "{head} {line}");
+            }
+        }
+        let unknown_side = known.replace(r#""side":"client""#, r#""side":"peer""#);
+        assert_eq!(of(&unknown_side).unwrap()[0].usage, EngineUsage::Both);
+    }
+
+    #[test]
     fn malformed_reports_are_errors_with_a_line_number() {
         let check = |bytes: &[u8], want: &str| {
             let error = parse(bytes).unwrap_err();
@@ -189,19 +226,17 @@ mod tests {
         check(b"{\"process\":\"p\",\"lines\":2}\n", "the engine's report has 0 states; want the 2");
         check(b"{\"process\":\"p\",\"lines\":18446744073709551615}", "the engine's report has 0 states");
         check(b"{\"process\":\"\x1b[2J\",\"lines\":0}", "line 1 of the engine's report");
-        check(b"{\"process\":\"a\\nb\",\"lines\":0}", "line 1 of the engine's report: the process");
+        check(b"{\"process\":\"p\"}", "line 1 of the engine's report: missing field `lines`");
+        check(b"{\"process\":\"v2-p\",\"lines\":1}\n{}", "format version 2 is newer than version 1 of this agent");
         check(&[b'\n'; MAX_BYTES + 1], "the engine's report has more than 65536 bytes");
         check(&"[".repeat(MAX_BYTES).into_bytes(), "line 1 of the engine's report");
         let good = line("client", "null", "0", "null");
         let lines = [
-            (good.replace("client\",\"side\":\"client", "client\",\"side\":\"peer"), "unknown variant"),
             (good.replace("\"instances\":7", "\"instances\":-7"), "invalid value"),
-            (good.replace('}', ",\"more\":1}"), "unknown field"),
             (good[..good.len() / 2].to_owned(), "EOF"),
             (line("CLIENT", "null", "0", "null"), "the listener name is invalid"),
             (line("../client", "null", "0", "null"), "the listener name is invalid"),
             (line("client", "\"ab\"", "0", "null"), "a fingerprint is invalid"),
-            (good.replace("0a1b2c3d", "0A"), "an anchor's fingerprint is invalid"),
         ];
         for (line, want) in lines {
             check(format!("{HEAD}\n{line}\n").as_bytes(), &format!("line 2 of the engine's report: {want}"));

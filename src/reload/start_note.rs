@@ -4,6 +4,9 @@
 //! time nor what it read. So the agent records every leaf and every set of trust anchors that was installed between
 //! the stop of Kafka and the moment when it responded again. Each of them is a candidate, and the one that expires
 //! first counts: a restart may be requested too early, but never too late.
+//!
+//! The first line has the format version. A line never changes its meaning, so the reader takes the lines that it knows
+//! from a note of any version, and skips the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -64,7 +67,9 @@ pub(crate) const MAX_LISTENERS: usize = 64;
 /// Further candidates are dropped. They expire last, and only the first to expire counts.
 const MAX_CANDIDATES: usize = 8;
 
-const HEADER: &str = "kraftlet start note 1";
+const HEADER: &str = "kraftlet start note";
+
+const FORMAT_VERSION: u32 = 1;
 
 impl InstalledFingerprints {
     pub fn of(bundle: &CertificateBundle) -> Self {
@@ -124,7 +129,7 @@ impl StartNote {
             KafkaStart::Observed => "up seen",
             KafkaStart::Pending => "away",
         };
-        let mut text = format!("{HEADER}\n{start}\n");
+        let mut text = format!("{HEADER} {FORMAT_VERSION}\n{start}\n");
         for (kind, candidates) in [("leaf", &self.leaves), ("trust", &self.trust_anchors)] {
             for (listener, all) in candidates {
                 for one in all {
@@ -146,16 +151,15 @@ impl StartNote {
         let invalid = |message: String| ReportedError::new(Reason::StartNoteInvalid, message);
         let invalid_line = |number: i32| invalid(format!("line {number} of the start note cannot be parsed"));
         let mut lines = std::str::from_utf8(bytes).unwrap_or_default().lines().zip(1..);
-        if lines.next().is_none_or(|(line, _)| line != HEADER) {
-            // Another version, or another file.
+        if lines.next().is_none_or(|(line, _)| !line.starts_with(HEADER)) {
             return Err(invalid(format!("the start note does not begin with {HEADER:?}")));
         }
         let start = match lines.next() {
             Some(("away", _)) => KafkaStart::Pending,
             Some(("up seen", _)) => KafkaStart::Observed,
-            // Earlier agents wrote `unlooked` before they had observed Kafka.
-            Some(("up unseen" | "unlooked", _)) => KafkaStart::NotObserved,
-            Some(_) | None => return Err(invalid_line(2)),
+            // An unknown state proves nothing about Kafka's start, like `up unseen`.
+            Some(_) => KafkaStart::NotObserved,
+            None => return Err(invalid_line(2)),
         };
         let mut note = Self { start, ..Self::default() };
         for (line, number) in lines {
@@ -169,7 +173,7 @@ impl StartNote {
         let candidates = match fields.next()? {
             "leaf" => &mut self.leaves,
             "trust" => &mut self.trust_anchors,
-            _ => return None,
+            _ => return Some(()),
         };
         let (fingerprint, seconds) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
         let not_after = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?;
@@ -260,21 +264,34 @@ mod tests {
     }
 
     #[test]
+    fn notes_of_later_agents_are_read() {
+        let hex = Fingerprint::of(b"").to_string();
+        for (state, want) in [("up seen", KafkaStart::Observed), ("restarting", KafkaStart::NotObserved)] {
+            let text = format!("kraftlet start note 2\n{state}\nkey {hex} 5 A\nprocess 7\nleaf {hex} 10 A\n");
+            let note = StartNote::decode(text.as_bytes()).unwrap();
+            assert_eq!((note.start, leaves(&note)), (want, vec![10]));
+        }
+    }
+
+    #[test]
+    fn notes_are_written_as_earlier_agents_read_them() {
+        assert_eq!(StartNote::default().encode(), b"kraftlet start note 1\nup unseen\n");
+    }
+
+    #[test]
     fn malformed_start_notes_are_refused_and_size_is_bounded() {
         let check = |bytes: &[u8], want| assert_eq!(StartNote::decode(bytes).unwrap_err().reason().name(), want);
         check(b"", "StartNoteInvalid");
-        check(b"kraftlet start note 2\naway\n", "StartNoteInvalid");
+        check(b"another file\naway\n", "StartNoteInvalid");
         check(b"\xff", "StartNoteInvalid");
         check(&vec![b'x'; MAX_BYTES + 1], "StartNoteTooLarge");
         check(b"kraftlet start note 1\n", "StartNoteInvalid");
-        check(b"kraftlet start note 1\nup\n", "StartNoteInvalid");
         let line = |line: &str| format!("kraftlet start note 1\naway\n{line}\n").into_bytes();
         let hex = Fingerprint::of(b"").to_string();
         check(&line("leaf"), "StartNoteInvalid");
         check(&line(&format!("leaf {hex} x A")), "StartNoteInvalid");
         check(&line(&format!("leaf {hex} 99999999999999999999 A")), "StartNoteInvalid");
         check(&line(&format!("leaf {hex} {} A", u64::MAX)), "StartNoteInvalid");
-        check(&line(&format!("key {hex} 1 A")), "StartNoteInvalid");
 
         let mut note = StartNote::default();
         for number in 0..2000 {
