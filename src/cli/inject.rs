@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::manifests::{ManifestFileResult, ManifestInputs};
+use crate::inject::reinjection::Reinjection;
 use crate::inject::yaml::write;
 use crate::inject::{admission_policy, manifests};
 use crate::pki::{chain, stores};
@@ -25,7 +26,10 @@ use crate::reporting::text::BoundedText;
   kraftlet inject --as-policy -n prod -f events.yaml | kubectl apply -f -
 
 kraftlet is added only to pods with the annotation kraftlet.dev/inject: \"true\". Everything else is printed \
-unchanged, and so are pods that already have kraftlet. Comments and order are kept.
+unchanged. Comments and order are kept.
+
+An injection of this or an earlier release is replaced, and your additions to it are kept. Without --image, \
+an injection of this release keeps its image. An injection of a later release is not changed.
 
 With --as-policy, the API server makes the same changes when pods are created, without a webhook. A policy \
 is for one StatefulSet with its current manifest and settings: print it again when they change. It does \
@@ -41,9 +45,8 @@ pub struct InjectArgs {
     /// The namespace of objects that have none in their manifest
     #[arg(short, long)]
     namespace: Option<String>,
-    /// The image of kraftlet
-    #[arg(long, env = "KRAFTLET_IMAGE", default_value = concat!("kraftlet:", env!("CARGO_PKG_VERSION")))]
-    image: String,
+    #[arg(long, env = "KRAFTLET_IMAGE", help = format!("The image of kraftlet [default: {DEFAULT_IMAGE}]"))]
+    image: Option<String>,
     /// The CA of the signer's serving certificate (ConfigMap kraftlet-serving-ca), if certificates come from the signer
     #[arg(long, value_name = "FILE")]
     signer_ca: Option<PathBuf>,
@@ -55,7 +58,7 @@ pub struct InjectArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   kraftlet uninject -f injected.yaml > events.yaml
-  kraftlet uninject -f injected.yaml | kraftlet inject -f - --image kraftlet:0.2.0 --signer-ca ca.crt
+  kustomize build . | kraftlet uninject -f -
 
 The injected containers, volumes, mounts, probe, hook and command are removed, with your changes to these \
 containers. Your annotations remain, so the webhook injects the pods if you apply the result. The label of \
@@ -67,6 +70,8 @@ pub struct UninjectArgs {
     files: Vec<PathBuf>,
 }
 
+const DEFAULT_IMAGE: &str = concat!("kraftlet:", env!("CARGO_PKG_VERSION"));
+
 /// The manifests of a whole namespace have a few megabytes at most.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
@@ -74,9 +79,11 @@ const MAX_BYTES: u64 = 64 * 1024 * 1024;
 pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
     let settings = args.settings.as_deref().map(inputs::read_cluster).transpose()?.map(Arc::new);
     let signer_ca = args.signer_ca.as_deref().map(read_ca_file).transpose()?;
-    let (image, namespace) = (args.image.clone(), args.namespace.clone());
+    let image = args.image.clone().unwrap_or_else(|| DEFAULT_IMAGE.to_owned());
+    let reinjection = if args.image.is_some() { Reinjection::ReplaceWithImage } else { Reinjection::Replace };
+    let config = InjectionConfig { image, signer_ca };
     let file_names = args.files.iter().map(|file| file.display().to_string()).collect();
-    let given = ManifestInputs { settings, namespace, config: InjectionConfig { image, signer_ca }, file_names };
+    let given = ManifestInputs { settings, namespace: args.namespace.clone(), config, reinjection, file_names };
     let texts = args.files.iter().map(|file| read(file)).collect::<Result<Vec<String>, CommandError>>()?;
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     if !args.as_policy {

@@ -558,7 +558,7 @@ fn default_properties_folder() -> String {
     "/etc/kraftlet/properties".to_owned()
 }
 
-fn default_run_folder() -> String {
+pub fn default_run_folder() -> String {
     "/run/kraftlet".to_owned()
 }
 

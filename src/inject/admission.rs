@@ -21,8 +21,9 @@ use crate::inject::kafka_container::{
 };
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
+use crate::inject::reinjection::Reinjection;
 use crate::inject::scale::{ScaleDown, check_ordinals};
-use crate::inject::{annotations, injection_request, plan};
+use crate::inject::{annotations, injection_request, plan, reinjection};
 use crate::reason::Reason;
 
 /// The settings in a ConfigMap, or why no pod can use them.
@@ -51,7 +52,7 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     let (object, namespace) = (&request.object, request.namespace.as_str());
     if request.resource.resource == "pods" {
         let (owner, cluster) = (ControllingOwner::of_pod(object, Some(namespace))?, cluster?);
-        let plan = plan::manage(object, owner, &cluster, config)?;
+        let plan = reinjection::plan(object, Reinjection::Repair, |pod| plan::manage(pod, owner, &cluster, config))?;
         return plan::check_signer_ca(&cluster, config).map(|()| plan);
     }
     // Missing settings may follow in the same file, or exist only in the same dry run. But if the pods already used
@@ -72,14 +73,15 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     if plan::check_signer_ca(&cluster, config).is_err() {
         warnings.push("pods are refused until the signer is installed: its CA is unknown".to_owned());
     }
-    warnings.extend(plan_template(object, Some(namespace), &cluster, config)?.warnings);
+    warnings.extend(plan_template(object, Some(namespace), &cluster, config, Reinjection::Repair)?.warnings);
     Ok(InjectionPlan { operations: Vec::new(), warnings })
 }
 
 /// The plan for a Pod whose Kafka is configured by other means. StatefulSets are only checked.
 pub fn plan_attached(request: &AdmissionRequest, attach: &AttachRequest, config: &InjectionConfig) -> PlanResult {
     let pod = pod(request);
-    let mut plan = plan::attach(&request.object, pod, attach, config)?;
+    let mut plan =
+        reinjection::plan(pod, Reinjection::Repair, |pod| plan::attach(&request.object, pod, attach, config))?;
     if request.resource.resource == "statefulsets" {
         plan.operations.clear();
         plan.warnings.extend(assumed_container_warning(pod));
@@ -181,12 +183,18 @@ fn controller_ordinals(cluster: &Cluster) -> BTreeMap<&str, Range<u32>> {
 }
 
 /// The plan for the template of a StatefulSet, which also has to match its pool in the settings.
-pub fn plan_template(set: &Value, namespace: Option<&str>, cluster: &Cluster, config: &InjectionConfig) -> PlanResult {
+pub fn plan_template(
+    set: &Value,
+    namespace: Option<&str>,
+    cluster: &Cluster,
+    config: &InjectionConfig,
+    reinjection: Reinjection,
+) -> PlanResult {
     let spec = set.get("spec").unwrap_or(&Value::Null);
     let template = spec.get("template").unwrap_or(&Value::Null);
     let name = object_name(set);
     let owner = ControllingOwner { name, service: text(spec, "serviceName"), namespace };
-    let mut plan = plan::manage(template, owner, cluster, config)?;
+    let mut plan = reinjection::plan(template, reinjection, |pod| plan::manage(pod, owner, cluster, config))?;
     plan.warnings.extend(assumed_container_warning(template));
     let pool = plan::pool(name, cluster)?;
     let replicas = spec.get("replicas").and_then(Value::as_u64).unwrap_or(1);

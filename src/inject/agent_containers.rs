@@ -6,7 +6,7 @@ use crate::certificates::signer_api;
 use crate::certificates::sources::signer;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::model::Cluster;
-use crate::cluster::settings::AgentSettings;
+use crate::cluster::settings::{AgentSettings, default_run_folder};
 use crate::cluster::source::{ConfiguredSource, mounted_folder};
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::injection_request::AttachRequest;
@@ -26,10 +26,25 @@ pub struct InjectionConfig {
 }
 
 const API_VOLUME: &str = "kraftlet-api";
-const LOGIN_VOLUME: &str = "kraftlet-login";
+pub const LOGIN_VOLUME: &str = "kraftlet-login";
 const SETTINGS_VOLUME: &str = "kraftlet-settings";
-const SIGNER_VOLUME: &str = "kraftlet-signer";
+pub const SIGNER_VOLUME: &str = "kraftlet-signer";
 const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
+
+/// The variables that the injection sets only for some pods. In an earlier injection they may be outdated.
+pub const DERIVED_VARIABLES: [&str; 8] = [
+    "KRAFTLET_ATTACH",
+    "KRAFTLET_KAFKA_VERSION",
+    "KRAFTLET_SETTINGS",
+    "KRAFTLET_STATE",
+    "KRAFTLET_TERMINATION_GRACE_PERIOD_SECONDS",
+    annotations::IMAGE_PROFILE_VARIABLE,
+    annotations::IMAGE_RELEASE_VARIABLE,
+    annotations::RUN_FOLDER_VARIABLE,
+];
+
+/// The beginning of the variables that come with [`LOGIN_VOLUME`].
+pub const LOGIN_VARIABLE_PREFIX: &str = "KRAFTLET_SASL_";
 
 /// The same as for the kubelet's own tokens for the API server.
 const API_TOKEN_SECONDS: u32 = 3607;
@@ -110,7 +125,7 @@ pub fn init_and_sidecar(
     kafka_mounts: &AgentMounts,
     config: &InjectionConfig,
 ) -> Result<Vec<Value>, InjectionRefusal> {
-    let env = managed_variables(kafka, cluster, config);
+    let mut env = managed_variables(kafka, cluster, config);
     // `init` calls the API server only for cert-manager.
     let is_for_init = |mount: &&Value| uses_cert_manager(cluster) || text(mount, "name") != Some(API_VOLUME);
     let for_init = own_mounts.iter().filter(is_for_init).cloned().chain(kafka_mounts.for_init());
@@ -123,6 +138,11 @@ pub fn init_and_sidecar(
     let mut init = container(kafka, config, env.iter().cloned().chain(older_release).collect(), for_init.collect())?;
     init["name"] = json!(annotations::INIT_CONTAINER);
     init["args"] = json!(["init"]);
+    // A restarted sidecar has to find the folder although the settings may have changed.
+    let run_folder = cluster.templates.run_folder.to_string();
+    if run_folder != default_run_folder() {
+        env.push(json!({"name": annotations::RUN_FOLDER_VARIABLE, "value": run_folder}));
+    }
     let for_sidecar = own_mounts.into_iter().chain(kafka_mounts.for_sidecar());
     let mut sidecar = container(kafka, config, env, for_sidecar.collect())?;
     make_sidecar(&mut sidecar, cluster.agent.port);
@@ -253,16 +273,21 @@ fn container(
             "capabilities": {"drop": ["ALL"]},
             "seccompProfile": {"type": "RuntimeDefault"}
         },
-        "resources": resources(kafka)
+        "resources": resources(kafka.is_guaranteed())
     });
     container["env"] = env.into();
     container["volumeMounts"] = volume_mounts.into();
     Ok(container)
 }
 
+/// Whether these are the resources that the injection sets for some pod, and so not a choice of the user.
+pub fn is_injected_resources(found: &Value) -> bool {
+    [true, false].into_iter().any(|is_guaranteed| resources(is_guaranteed) == *found)
+}
+
 /// A sidecar has 7 MB resident, `init` no more; the limit leaves room for unusual cases.
-fn resources(kafka: &KafkaContainer<'_>) -> Value {
-    if kafka.is_guaranteed() {
+fn resources(is_guaranteed: bool) -> Value {
+    if is_guaranteed {
         // Requests are equal to limits. An RSA key of 4096 bits takes seconds of a whole CPU, and a fetch at most 30 s.
         let both = json!({"cpu": "250m", "memory": "64Mi"});
         return json!({"requests": both, "limits": both});

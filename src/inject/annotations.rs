@@ -21,6 +21,9 @@ pub const IMAGE_PROFILE_VARIABLE: &str = "KRAFTLET_IMAGE_PROFILE";
 /// For `kraftlet init`: the release of Kafka's image, if it is older than that of the settings.
 pub const IMAGE_RELEASE_VARIABLE: &str = "KRAFTLET_IMAGE_RELEASE";
 
+/// For `kraftlet sidecar`: `runFolder` of the settings, if it is not the default.
+pub const RUN_FOLDER_VARIABLE: &str = "KRAFTLET_RUN_FOLDER";
+
 /// The Secrets from which the settings may take certificates, separated by commas. Without this annotation, a user
 /// who can write only ConfigMaps could have any Secret of the namespace mounted.
 pub const SECRETS: &str = "kraftlet.dev/secrets";
@@ -69,6 +72,8 @@ pub const SETTINGS_KEY: &str = "cluster.yaml";
 pub const INIT_CONTAINER: &str = "kraftlet-init";
 
 pub const SIDECAR_CONTAINER: &str = "kraftlet";
+
+pub const AGENT_CONTAINERS: [&str; 2] = [INIT_CONTAINER, SIDECAR_CONTAINER];
 
 /// The volume of the run folder, which Kafka's container mounts too.
 pub const RUN_VOLUME: &str = "kraftlet-run";

@@ -16,8 +16,9 @@ use crate::inject::injection_request::InjectionRequest;
 use crate::inject::kafka_container::{KafkaContainer, annotation, object_name, text};
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
-use crate::inject::yaml::{edit, remove};
-use crate::inject::{admission, annotations, entry_point, injection_request, plan, removal};
+use crate::inject::reinjection::Reinjection;
+use crate::inject::yaml::{edit, remove, rewrite};
+use crate::inject::{admission, annotations, entry_point, injection_request, plan, reinjection, removal};
 use crate::reason::Reason;
 use crate::yaml_tree;
 
@@ -29,6 +30,7 @@ pub struct ManifestInputs {
     /// The namespace of objects without one.
     pub namespace: Option<String>,
     pub config: InjectionConfig,
+    pub reinjection: Reinjection,
     /// The names of the files in their order, for messages.
     pub file_names: Vec<String>,
 }
@@ -76,6 +78,13 @@ pub fn settings_in(file_name: &str, file: &str) -> Vec<SettingsResult> {
         settings.extend(objects.map(|object| document.settings(object.value)));
     }
     settings
+}
+
+/// The text of the settings in the first ConfigMap of a file that has the key for them.
+pub fn settings_text_in(file: &str) -> Option<String> {
+    let documents = ManifestDocument::read_all("", file);
+    let mut objects = documents.iter().flat_map(ManifestDocument::objects);
+    objects.find_map(|object| admission::settings_text(object.value)).map(str::to_owned)
 }
 
 /// The variables with a literal value and the image profile of Kafka's container, if the file has this StatefulSet.
@@ -244,7 +253,7 @@ impl<'a> ManifestDocument<'a> {
             };
             warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
             warnings.extend(needs_webhook.map(|_| object.about(SIGNER_CA_WARNING)));
-            let edited = edit::apply(&text, &root, &plan.operations);
+            let edited = rewrite::apply(&text, &root, &plan.operations);
             text = edited.map_err(|error| object.refusal(Reason::ManifestInvalid, error))?;
         }
         Ok(text)
@@ -313,7 +322,8 @@ impl ManifestObject<'_> {
         warnings: &mut Vec<String>,
     ) -> Result<Option<StatefulSetChanges>, InjectionRefusal> {
         let Some(ObjectPlan { plan, needs_webhook, .. }) = self.plan(context)? else { return Ok(None) };
-        if plan.operations.is_empty() || text(self.value, "kind") != Some("StatefulSet") {
+        let is_injected = self.pod().is_some_and(|(_, pod)| annotation(pod, annotations::INJECTED).is_some());
+        if is_injected || text(self.value, "kind") != Some("StatefulSet") {
             warnings.push(self.about("no policy is created; policies are for StatefulSets that are not injected yet"));
             return Ok(None);
         }
@@ -334,19 +344,23 @@ impl ManifestObject<'_> {
     fn plan(&self, context: &ManifestContext<'_>) -> Result<Option<ObjectPlan>, InjectionRefusal> {
         let Some((template, pod)) = self.pod() else { return Ok(None) };
         let (config, mut needs_webhook) = (&context.inputs.config, None);
+        let mode = context.inputs.reinjection;
         let plan = injection_request::parse(pod).and_then(|requested| match requested {
             InjectionRequest::NotRequested => Ok(None),
             // The plan also adds an annotation with the name of Kafka's container.
-            InjectionRequest::Attach(attach) => plan::attach(self.value, pod, &attach, config).map(Some),
+            InjectionRequest::Attach(attach) => {
+                reinjection::plan(pod, mode, |pod| plan::attach(self.value, pod, &attach, config)).map(Some)
+            }
             InjectionRequest::Manage { cluster: config_map } => {
                 let namespace = context.namespace(self.value);
                 let cluster = context.settings(namespace, &config_map)?;
                 needs_webhook = plan::check_signer_ca(&cluster, config).err();
                 let namespace = Some(namespace).filter(|namespace| !namespace.is_empty());
                 if template.is_empty() {
-                    plan::manage(pod, ControllingOwner::of_pod(pod, namespace)?, &cluster, config).map(Some)
+                    let owner = ControllingOwner::of_pod(pod, namespace)?;
+                    reinjection::plan(pod, mode, |pod| plan::manage(pod, owner, &cluster, config)).map(Some)
                 } else {
-                    admission::plan_template(self.value, namespace, &cluster, config).map(Some)
+                    admission::plan_template(self.value, namespace, &cluster, config, mode).map(Some)
                 }
             }
         });

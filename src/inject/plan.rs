@@ -8,7 +8,9 @@ use crate::cluster::settings::AgentSettings;
 use crate::cluster::source::ConfiguredSource;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::injection_request::AttachRequest;
-use crate::inject::kafka_container::{KafkaContainer, KafkaContainerMatch, annotation, annotation_lists, list, text};
+use crate::inject::kafka_container::{
+    KafkaContainer, KafkaContainerMatch, annotation, annotation_lists, has_named, list, text,
+};
 use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::refusal::{InjectionRefusal, quoted};
@@ -51,7 +53,7 @@ impl<'a> ControllingOwner<'a> {
 }
 
 /// Recorded on injected pods.
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Adds kraftlet to a pod whose Kafka it configures.
 pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config: &InjectionConfig) -> PlanResult {
@@ -228,7 +230,6 @@ fn set_pod_fields(patch: &mut PodPatch<'_>, group: u64, grace: u64) {
 
 /// Adds volumes or containers to those of the pod. Items that were changed since an earlier injection are restored.
 fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
-    let is_of_this_version = annotation(patch.pod, annotations::INJECTED) == Some(VERSION);
     let mut all = list(patch.pod.get("spec"), key).to_vec();
     let mut missing = Vec::new();
     let mut repaired = Vec::new();
@@ -238,11 +239,7 @@ fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
             missing.push(item);
             continue;
         };
-        let changed = if !is_of_this_version {
-            // Items of another version are kept as they are, except for the field that every version needs.
-            let policy = item.get("restartPolicy").map(|policy| json!({"restartPolicy": policy}));
-            policy.map_or_else(Vec::new, |policy| repair::restore_container(found, &policy))
-        } else if key != "volumes" {
+        let changed = if key != "volumes" {
             repair::restore_container(found, &item)
         } else if repair::contains_injected(found, &item) {
             Vec::new()
@@ -264,15 +261,26 @@ fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
     }
 }
 
-/// Records the injected version. An earlier one is kept, with a warning.
+/// Records the injected version. If the pod has the injection of another version, the planned changes are discarded:
+/// they may not work with its agent.
 fn record_version(mut patch: PodPatch<'_>) -> InjectionPlan {
     match annotation(patch.pod, annotations::INJECTED) {
         None => patch.set("/metadata/annotations", annotations::INJECTED, json!(VERSION)),
-        Some(version) if version != VERSION => patch.warnings.push(format!(
-            "kraftlet {version} was injected before and is kept; to use {VERSION}, run kraftlet uninject first"
-        )),
+        Some(version) if version != VERSION => patch = keep_other_version(patch.pod, version),
         Some(_) => {}
     }
     patch.warnings.extend(injection_request::unknown_annotation_warnings(patch.pod));
     InjectionPlan { operations: patch.operations, warnings: patch.warnings }
+}
+
+/// Restores only the field that every version needs.
+fn keep_other_version<'a>(pod: &'a Value, version: &str) -> PodPatch<'a> {
+    let mut patch = PodPatch::new(pod);
+    let name = annotations::SIDECAR_CONTAINER;
+    if has_named(list(pod.get("spec"), "initContainers"), name) {
+        add_items(&mut patch, "initContainers", vec![json!({"name": name, "restartPolicy": "Always"})]);
+    }
+    let advice = format!("to use {VERSION}, first run kraftlet uninject of that version");
+    patch.warnings.push(format!("kraftlet {version} was injected before and is kept; {advice}"));
+    patch
 }

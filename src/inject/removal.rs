@@ -12,10 +12,10 @@ use crate::cluster::ssl_engine;
 use crate::health::routes::PRESTOP_PATH;
 use crate::inject::kafka_changes::CLASS_PATH;
 use crate::inject::kafka_container::{KafkaContainer, annotation, list, text};
-use crate::inject::pod_patch::{PatchOperation, escaped};
+use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
-use crate::inject::{agent_containers, annotations, kafka_changes};
+use crate::inject::{agent_containers, annotations, kafka_changes, pod_patch};
 
 #[derive(Debug, Default)]
 pub struct RemovalPlan {
@@ -32,7 +32,7 @@ pub fn plan(pod: &Value) -> Result<Option<RemovalPlan>, InjectionRefusal> {
     }
     let mut plan = RemovalPlan::default();
     plan.removed.push(format!("/metadata/annotations/{}", escaped(annotations::INJECTED)));
-    let is_agent = |name: &str| [annotations::INIT_CONTAINER, annotations::SIDECAR_CONTAINER].contains(&name);
+    let is_agent = |name: &str| annotations::AGENT_CONTAINERS.contains(&name);
     let (spec, kafka) = (pod.get("spec"), KafkaContainer::find(pod)?);
     plan.remove_items("/spec/initContainers", list(spec, "initContainers"), |one| is_agent(name(one)));
     plan.remove_items("/spec/volumes", list(spec, "volumes"), |one| agent_containers::is_own_volume(name(one)));
@@ -42,6 +42,14 @@ pub fn plan(pod: &Value) -> Result<Option<RemovalPlan>, InjectionRefusal> {
 }
 
 impl RemovalPlan {
+    /// The pod after the removal; `None` if this is not the plan for it.
+    pub fn apply(&self, pod: &Value) -> Option<Value> {
+        let mut pod = pod.clone();
+        pod_patch::apply(&mut pod, "", &self.operations)?;
+        self.removed.iter().try_for_each(|pointer| remove(&mut pod, pointer))?;
+        Some(pod)
+    }
+
     fn remove_items(&mut self, pointer: &str, items: &[Value], is_injected: impl Fn(&Value) -> bool) {
         let injected = items.iter().enumerate().rev().filter(|(_, one)| is_injected(one));
         self.removed.extend(injected.map(|(index, _)| format!("{pointer}/{index}")));
@@ -69,16 +77,44 @@ impl RemovalPlan {
         if command.is_some() && container.get("command") == command.as_ref() && kafka.list("args").is_empty() {
             self.removed.push(format!("{at}/command"));
         }
-        let jar = ssl_engine::jar_path(run_folder.as_ref()).display().to_string();
-        let class_path = kafka.list("env").iter().enumerate().rfind(|(_, one)| name(one) == CLASS_PATH);
-        let Some((index, variable)) = class_path else { return };
-        let value = text(variable, "value").unwrap_or_default();
-        if value == jar {
-            self.removed.push(format!("{at}/env/{index}"));
-        } else if let Some(rest) = value.strip_prefix(&format!("{jar}:")) {
-            self.operations.push(PatchOperation { path: format!("{at}/env/{index}/value"), value: json!(rest) });
+        self.restore_class_path(kafka, run_folder.as_ref());
+    }
+
+    /// Removes the jar from each `CLASSPATH`. Releases have added it with two paths, to the first or the last variable.
+    fn restore_class_path(&mut self, kafka: &KafkaContainer<'_>, run_folder: &Path) {
+        let jars = [ssl_engine::jar_path(run_folder), ssl_engine::deprecated_jar_path(run_folder)];
+        let is_jar = |part: &str| jars.iter().any(|jar| jar.as_os_str() == part);
+        for (index, variable) in kafka.list("env").iter().enumerate().rev() {
+            let value = text(variable, "value").unwrap_or_default();
+            if name(variable) != CLASS_PATH || !value.split(':').any(is_jar) {
+                continue;
+            }
+            let pointer = format!("{}/env/{index}", kafka.pointer);
+            let rest: Vec<&str> = value.split(':').filter(|part| !is_jar(part)).collect();
+            if rest.is_empty() {
+                self.removed.push(pointer);
+            } else {
+                self.operations.push(PatchOperation { path: format!("{pointer}/value"), value: json!(rest.join(":")) });
+            }
         }
     }
+}
+
+/// Removes the value at a JSON pointer, and the collections that contained nothing else.
+fn remove(pod: &mut Value, pointer: &str) -> Option<()> {
+    let (parent, last) = pointer.rsplit_once('/')?;
+    let is_empty = match pod.pointer_mut(parent)? {
+        Value::Object(entries) => {
+            entries.remove(&unescaped(last))?;
+            entries.is_empty()
+        }
+        Value::Array(items) => {
+            items.remove(last.parse().ok().filter(|index| *index < items.len())?);
+            items.is_empty()
+        }
+        _ => return None,
+    };
+    if is_empty { remove(pod, parent) } else { Some(()) }
 }
 
 fn name(item: &Value) -> &str {

@@ -68,7 +68,7 @@ fn indexes_by_identity(items: &[Value]) -> BTreeMap<Option<&str>, usize> {
 }
 
 /// Mounts are identified by their paths; containers, variables, ports and volumes by their names.
-fn identity(item: &Value) -> Option<&str> {
+pub fn identity(item: &Value) -> Option<&str> {
     text(item, "mountPath").or_else(|| text(item, "name"))
 }
 

@@ -70,3 +70,5 @@ mod kubectl;
 mod sidecar;
 #[cfg(test)]
 mod engine_jar;
+#[cfg(test)]
+mod reinjection;

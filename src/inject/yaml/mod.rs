@@ -11,3 +11,4 @@
 pub mod write;
 pub mod edit;
 pub mod remove;
+pub mod rewrite;
