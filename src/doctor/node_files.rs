@@ -2,7 +2,7 @@
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crate::certificates::bundle::CertificateBundle;
@@ -22,8 +22,8 @@ use crate::init::certificates::CertificateProvisioner;
 use crate::init::storage;
 use crate::kafka::meta_properties::MetaProperties;
 use crate::program::command_error::{CommandError, Exit, error_chain};
-use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
+use crate::program::{accepted_settings, inputs};
 use crate::quorum::node_config::NodeConfig;
 use crate::reason::Reason;
 use crate::reload::channel::{NodeChannels, ReloadMethod};
@@ -110,7 +110,7 @@ impl<'a> NodeFiles<'a> {
             stores,
             required_storage,
             observed_storage,
-            engine_jar: uses_engine.then(|| read_file(ssl_engine::jar_path(&inputs.run_folder))),
+            engine_jar: uses_engine.then(|| read_engine_jar(&inputs.run_folder)),
             channels,
             controllers,
         })
@@ -145,6 +145,14 @@ fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
         (Ok(metadata), Ok(bytes)) => CheckedFile::Present { content: FileContent(bytes), mode: metadata.mode() },
     };
     (path, found)
+}
+
+/// The `init` of the first release wrote the jar only to its deprecated path, and no accepted settings.
+fn read_engine_jar(run_folder: &Path) -> (PathBuf, CheckedFile) {
+    let path = ssl_engine::jar_path(run_folder);
+    let deprecated = ssl_engine::deprecated_jar_path(run_folder);
+    let is_older = deprecated.exists() && !path.exists() && !run_folder.join(accepted_settings::FILE_NAME).exists();
+    read_file(if is_older { deprecated } else { path })
 }
 
 fn read_properties_files(inputs: &NodeInputs) -> Vec<PropertiesFile> {

@@ -12,19 +12,22 @@ use std::time::Instant;
 use clap::Args;
 use nix::fcntl::Flock;
 
+use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::SECRETS_FILE;
 use crate::cluster::{kafka_rules, server_properties};
 use crate::disk::io as disk_io;
 use crate::disk::io::DiskError;
 use crate::disk::step::DiskStep;
 use crate::init::certificates::{CertificateProvisioner, CheckedCertificate};
+use crate::program::accepted_settings::AcceptedSettings;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
+use crate::program::{accepted_settings, inputs};
 use crate::reason::Reason;
 use crate::reporting::text::rfc3339;
 use crate::storage::file_names::META_PROPERTIES;
 use crate::storage::plan::{LogDirOutcome, PlannedLogDir, StoragePlan};
+use crate::yaml_tree::YamlNode;
 
 /// Write server.properties, format the log directories and install the certificates of this pod.
 #[derive(Debug, Args)]
@@ -61,19 +64,19 @@ const FOLDER_MODE: u32 = 0o755;
 /// Executes the plan and returns the lines to print.
 pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     let begun = Instant::now();
-    let inputs = inputs::read(&args.inputs)?;
+    let (inputs, settings) = inputs::read_with_settings(&args.inputs)?;
     let run_folder = &inputs.run_folder;
-    let jar = args.engine_jar.as_deref();
+    let plan = || plan(&inputs, &settings, args.engine_jar.as_deref());
     let (_lock, prepared) = if run_folder.exists() {
-        (lock(run_folder)?, plan(&inputs, jar)?)
+        (lock(run_folder)?, plan()?)
     } else {
         // Plan first: creating the folder, which is needed for the lock, is already a change.
-        let prepared = plan(&inputs, jar)?;
+        let prepared = plan()?;
         disk_io::apply(&disk_io::create_dir_steps(run_folder, FOLDER_MODE)).map_err(disk_error)?;
         let lock = lock(run_folder)?;
         // A concurrent run may have created the folder and finished already. Then the plan is outdated.
         let is_unused = run_folder.read_dir().is_ok_and(|mut entries| entries.next().is_none());
-        (lock, if is_unused { prepared } else { plan(&inputs, jar)? })
+        (lock, if is_unused { prepared } else { plan()? })
     };
     check_still_unformatted(&prepared.storage)?;
     disk_io::apply(&prepared.steps).map_err(disk_error)?;
@@ -83,7 +86,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 /// Observes the node and plans all steps. It writes at most: a missing local CA, but only if nothing is refused;
 /// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
 /// cannot be taken back; and a note that the cluster has a leader.
-fn plan(inputs: &NodeInputs, engine_jar: Option<&Path>) -> Result<InitPlan, CommandError> {
+fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> Result<InitPlan, CommandError> {
     let wanted = storage::required_storage(inputs)?;
     let found = storage::observe(&wanted);
     let mut errors = Vec::new();
@@ -112,6 +115,7 @@ fn plan(inputs: &NodeInputs, engine_jar: Option<&Path>) -> Result<InitPlan, Comm
     // Also the stores with a kept leaf: the trust anchors may have changed, and the truststore may be missing.
     steps.extend(certificates.iter().flat_map(|checked| checked.steps.iter().cloned()));
     steps.extend(engine_steps.into_iter().flatten());
+    steps.push(accepted_settings_step(inputs, settings));
     steps.extend(property_file_steps(inputs));
     steps.extend(plan.steps.iter().cloned());
     Ok(InitPlan { storage: plan, certificates, steps })
@@ -148,8 +152,13 @@ fn disk_error(error: DiskError) -> CommandError {
     CommandError::from_error(exit, error.reason(), &error)
 }
 
+fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {
+    let server_properties = render_properties(inputs, &inputs.server_properties.lines);
+    let accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
+    DiskStep::replace(inputs.run_folder.join(accepted_settings::FILE_NAME), accepted.encode(), PROPERTIES_MODE)
+}
+
 fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
-    let by = format!("{}, written by kraftlet init; the next start overwrites changes", inputs.node.pod);
     let mut steps = Vec::new();
     for (name, lines) in inputs.properties_files() {
         let path = inputs.run_folder.join(name);
@@ -157,10 +166,15 @@ fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
         // A file without passwords is emptied. It is not deleted, because kraftlet deletes nothing.
         if !lines.is_empty() || (is_secret && path.exists()) {
             let mode = if is_secret { SECRETS_MODE } else { PROPERTIES_MODE };
-            steps.push(DiskStep::replace(path, server_properties::render(&by, &lines), mode));
+            steps.push(DiskStep::replace(path, render_properties(inputs, &lines), mode));
         }
     }
     steps
+}
+
+fn render_properties(inputs: &NodeInputs, lines: &[PropertyLine]) -> String {
+    let by = format!("{}, written by kraftlet init; the next start overwrites changes", inputs.node.pod);
+    server_properties::render(&by, lines)
 }
 
 /// A summary for the container's log.

@@ -11,7 +11,7 @@ use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::{SECRETS_FILE, ServerProperties};
 use crate::cluster::settings::StoreType;
-use crate::cluster::{derived_properties, io as cluster_io, kafka_rules, parse, server_properties};
+use crate::cluster::{derived_properties, io as cluster_io, kafka_rules, parse, server_properties, settings_tree};
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::{annotations, entry_point, manifests};
 use crate::kafka::sasl::SaslLogin;
@@ -21,6 +21,7 @@ use crate::pod::metadata::PodMetadata;
 use crate::pod::{io as pod_io, metadata};
 use crate::program::command_error::{CommandError, Exit};
 use crate::reason::Reason;
+use crate::yaml_tree::YamlNode;
 
 #[derive(Debug, Clone, Args)]
 pub struct InputArgs {
@@ -69,6 +70,48 @@ pub struct NodeInputs {
 /// Reads all inputs and renders the properties. It changes nothing.
 pub fn read(args: &InputArgs) -> Result<NodeInputs, CommandError> {
     read_for_pod(read_cluster(&args.settings)?, args)
+}
+
+/// Like [`read`], and also returns the settings as YAML, without the manifests that they may be in.
+pub fn read_with_settings(args: &InputArgs) -> Result<(NodeInputs, YamlNode), CommandError> {
+    let bytes = read_settings_file(&args.settings)?;
+    let inputs = read_for_pod(parse_settings_file(&args.settings, &bytes)?, args)?;
+    let in_manifests = manifests::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
+    let text = in_manifests.as_ref().map_or(bytes.as_slice(), |text| text.as_bytes());
+    let settings = settings_tree::parse(text)
+        .map_err(|finding| CommandError::new(Exit::Usage, Reason::SettingsInvalid, finding.message))?;
+    Ok((inputs, settings))
+}
+
+/// The inputs of a node whose properties `init` has written. The mounted property files and the variables are not read,
+/// because they may have changed since. Nor are the store passwords, if the properties have them.
+pub fn with_written_properties(
+    cluster: Cluster,
+    facts: PodMetadata,
+    server_properties: ServerProperties,
+) -> Result<NodeInputs, CommandError> {
+    let node = cluster.node(&facts).map_err(CommandError::invalid_input)?;
+    let run_folder = PathBuf::from(cluster.render(&cluster.templates.run_folder, &node)?);
+    let mut store_passwords = BTreeMap::new();
+    for certificate in cluster.certificates_of(&node) {
+        let Some(file) = &certificate.store_password_file else { continue };
+        let written = written_store_password(&cluster, &certificate.name, &server_properties);
+        store_passwords.insert(certificate.name.clone(), written.map_or_else(|| read_store_password(file), Ok)?);
+    }
+    let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
+    let client_lines = derived_properties::client_lines(&cluster, &context)?;
+    Ok(NodeInputs {
+        client_properties: server_properties::merge(&run_folder, client_lines, Vec::new()),
+        ineffective_variables: None,
+        image_release: None,
+        login: login(&cluster)?,
+        facts,
+        cluster,
+        node,
+        run_folder,
+        store_passwords,
+        server_properties,
+    })
 }
 
 /// Like [`read`]. If the settings are in manifests that also have the pod's StatefulSet, its variables and its image
@@ -233,12 +276,26 @@ fn store_passwords(cluster: &Cluster) -> Result<BTreeMap<String, StorePassword>,
     let mut passwords = BTreeMap::new();
     for certificate in cluster.certificates.values().filter(|one| one.store_type == StoreType::Pkcs12) {
         if let Some(file) = &certificate.store_password_file {
-            let password = StorePassword::new(read_password(file)?)
-                .map_err(|error| CommandError::invalid_input(error.context(file.display())))?;
-            passwords.insert(certificate.name.clone(), password);
+            passwords.insert(certificate.name.clone(), read_store_password(file)?);
         }
     }
     Ok(passwords)
+}
+
+fn read_store_password(file: &Path) -> Result<StorePassword, CommandError> {
+    StorePassword::new(read_password(file)?).map_err(|error| CommandError::invalid_input(error.context(file.display())))
+}
+
+/// The password with which Kafka opens the stores of a certificate.
+fn written_store_password(
+    cluster: &Cluster,
+    certificate: &str,
+    properties: &ServerProperties,
+) -> Option<StorePassword> {
+    let listeners = cluster.listeners.iter().filter(|one| one.certificate.as_deref() == Some(certificate));
+    let keys: Vec<String> = listeners.map(|listener| listener.property_key("ssl.keystore.password")).collect();
+    let line = properties.secrets.iter().find(|line| keys.contains(&line.key))?;
+    StorePassword::new(Zeroizing::new(line.value.clone())).ok()
 }
 
 /// The lines that users have added, with increasing precedence: settings, files, environment.

@@ -32,11 +32,13 @@ pub mod log_dir_observer;
 pub mod startup_loop;
 pub mod settings_loop;
 pub mod events_loop;
+pub mod start_inputs;
 pub mod setup;
 #[cfg(test)]
 pub(crate) mod testing;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +50,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::health::io as health_io;
 use crate::health::io::AgentServerContext;
+use crate::inject::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::log::{LogFormat, LogLevelArgs};
@@ -67,6 +70,9 @@ SIGTERM ends it. Kafka keeps running with the installed files.")]
 pub struct SidecarArgs {
     #[command(flatten)]
     inputs: InputArgs,
+    /// The run folder, with the settings that init has accepted. Default: runFolder of the settings, or /run/kraftlet
+    #[arg(long, env = annotations::RUN_FOLDER_VARIABLE, value_name = "FOLDER")]
+    run_folder: Option<PathBuf>,
     #[command(flatten)]
     attach: AttachArgs,
     /// Format of the log
@@ -95,7 +101,7 @@ pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
     log::install(args.log_format, &args.log_level);
     let setup = match &args.attach.attach {
         Some(path) => SidecarSetup::attached(path, &args.attach),
-        None => Ok(SidecarSetup::managed(&args.inputs)?),
+        None => Ok(SidecarSetup::managed(start_inputs::read(&args.inputs, args.run_folder.as_deref())?)?),
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -125,6 +131,7 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on ports {ports}: {error}"))
     })?;
     let context = Rc::new(context);
+    settings_loop::use_present_nodes(&context, &inputs);
     let mut loops = JoinSet::new();
     let (orders, received_orders) = mpsc::channel(ORDER_QUEUE_LENGTH);
     let (stop, mut stopped) = watch_channel::channel(());

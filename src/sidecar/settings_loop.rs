@@ -43,6 +43,17 @@ type ChangedKeys = Option<Vec<BoundedText>>;
 /// The present settings, and the comparison for this pod. An error is the reason why they are refused.
 type SettingsComparison = (Result<Cluster, String>, Result<ChangedKeys, String>);
 
+/// Replaces the nodes that `init` has accepted by those of the mounted settings. It is called before the loops start:
+/// with outdated nodes, a restarted agent would remove the voters and brokers that were added since.
+pub fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
+    let Some(started_with) = &context.inputs else { return };
+    context.state.controllers.send_replace(Rc::new(context.controllers().without_settings()));
+    let present = inputs::read_cluster(&args.settings).map_err(|failure| failure.message());
+    let present = present.map(|cluster| with_present_size(context, cluster, &mut PoolSize::default()));
+    // The loop reports why settings are refused.
+    let _ = update_nodes(context, started_with, present);
+}
+
 /// Never returns. In attach mode there are no settings to compare.
 pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let Some(inputs) = &context.inputs else { return pending().await };
@@ -179,7 +190,25 @@ mod tests {
     use crate::health::testing::full_snapshot;
     use crate::quorum::testing::directory;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-    use crate::sidecar::testing::{context, controllers, memory_stores, node_inputs};
+    use crate::sidecar::testing::{context, controllers, input_args, memory_stores, node_inputs, settings_text};
+
+    #[test]
+    fn restarted_agent_never_wants_outdated_voters() {
+        let pool = |replicas| format!("{{statefulSet: kafka, roles: [broker, controller], replicas: {replicas}}}");
+        let dynamic = "quorum: {type: dynamic}";
+        for (mounted, want) in [(settings_text(&pool(5), dynamic), 5), (settings_text(&pool(5), "later: 1"), 0)] {
+            let accepted = node_inputs("kafka-0", &pool(3), dynamic);
+            let (publisher, _snapshots) = SnapshotPublisher::new(full_snapshot());
+            publisher.update(|snapshot| snapshot.quorum = None);
+            let mut context = context(publisher, &memory_stores([]));
+            context.state.controllers.send_replace(Rc::new(controllers(&accepted)));
+            context.inputs = Some(Rc::new(accepted));
+            assert_eq!(context.controllers().wanted_voters().len(), 3);
+            let folder = tempfile::tempdir().unwrap();
+            use_present_nodes(&context, &input_args(folder.path(), "kafka-0", &mounted));
+            assert_eq!(context.controllers().wanted_voters().len(), want, "{mounted}");
+        }
+    }
 
     #[test]
     fn voters_follow_valid_settings_of_this_cluster() {

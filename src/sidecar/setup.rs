@@ -27,7 +27,7 @@ use crate::pki::validity::RenewPoint;
 use crate::pod::name::PodName;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
-use crate::program::inputs::{InputArgs, NodeInputs};
+use crate::program::inputs::NodeInputs;
 use crate::quorum::shutdown::ShutdownTimeouts;
 use crate::reason::Reason;
 use crate::reload::channel::NodeChannels;
@@ -90,8 +90,8 @@ const START_NOTE_FILE: &str = "kafka-start.note";
 const ATTACHED_RENEW_PERCENT: u64 = 80;
 
 impl SidecarSetup {
-    pub fn managed(args: &InputArgs) -> Result<Self, CommandError> {
-        let inputs = Rc::new(inputs::read(args)?);
+    pub fn managed(inputs: NodeInputs) -> Result<Self, CommandError> {
+        let inputs = Rc::new(inputs);
         let lock = init::lock(&inputs.run_folder)?;
         let (properties, channels) = node_channels(&inputs)?;
         let properties = Rc::new(properties);

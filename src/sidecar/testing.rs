@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::mpsc as threads;
 use std::time::Duration;
@@ -146,15 +146,23 @@ pub(crate) fn bundle(minutes: u64) -> CertificateBundle {
 /// The inputs of a pod of a formed cluster with these pools. `more` has further settings.
 pub(crate) fn node_inputs(pod: &str, pools: &str, more: &str) -> NodeInputs {
     let folder = tempfile::tempdir().unwrap();
-    let settings = folder.path().join("cluster.yaml");
-    let text = format!(
+    inputs::read(&input_args(folder.path(), pod, &settings_text(pools, more))).unwrap()
+}
+
+pub(crate) fn settings_text(pools: &str, more: &str) -> String {
+    format!(
         "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: kafka\nnamespace: prod\nkafkaVersion: 4.4.0\n\
          clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nformed: true\npools: [{pools}]\n{more}\n"
-    );
+    )
+}
+
+/// Writes the settings into the folder, and returns the arguments with which the pod reads them.
+pub(crate) fn input_args(folder: &Path, pod: &str, text: &str) -> InputArgs {
+    let settings = folder.join("cluster.yaml");
     std::fs::write(&settings, text).unwrap();
-    let (pod_info, pod_name) = (folder.path().join("podinfo"), Some(pod.to_owned()));
-    inputs::read(&InputArgs { settings, pod_info, pod_name, namespace: None, image_profile: None, image_release: None })
-        .unwrap()
+    let pod_info = folder.join("podinfo");
+    let pod_name = Some(pod.to_owned());
+    InputArgs { settings, pod_info, pod_name, namespace: None, image_profile: None, image_release: None }
 }
 
 pub(crate) fn controllers(started_with: &NodeInputs) -> QuorumClientConfig {

@@ -80,6 +80,17 @@ fn doctor_compares_with_the_built_in_jar_or_the_given_one() {
 }
 
 #[test]
+fn deprecated_jar_counts_only_in_an_older_run_folder() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    for (removed, is_missing) in [("ssl-engine.jar", true), ("accepted-settings.json", false)] {
+        fs::remove_file(cluster.path("pods/demo-0/run").join(removed)).unwrap();
+        let report = text(&cluster.run(&["doctor", "--output", "json"], &[POD_VARIABLE]).stdout);
+        assert_eq!(report.contains("EngineJarMissing"), is_missing, "{report}");
+    }
+}
+
+#[test]
 fn engine_jar_prints_the_jar_unchanged() {
     let output = LocalCluster::new(&[]).run(&["engine-jar"], &[]);
     assert_exit(&output, 0, &[]);
