@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cluster::listener::Listener;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
+use crate::deprecated;
 
 /// The value of `ssl.engine.factory.class` (KIP-519).
 pub const ENGINE_CLASS: &str = "dev.kraftlet.ssl.FileSslEngineFactory";
@@ -23,9 +24,6 @@ const REPORT_KEY: &str = "kraftlet.log.dir";
 /// The folder of the report, in the run folder. It is the only one there that Kafka writes to.
 pub const REPORT_FOLDER: &str = "engine";
 
-/// The jar's path in the run folder that the `CLASSPATH` of older manifests has.
-const DEPRECATED_JAR_PATH: &str = "engine/ssl-engine.jar";
-
 pub fn report_folder(run_folder: &Path) -> PathBuf {
     run_folder.join(REPORT_FOLDER)
 }
@@ -37,7 +35,7 @@ pub fn jar_path(run_folder: &Path) -> PathBuf {
 
 /// The path of a copy of the jar, for older manifests. Kafka can write there, so new manifests do not use it.
 pub fn deprecated_jar_path(run_folder: &Path) -> PathBuf {
-    run_folder.join(DEPRECATED_JAR_PATH)
+    run_folder.join(deprecated::JAR_PATH)
 }
 
 /// The file in which the engines of a node's Kafka report what they have loaded (`reload::engine`).

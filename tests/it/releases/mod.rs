@@ -35,17 +35,6 @@ const ACCEPTED_BREAKS: &[(&str, &[&str])] = &[(
         // A pod gets a Secret only if its annotation kraftlet.dev/secrets lists it.
         "manifests/secret.injected.yaml: inject refuses it",
         "manifests/secret.yaml: inject refuses it",
-        // The former path of the engine's jar: begin.
-        "files: pods/demo-0/run/engine/ssl-engine.jar",
-        "manifests/cert-manager.injected.yaml: init writes no engine/ssl-engine.jar",
-        "manifests/cert-manager.injected.yaml: uninject leaves run/kraftlet",
-        "manifests/pod-certificate.injected.yaml: init writes no engine/ssl-engine.jar",
-        "manifests/pod-certificate.injected.yaml: uninject leaves run/kraftlet",
-        "manifests/secret.injected.yaml: init writes no engine/ssl-engine.jar",
-        "manifests/secret.injected.yaml: uninject leaves run/kraftlet",
-        "manifests/signer.injected.yaml: init writes no engine/ssl-engine.jar",
-        "manifests/signer.injected.yaml: uninject leaves run/kraftlet",
-        // The former path of the engine's jar: end.
     ],
 )];
 
