@@ -13,6 +13,8 @@ use std::process::Command;
 use kraftlet::kafka::checkpoint;
 use kraftlet::kafka::meta_properties::MetaProperties;
 use kraftlet::pki::stores;
+use kraftlet::program::accepted_settings;
+use kraftlet::program::accepted_settings::AcceptedSettings;
 use kraftlet_e2e::cluster::files::walk;
 use kraftlet_e2e::testbed::programs::target_folder;
 
@@ -92,6 +94,11 @@ fn normalised_content(path: &Path, root: &Path) -> Vec<u8> {
         let (key, chain) = stores::read_keystore_pem(&bytes).unwrap();
         assert!(key.matches(&chain[0]));
         chain[0].subject().as_bytes().to_vec()
+    } else if name == accepted_settings::FILE_NAME {
+        // Its hash is different in each folder, but must always match the properties beside it.
+        let properties = fs::read(path.with_file_name("server.properties")).unwrap();
+        let accepted = AcceptedSettings::decode(&bytes, &properties).unwrap();
+        accepted.settings.replace(&root.display().to_string(), "@").into_bytes()
     } else {
         String::from_utf8(bytes).unwrap().replace(&root.display().to_string(), "@").into_bytes()
     }
