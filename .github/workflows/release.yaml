@@ -1,4 +1,4 @@
-# Publishes a tag such as v0.1.0. The repository needs these variables and this secret:
+# Publishes a tag such as v0.2.0. The repository needs these variables and this secret:
 #   REGISTRY_REPOSITORY   where images and chart are pushed, for example registry.example.com/kraftlet
 #   REGISTRY_USER, REGISTRY_PASSWORD (the secret)
 name: release

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -43,7 +43,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet-critical
   namespace: kraftlet-system
 spec:
@@ -64,7 +64,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -82,7 +82,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 ---
@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet-webhook
 rules:
 - apiGroups:
@@ -128,7 +128,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet-webhook
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -147,7 +147,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -166,7 +166,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     kraftlet.dev/component: webhook
   name: kraftlet-webhook
   namespace: kraftlet-system
@@ -184,7 +184,7 @@ spec:
         app.kubernetes.io/instance: kraftlet
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: kraftlet
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
         kraftlet.dev/component: webhook
     spec:
       containers:
@@ -254,7 +254,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet
 webhooks:
 - admissionReviewVersions:
@@ -300,7 +300,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: kraftlet
 webhooks:
 - admissionReviewVersions:

@@ -1,5 +1,5 @@
 apiVersion: v2
 name: kraftlet
 description: The webhook and the signer of kraftlet, which runs TLS-secured Apache Kafka (KRaft)
-version: 0.1.0
-appVersion: 0.1.0
+version: 0.2.0
+appVersion: 0.2.0

@@ -14,10 +14,13 @@ fn commands_print_what_the_readme_shows() {
         .case("README.md");
 }
 
-/// The cases in `guides.rs` of e2e run the commands of the pages that they name.
+/// The cases in `guides.rs` and `upgrade.rs` of e2e run the commands of the pages that they name.
 #[test]
 fn every_block_of_commands_is_run_or_has_a_reason() {
-    let case = include_str!("../../e2e/src/cases/kubernetes/guides.rs");
+    let case = concat!(
+        include_str!("../../e2e/src/cases/kubernetes/guides.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/upgrade.rs")
+    );
     let folders = ["docs", "docs/adopt", "docs/how-to"].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
     let pages = folders.map(|entry| entry.unwrap().path().display().to_string()).filter(|file| file.ends_with(".md"));
     let mut not_run = 0;
@@ -34,7 +37,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
             not_run += usize::from(is_marked);
         }
     }
-    assert_eq!(not_run, 28, "blocks that are not run");
+    assert_eq!(not_run, 29, "blocks that are not run");
 }
 
 #[test]
