@@ -1,6 +1,7 @@
 //! `kraftlet init`: writes everything that Kafka needs on the disk before it starts.
 
 pub mod certificates;
+pub mod peers;
 pub mod storage;
 pub mod engine;
 pub mod explain;

@@ -1,40 +1,28 @@
 //! The storage part of `init`: observes the log directories, queries other controllers, and plans the formatting.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use tokio::time::Instant;
-
-use crate::cluster::listener::Listener;
-use crate::cluster::model::{ClusterNode, QuorumVoters};
-use crate::cluster::{derived_properties, io as cluster_io};
+use crate::cluster::io as cluster_io;
+use crate::cluster::model::QuorumVoters;
 use crate::disk::io as disk_io;
 use crate::disk::step::DiskStep;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::endpoint::{Endpoint, EndpointTls};
+use crate::init::peers;
+use crate::init::peers::other_controllers;
 use crate::kafka::metadata_records::{InitialVoter, MetadataRecord};
-use crate::kafka::sasl::SaslLogin;
 use crate::kafka::scram::{ScramCredential, ScramMechanism};
 use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::{features, io as kafka_io, scram};
 use crate::pki::handshake::TlsClient;
-use crate::program;
-use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::NodeInputs;
 use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use crate::storage::empty_disk::{QuorumQueryError, QuorumQueryResponse};
 use crate::storage::observed::ObservedStorage;
 use crate::storage::plan::StoragePlan;
-use crate::storage::{empty_disk, io as storage_io, metadata_dir, plan};
-
-/// How long `init` waits for the other controllers, which are queried concurrently. Running controllers respond
-/// within milliseconds. When a cluster is formed none runs yet, and each node waits for this time.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A quorum has fewer controllers.
-const MAX_CONCURRENT: usize = 64;
+use crate::storage::quorum_query::QuorumQueryResponse;
+use crate::storage::{io as storage_io, metadata_dir, plan, quorum_query};
 
 /// A file in the run folder with the id of the cluster, see [`remember_leader`].
 const LEADER_SEEN_FILE: &str = "leader-seen";
@@ -88,12 +76,16 @@ pub fn plan(
     found: &ObservedStorage,
     client: Result<Option<&TlsClient>, &str>,
 ) -> Result<StoragePlan, CommandError> {
-    let responses =
-        if metadata_dir::needs_quorum_query(found, wanted) { query_controllers(inputs, client)? } else { Vec::new() };
+    let mut responses = Vec::new();
+    if metadata_dir::needs_quorum_query(found, wanted) {
+        let listener = inputs.cluster.controller_listener();
+        let controllers = peers::endpoints(inputs, &other_controllers(inputs), listener, client)?;
+        responses = peers::query_controllers(wanted.node_id, &controllers)?;
+    }
     let planned = plan_with_responses(wanted, found, &responses, &random_ids(found)?);
-    if planned.is_err() && empty_disk::has_leader(&responses) {
+    if planned.is_err() && quorum_query::has_leader(&responses) {
         let others: Vec<_> = other_controllers(inputs).iter().map(|other| other.node_id).collect();
-        if !empty_disk::is_only_new_voter(&responses, wanted.node_id, &others) {
+        if !quorum_query::is_only_new_voter(&responses, wanted.node_id, &others) {
             remember_leader(&inputs.run_folder, &wanted.cluster_id);
         }
     }
@@ -156,13 +148,6 @@ fn bootstrap_records(inputs: &NodeInputs) -> Result<Vec<MetadataRecord>, Command
     Ok(records)
 }
 
-fn other_controllers(inputs: &NodeInputs) -> Vec<ClusterNode> {
-    let NodeInputs { cluster, node, facts, .. } = inputs;
-    let mut others = cluster.nodes(facts.namespace.as_deref());
-    others.retain(|peer| peer.node_id != node.node_id && peer.pool.roles.is_controller());
-    others
-}
-
 fn initial_voters(
     inputs: &NodeInputs,
     formation: ClusterFormation,
@@ -196,98 +181,9 @@ fn may_form_cluster(formation: ClusterFormation, has_other_controllers: bool) ->
     formation == ClusterFormation::NeverFormed || !has_other_controllers
 }
 
-/// Queries all other controllers about the quorum, concurrently.
-fn query_controllers(
-    inputs: &NodeInputs,
-    client: Result<Option<&TlsClient>, &str>,
-) -> Result<Vec<QuorumQueryResponse>, CommandError> {
-    let cluster = &inputs.cluster;
-    let Some(listener) = cluster.controller_listener() else { return Ok(Vec::new()) };
-    let login = login(inputs, listener);
-    let client = client.map_err(|cause| format!("not queried: {cause}"));
-    let mut queries = Vec::new();
-    for peer in other_controllers(inputs) {
-        let (host, port) = cluster.address(&peer, listener)?;
-        let endpoint = match (&login, &client) {
-            (Ok(login), Ok(client)) => tls_for(&host, listener, *client)
-                .map(|tls| Endpoint { address: derived_properties::host_port(&host, port), tls, login: login.clone() })
-                .map_err(QuorumQueryError::MayBeRunning),
-            // No controller can be queried. A new cluster forms all the same. With an empty disk of a cluster that has
-            // formed, `init` refuses and shows this message.
-            (Err(message), _) | (_, Err(message)) => Err(QuorumQueryError::NotRunning(message.clone())),
-        };
-        let query = async move {
-            let response = kafka_io::describe_quorum(&endpoint?, Instant::now() + QUERY_TIMEOUT).await;
-            response.map_err(|error| classify_query_error(&error))
-        };
-        queries.push(async move { QuorumQueryResponse { node_id: peer.node_id, result: query.await } });
-    }
-    program::block_on(Exit::Retryable, program::run_concurrently(MAX_CONCURRENT, queries))
-}
-
-/// The login for a listener; `None` if it has no SASL.
-fn login(inputs: &NodeInputs, listener: &Listener) -> Result<Option<SaslLogin>, String> {
-    let name = &listener.name;
-    let missing = || format!("not queried: listener {name} needs a SASL login, and the settings have no `agent.sasl`");
-    listener.security_protocol.has_sasl().then(|| inputs.login.clone().ok_or_else(missing)).transpose()
-}
-
-/// The TLS parameters for `host`; `None` for a plaintext listener. One with TLS is never queried in plaintext.
-fn tls_for(host: &str, listener: &Listener, client: Option<&TlsClient>) -> Result<Option<EndpointTls>, String> {
-    if !listener.security_protocol.has_tls() {
-        return Ok(None);
-    }
-    let refused = |cause: &str| format!("not queried: listener {} needs TLS, and {cause}", listener.name);
-    let client = client.ok_or_else(|| refused("the certificate is not usable"))?;
-    let tls = EndpointTls::new(client.clone(), host);
-    tls.map(Some).ok_or_else(|| refused(&format!("{host:?} is no valid TLS server name")))
-}
-
-fn classify_query_error(error: &ConnectionError) -> QuorumQueryError {
-    let message = error_chain(error);
-    match error {
-        error if error.is_peer_absent() => QuorumQueryError::NotRunning(message),
-        error if error.is_not_leader() => QuorumQueryError::NotLeader(message),
-        _ => QuorumQueryError::MayBeRunning(message),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pki::io::tls_client;
-    use crate::pki::testing;
-
-    #[test]
-    fn tls_listener_is_never_queried_in_plaintext() {
-        let ca = testing::root("ca");
-        let client = tls_client(&ca.private_key(), [&ca.certificate], std::slice::from_ref(&ca.certificate)).unwrap();
-        for (protocol, host, client, want) in [
-            ("PLAINTEXT", "kafka-1.kafka", None, Ok(None)),
-            ("PLAINTEXT", "kafka 1", Some(&client), Ok(None)),
-            ("SSL", "kafka-1.kafka", Some(&client), Ok(Some("kafka-1.kafka"))),
-            ("SSL", "2001:db8::1", Some(&client), Ok(Some("2001:db8::1"))),
-            (
-                "SSL",
-                "kafka-1.kafka",
-                None,
-                Err("not queried: listener CONTROLLER needs TLS, and the certificate is not usable"),
-            ),
-            (
-                "SSL",
-                "kafka 1",
-                Some(&client),
-                Err("not queried: listener CONTROLLER needs TLS, and \"kafka 1\" is no valid TLS server name"),
-            ),
-        ] {
-            let text = format!("{{name: CONTROLLER, port: 9093, for: [controllers], securityProtocol: {protocol}}}");
-            let settings = serde_saphyr::from_str(&text).unwrap();
-            let listener = Listener::new(&settings, Some(&"{pod}".parse().unwrap())).unwrap();
-            let got = tls_for(host, &listener, client);
-            let got = got.map(|tls| tls.map(|tls| tls.server_name.to_str().into_owned()));
-            assert_eq!(got, want.map(|name| name.map(str::to_owned)).map_err(str::to_owned), "{protocol} {host}");
-        }
-    }
 
     #[test]
     fn seen_leader_is_remembered_for_its_cluster() {

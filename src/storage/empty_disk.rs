@@ -7,14 +7,13 @@
 //! observer and does no harm, but one that lost its log and kept its `meta.properties` still votes.
 //!
 //! The rule: let `n` be the number of voters. *Holders* are the voters whose log is known to reach the high
-//! watermark: the leader, and every other voter that has fetched recently and was not behind it. The log of this node
+//! watermark: the leader, and every other voter that has fetched from there or beyond. The log of this node
 //! counts as empty, whatever offset the leader has for it. A candidate needs `n/2 + 1` votes, and no holder votes for
 //! a log that is shorter than its own. So if fewer than `n/2 + 1` voters are not holders, no candidate without all
 //! committed records can win, and this node may start with an empty log. With three voters, both others must be
 //! holders. Records that are committed later do not matter: the leader only counts a node that has fetched them.
 //!
-//! The fetch must be recent: the leader keeps the last offset of a voter that is down, and the disk of that voter may
-//! be lost as well. If two disks are lost at the same time, neither node counts the other as a holder.
+//! If two disks are lost at the same time, neither node counts the other as a holder: see [`Holders`].
 //!
 //! A new cluster has no leader yet, so each voter must start without one. But if enough other controllers are running
 //! to elect a leader without this node, they either do so in a moment, or belong to an existing cluster between two
@@ -45,6 +44,10 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::DirectoryId;
 use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
+use crate::storage::holders::Holders;
+use crate::storage::quorum_query::{
+    LeaderResponse, QuorumQueryError, QuorumQueryResponse, has_leader, leader, render_responses,
+};
 use crate::storage::refusal::StorageRefusal;
 
 /// The evidence on this node that the cluster has formed, so that it has records.
@@ -57,38 +60,16 @@ pub enum FormationEvidence {
     LossAccepted,
 }
 
-/// The response of another controller to a DescribeQuorum request.
-#[derive(Debug, Clone)]
-pub struct QuorumQueryResponse {
-    pub node_id: NodeId,
-    /// The state of the quorum according to its leader, or why it is unknown.
-    pub result: Result<QuorumInfo, QuorumQueryError>,
-}
-
-/// Why a controller did not return the state of the quorum, with a message.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub enum QuorumQueryError {
-    /// Kafka is certainly not running there.
-    NotRunning(String),
-    /// Kafka is running there and is not the leader.
-    NotLeader(String),
-    /// Kafka may be running there, but rejects the request, or cannot be queried from this node.
-    MayBeRunning(String),
-}
-
 /// How a node starts with an empty metadata log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EmptyDiskStart {
-    /// As configured: the cluster is new, or this voter can do no harm.
+    /// As configured, without a check: the cluster is new, or the settings accept a loss.
     AsConfigured,
+    /// As configured, because this voter can do no harm. With the evidence as a sentence.
+    Verified(String),
     /// Without voters and with a new directory id: the quorum has voters, and this node joins as an observer.
     AsObserver,
 }
-
-/// The leader itself treats a voter without a fetch for this time as gone (`controller.quorum.fetch.timeout.ms`, 2 s
-/// by default). A healthy voter fetches twice a second.
-const RECENT_FETCH_MS: i64 = 2_000;
 
 /// How to override a refusal. This may lose committed records, so it is mentioned and not recommended.
 const ACCEPT_LOSS: &str = "to accept that committed records may be lost, add the pod to storage.formatEmptyDiskOf";
@@ -110,7 +91,7 @@ pub fn evaluate(
         // leader responds, a node with a new directory joins as an observer, and nothing is lost.
         FormationEvidence::LossAccepted if can_observe && leader.is_some() => return Ok(EmptyDiskStart::AsObserver),
         FormationEvidence::LossAccepted => return Ok(EmptyDiskStart::AsConfigured),
-        FormationEvidence::NoEvidence if leader.is_none() => return evaluate_new_cluster(responses),
+        FormationEvidence::NoEvidence if !has_leader(responses) => return evaluate_new_cluster(responses),
         FormationEvidence::NoEvidence => "the cluster has a leader",
         FormationEvidence::Formed(evidence) => evidence.as_str(),
     };
@@ -120,17 +101,18 @@ pub fn evaluate(
         return Err(StorageRefusal::new(Reason::EmptyDiskOtherControllersMissing, message));
     }
     if can_observe {
-        let vote = leader.and_then(|(leader, info)| Some((leader, info, unused_vote(desired, info)?)));
-        return vote.map_or(Ok(EmptyDiskStart::AsObserver), |(leader, info, directory_id)| {
-            evaluate_formed_cluster(desired, Some(directory_id), leader, info)
+        let vote = leader.and_then(|leader| Some((leader, unused_vote(desired, leader.info)?)));
+        return vote.map_or(Ok(EmptyDiskStart::AsObserver), |(leader, directory_id)| {
+            evaluate_formed_cluster(desired, Some(directory_id), leader)
         });
     }
-    let Some((leader, info)) = leader else {
+    let Some(leader) = leader else {
         // Two voters elect a leader only together, and the running one does not vote for a log shorter than its own.
         if desired.initial_voters.is_none()
             && matches!(responses, [QuorumQueryResponse { result: Err(QuorumQueryError::NotLeader(_)), .. }])
         {
-            return Ok(EmptyDiskStart::AsConfigured);
+            let evidence = "the only other voter runs, and no leader is elected without its vote";
+            return Ok(EmptyDiskStart::Verified(evidence.to_owned()));
         }
         let message = format!(
             "{evidence}, but no leader has confirmed that the others hold all its records ({}); {ACCEPT_LOSS}",
@@ -138,7 +120,7 @@ pub fn evaluate(
         );
         return Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderMissing, message));
     };
-    evaluate_formed_cluster(desired, directory_id, leader, info)
+    evaluate_formed_cluster(desired, directory_id, leader)
 }
 
 /// There is neither evidence that the cluster has formed, nor a leader.
@@ -158,15 +140,6 @@ fn evaluate_new_cluster(responses: &[QuorumQueryResponse]) -> Result<EmptyDiskSt
     Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderPending, message))
 }
 
-fn render_responses(responses: &[QuorumQueryResponse]) -> String {
-    let render = |QuorumQueryResponse { node_id, result }: &QuorumQueryResponse| match result {
-        Ok(_) => format!("controller {node_id}: reports no leader"),
-        Err(error) => format!("controller {node_id}: {error}"),
-    };
-    let rendered: Vec<String> = responses.iter().map(render).collect();
-    if rendered.is_empty() { "none was queried".to_owned() } else { rendered.join("; ") }
-}
-
 /// The directory id with which the settings list this node as an initial voter, if the leader has this voter and never
 /// had a fetch from it. The others can elect a leader before the disk of this node is formatted for the first time.
 ///
@@ -181,33 +154,12 @@ fn unused_vote(desired: &DesiredStorage, info: &QuorumInfo) -> Option<DirectoryI
     (is_unused && desired.formation != ClusterFormation::Formed).then_some(directory_id)
 }
 
-/// Whether any controller reports a leader. Without this node there only is one if the others have elected it, so the
-/// cluster has formed or is forming now.
-pub fn has_leader(responses: &[QuorumQueryResponse]) -> bool {
-    leader(responses).is_some()
-}
-
-/// Whether this node is new to the leader, and all `others` are its voters. An empty log of this node is harmless then:
-/// every majority of the new voters includes one with all committed records.
-pub fn is_only_new_voter(responses: &[QuorumQueryResponse], own_id: NodeId, others: &[NodeId]) -> bool {
-    leader(responses).is_some_and(|(_, info)| {
-        let is_voter = |id: &NodeId| info.voters.iter().any(|voter| voter.replica_id == *id);
-        !is_voter(&own_id) && others.iter().all(is_voter)
-    })
-}
-
-/// The leader of the highest epoch. A previous leader may also respond for a short time.
-fn leader(responses: &[QuorumQueryResponse]) -> Option<(NodeId, &QuorumInfo)> {
-    let infos = responses.iter().filter_map(|response| response.result.as_ref().ok());
-    infos.filter_map(|info| Some((info.leader_id?, info))).max_by_key(|(_, info)| info.leader_epoch)
-}
-
 fn evaluate_formed_cluster(
     desired: &DesiredStorage,
     directory_id: Option<DirectoryId>,
-    leader: NodeId,
-    info: &QuorumInfo,
+    response: LeaderResponse<'_>,
 ) -> Result<EmptyDiskStart, StorageRefusal> {
+    let LeaderResponse { leader_id: leader, info, first } = response;
     let own_id = desired.node_id;
     let own_directory_id = directory_id.map(|id| id.uuid());
     // `kraft.version` 0.
@@ -218,7 +170,7 @@ fn evaluate_formed_cluster(
         // Without a vote, this directory can do no harm. In a static quorum this node would still vote, but the rule
         // does not count it, because the leader does not.
         if !is_static {
-            return Ok(EmptyDiskStart::AsConfigured);
+            return Ok(EmptyDiskStart::Verified(format!("leader {leader} reports no vote of this directory")));
         }
         let voters: Vec<String> = info.voters.iter().map(|voter| voter.replica_id.to_string()).collect();
         let voters = voters.join(", ");
@@ -234,45 +186,23 @@ fn evaluate_formed_cluster(
         );
         return Err(StorageRefusal::retryable(Reason::EmptyDiskHighWatermarkUnknown, message));
     };
-    // All timestamps are from the leader's clock, and its own is the time of the response.
-    let now_ms =
-        info.voters.iter().find(|voter| voter.replica_id == leader).and_then(|leader| leader.last_fetch_timestamp_ms);
-    let others: Vec<&ReplicaState> = info.voters.iter().filter(|voter| voter.replica_id != own_id).collect();
-    let behind = others.iter().filter(|voter| voter.replica_id != leader).filter_map(|voter| {
-        let lag = lag_message(voter, high_watermark, now_ms)?;
-        Some(format!("voter {} {lag}", voter.replica_id))
-    });
-    let behind: Vec<String> = behind.collect();
-    let holders = others.len() - behind.len();
-    let voters = info.voters.len();
-    let needed = voters - voters / 2;
-    if holders >= needed {
-        return Ok(EmptyDiskStart::AsConfigured);
+    let holders = Holders::count(own_id, first, info, high_watermark);
+    let position = format!("high watermark {high_watermark} of leader {leader} in epoch {epoch}");
+    if holders.are_enough() {
+        let ids: Vec<String> = holders.node_ids.iter().map(NodeId::to_string).collect();
+        let ids = ids.join(", ");
+        let evidence = format!("since the first query, the voters {ids} have shown all records up to {position}");
+        return Ok(EmptyDiskStart::Verified(evidence));
     }
     let message = format!(
-        "{holders} of the {} other voters hold all records up to high watermark {high_watermark} of leader {leader} in \
-         epoch {epoch}; want {needed}, so that no majority is possible without these records ({}); {ACCEPT_LOSS}",
-        voters.saturating_sub(1),
-        behind.join("; ")
+        "{} of the {} other voters hold all records up to {position}; want {}, so that no majority is possible \
+         without these records ({}); {ACCEPT_LOSS}",
+        holders.node_ids.len(),
+        info.voters.len().saturating_sub(1),
+        holders.needed,
+        holders.others.join("; ")
     );
     Err(StorageRefusal::retryable(Reason::EmptyDiskVotersBehind, message))
-}
-
-/// Why a voter does not count as a holder, or `None` if it does.
-fn lag_message(voter: &ReplicaState, high_watermark: i64, now_ms: Option<i64>) -> Option<String> {
-    match voter.log_end_offset {
-        Some(offset) if offset >= high_watermark => {}
-        Some(offset) => return Some(format!("has log end offset {offset}")),
-        None => return Some("has not fetched".to_owned()),
-    }
-    let since = voter.last_fetch_timestamp_ms.zip(now_ms).map(|(fetched, now)| now.saturating_sub(fetched));
-    match since {
-        // Negative for a while after the leader's clock was set back, also for a voter that fetches: the leader keeps
-        // the latest time (`LeaderState.ReplicaState.updateFollowerState`).
-        Some(since_ms) if since_ms <= RECENT_FETCH_MS => None,
-        Some(since_ms) => Some(format!("has not fetched for {since_ms} ms")),
-        None => Some("reports no time of its last fetch".to_owned()),
-    }
 }
 
 #[cfg(test)]
@@ -283,45 +213,7 @@ mod tests {
     use crate::cluster::pool::ProcessRoles;
     use crate::cluster::settings::QuorumKind;
     use crate::kafka::metadata_records::InitialVoter;
-
-    fn node(id: i32) -> NodeId {
-        NodeId::try_from(id).unwrap()
-    }
-
-    fn directory(number: u8) -> DirectoryId {
-        DirectoryId::from_random([number; 16]).unwrap()
-    }
-
-    /// Voters as (node id, log end offset, milliseconds since the last fetch). The first one is the leader.
-    fn quorum(epoch: i32, high_watermark: Option<i64>, voters: &[(i32, i64, i64)]) -> QuorumQueryResponse {
-        let voters: Vec<_> = voters
-            .iter()
-            .map(|&(id, log_end_offset, silent_ms)| ReplicaState {
-                replica_id: node(id),
-                directory_id: Some(directory(u8::try_from(id).unwrap()).uuid()),
-                log_end_offset: Some(log_end_offset),
-                last_fetch_timestamp_ms: Some(5_000_000 - silent_ms),
-                last_caught_up_timestamp_ms: None,
-            })
-            .collect();
-        let leader_id = voters.first().map(|leader| leader.replica_id);
-        let (observers, voter_hosts) = Default::default();
-        let info = QuorumInfo { leader_id, leader_epoch: epoch, high_watermark, voters, observers, voter_hosts };
-        QuorumQueryResponse { node_id: node(9), result: Ok(info) }
-    }
-
-    #[test]
-    fn one_new_voter_is_harmless() {
-        let responses = [quorum(5, Some(100), &[(2, 100, 0), (3, 100, 0)])];
-        let check = |own, others: &[i32], want| {
-            let others: Vec<_> = others.iter().map(|id| node(*id)).collect();
-            assert_eq!(is_only_new_voter(&responses, node(own), &others), want, "{own} {others:?}");
-        };
-        check(1, &[2, 3], true);
-        check(1, &[2, 3, 4], false);
-        check(2, &[3], false);
-        assert!(!is_only_new_voter(&[], node(1), &[]));
-    }
+    use crate::storage::quorum_query::tests::{directory, failure, node, quorum};
 
     fn formed() -> FormationEvidence {
         FormationEvidence::Formed("the cluster has formed according to the settings".to_owned())
@@ -354,7 +246,7 @@ mod tests {
         responses: &[QuorumQueryResponse],
     ) -> &'static str {
         match evaluate(&desired(quorum, true), &evidence, directory_id, responses) {
-            Ok(EmptyDiskStart::AsConfigured) => "go",
+            Ok(EmptyDiskStart::AsConfigured | EmptyDiskStart::Verified(_)) => "go",
             Ok(EmptyDiskStart::AsObserver) => "observe",
             Err(refusal) => refusal.reason().name(),
         }
@@ -370,8 +262,6 @@ mod tests {
             (vec![(2, 100, 0), (1, 100, 0), (3, 99, 0)], BEHIND),
             // The disk of the other voter may be empty as well.
             (vec![(2, 100, 0), (1, 100, 0), (3, 100, 2_001)], BEHIND),
-            // The leader's clock was set back by an hour.
-            (vec![(2, 100, 0), (1, 100, 0), (3, 100, -3_600_000)], "go"),
             // Five voters: two logs may be lost at the same time, but not three.
             (vec![(2, 100, 0), (1, 0, 0), (3, 100, 0), (4, 100, 0), (5, 0, 9_999)], "go"),
             (vec![(2, 100, 0), (1, 0, 0), (3, 100, 0), (4, 99, 0), (5, 100, 9_999)], BEHIND),
@@ -392,14 +282,12 @@ mod tests {
 
     #[test]
     fn unreachable_peers_without_evidence_mean_a_new_cluster() {
-        let silent = [QuorumQueryResponse {
-            node_id: node(2),
-            result: Err(QuorumQueryError::NotRunning("connection refused".to_owned())),
-        }];
+        let silent = [failure(2, QuorumQueryError::NotRunning("connection refused".to_owned()))];
         let mut leaderless = quorum(7, None, &[(2, 100, 0)]);
         if let Ok(info) = &mut leaderless.result {
             info.leader_id = None;
         }
+        leaderless.first = None;
         for responses in [&[][..], &silent, &[leaderless]] {
             assert_eq!(decide(QuorumKind::Static, FormationEvidence::NoEvidence, None, responses), "go");
             assert_eq!(decide(QuorumKind::Static, formed(), None, responses), "EmptyDiskLeaderMissing");
@@ -414,11 +302,18 @@ mod tests {
     }
 
     #[test]
+    fn leader_that_stops_responding_confirms_nothing() {
+        let mut stopped = quorum(7, Some(100), &[(2, 100, 0), (1, 0, 0), (3, 100, 0)]);
+        stopped.result = Err(QuorumQueryError::NotRunning("connection refused".to_owned()));
+        let responses = [stopped, failure(3, QuorumQueryError::NotLeader("not leader".to_owned()))];
+        for evidence in [formed(), FormationEvidence::NoEvidence] {
+            assert_eq!(decide(QuorumKind::Static, evidence, None, &responses), "EmptyDiskLeaderMissing");
+        }
+    }
+
+    #[test]
     fn second_voter_starts_beside_a_running_one() {
-        let not_leader = |from| QuorumQueryResponse {
-            node_id: node(from),
-            result: Err(QuorumQueryError::NotLeader("not leader".to_owned())),
-        };
+        let not_leader = |from| failure(from, QuorumQueryError::NotLeader("not leader".to_owned()));
         for (responses, want) in
             [(vec![not_leader(2)], "go"), (vec![not_leader(2), not_leader(3)], "EmptyDiskLeaderMissing")]
         {
@@ -448,22 +343,19 @@ mod tests {
                 "{formation:?} {log_end_offset:?}"
             );
         };
-        check(ClusterFormation::NeverFormed, None, EmptyDiskStart::AsConfigured);
-        check(ClusterFormation::LeaderSeen, None, EmptyDiskStart::AsConfigured);
+        let evidence = "since the first query, the voters 2, 3 have shown all records up to high watermark 100 of \
+                        leader 2 in epoch 1";
+        let verified = || EmptyDiskStart::Verified(evidence.to_owned());
+        check(ClusterFormation::NeverFormed, None, verified());
+        check(ClusterFormation::LeaderSeen, None, verified());
         check(ClusterFormation::Formed, None, EmptyDiskStart::AsObserver);
         check(ClusterFormation::NeverFormed, Some(7), EmptyDiskStart::AsObserver);
     }
 
     #[test]
     fn a_new_voter_waits_if_others_can_elect_a_leader() {
-        let down = |from| QuorumQueryResponse {
-            node_id: node(from),
-            result: Err(QuorumQueryError::NotRunning("gone".to_owned())),
-        };
-        let up = |from| QuorumQueryResponse {
-            node_id: node(from),
-            result: Err(QuorumQueryError::MayBeRunning("not leader".to_owned())),
-        };
+        let down = |from| failure(from, QuorumQueryError::NotRunning("gone".to_owned()));
+        let up = |from| failure(from, QuorumQueryError::MayBeRunning("not leader".to_owned()));
         for (responses, want) in [
             (vec![down(2), down(3)], "go"),
             (vec![down(2), up(3)], "go"),
@@ -543,10 +435,7 @@ mod tests {
 
     #[test]
     fn an_accepted_loss_comes_first() {
-        let up = |from| QuorumQueryResponse {
-            node_id: node(from),
-            result: Err(QuorumQueryError::MayBeRunning("not leader".to_owned())),
-        };
+        let up = |from| failure(from, QuorumQueryError::MayBeRunning("not leader".to_owned()));
         for voters in [QuorumKind::Static, QuorumKind::Dynamic] {
             assert_eq!(decide(voters, FormationEvidence::LossAccepted, None, &[]), "go");
             assert_eq!(decide(voters, FormationEvidence::LossAccepted, None, &[up(2), up(3)]), "go");
@@ -567,10 +456,7 @@ mod tests {
                  pod to storage.formatEmptyDiskOf",
             ),
             (
-                vec![QuorumQueryResponse {
-                    node_id: node(2),
-                    result: Err(QuorumQueryError::NotRunning("connection refused".to_owned())),
-                }],
+                vec![failure(2, QuorumQueryError::NotRunning("connection refused".to_owned()))],
                 "the cluster has formed according to the settings, but no leader has confirmed that the others \
                  hold all its records (controller 2: connection refused); to accept that committed records may be \
                  lost, add the pod to storage.formatEmptyDiskOf",
@@ -579,7 +465,7 @@ mod tests {
                 vec![quorum(7, Some(100), &[(2, 100, 0), (1, 0, 0), (3, 80, 0), (4, 100, 12_000), (5, 100, 0)])],
                 "2 of the 4 other voters hold all records up to high watermark 100 of leader 2 in epoch 7; want 3, \
                  so that no majority is possible without these records (voter 3 has log end offset 80; voter 4 has not \
-                 fetched for 12000 ms); to accept that committed records may be lost, add the pod to \
+                 fetched since the first query); to accept that committed records may be lost, add the pod to \
                  storage.formatEmptyDiskOf",
             ),
             (

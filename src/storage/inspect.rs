@@ -7,11 +7,11 @@ use crate::kafka::checkpoint::Checkpoint;
 use crate::kafka::meta_properties::MetaProperties;
 use crate::reason::Reason;
 use crate::storage::desired::DesiredStorage;
-use crate::storage::empty_disk::QuorumQueryResponse;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedLogDir, ObservedStorage,
     WriteAccess,
 };
+use crate::storage::quorum_query::QuorumQueryResponse;
 use crate::storage::refusal::{StorageFinding, StorageRefusal};
 
 /// The inputs of a plan, and what has been found in them so far.

@@ -12,7 +12,7 @@ use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::empty_disk::{EmptyDiskStart, FormationEvidence};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
 use crate::storage::observed::{LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedStorage};
-use crate::storage::{empty_disk, layout};
+use crate::storage::{empty_disk, layout, quorum_query};
 
 /// Whether the other controllers must be queried before the plan: a controller's metadata log is empty, and the node
 /// may be a voter. A formatted directory is no exception: since the format the voters may have changed, or the log
@@ -83,7 +83,7 @@ pub fn evaluate<'a>(check: &mut StorageCheck<'a>, log_dirs: &[InspectedLogDir<'_
         return None;
     }
     let evidence = formation_evidence(desired, log_dirs, metadata);
-    let is_new = evidence == FormationEvidence::NoEvidence && !empty_disk::has_leader(check.responses);
+    let is_new = evidence == FormationEvidence::NoEvidence && !quorum_query::has_leader(check.responses);
     if let (true, Some(meta), Some(contents)) = (is_new, metadata.meta_properties(), contents) {
         check_before_first_start(check, &metadata.dir.path, meta, contents, first_snapshot.as_ref());
     }
@@ -112,6 +112,10 @@ fn evaluate_empty_disk<'a>(
                 );
                 check.note(Reason::EmptyDiskLossAccepted, message);
             }
+            return desired.initial_voters.as_ref();
+        }
+        Ok(EmptyDiskStart::Verified(evidence)) => {
+            check.note(Reason::EmptyDiskVerified, format!("{log_dir} may start with an empty log: {evidence}"));
             return desired.initial_voters.as_ref();
         }
         Ok(EmptyDiskStart::AsObserver) => {

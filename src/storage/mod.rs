@@ -5,6 +5,8 @@ pub mod desired;
 pub mod finalized_level;
 pub mod observed;
 pub mod refusal;
+pub mod quorum_query;
+pub mod holders;
 pub mod empty_disk;
 pub mod inspect;
 pub mod layout;

@@ -16,11 +16,11 @@ use crate::kafka::uuid::{DirectoryId, Uuid};
 use crate::named_enum::named_enum;
 use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use crate::storage::empty_disk::QuorumQueryResponse;
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
 use crate::storage::observed::{DirectoryAccess, ObservedFile, ObservedLogDir, ObservedStorage};
+use crate::storage::quorum_query::QuorumQueryResponse;
 use crate::storage::refusal::{StorageFinding, StorageRefusal};
-use crate::storage::{empty_disk, layout, metadata_dir};
+use crate::storage::{layout, metadata_dir, quorum_query};
 
 #[derive(Debug, Clone)]
 pub struct StoragePlan {
@@ -163,7 +163,7 @@ fn check_cluster_id(check: &mut StorageCheck<'_>) {
         |dir: &ObservedLogDir| dir.contents().is_some_and(|contents| contents.meta_properties != ObservedFile::Absent);
     let exists = check.desired.formation != ClusterFormation::NeverFormed
         || check.observed.dirs.iter().any(is_formatted)
-        || empty_disk::has_leader(check.responses);
+        || quorum_query::has_leader(check.responses);
     if !exists {
         let message = "neither `formed: true` in the settings nor a formatted log directory shows that the cluster \
                        exists, and a new one cannot have this id";

@@ -5,8 +5,8 @@
 //! id too (KIP-853). So its new disk is formatted without such a check, and the node joins as an observer. It remains
 //! one, because no agents run here; `membership` tests how they give it the vote.
 
-use std::fs;
 use std::path::Path;
+use std::{fs, thread};
 
 use anyhow::{Result, anyhow, ensure};
 
@@ -16,6 +16,7 @@ use crate::cluster::settings::SmallLayout::Combined;
 use crate::cluster::settings::{LOCAL_CA, dynamic_quorum_settings, small_cluster};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
+use crate::process::run_command;
 use crate::wait;
 
 const TOPIC: &str = "empty-disk";
@@ -35,7 +36,8 @@ fn static_quorum(context: &CaseContext<'_>) -> Result<()> {
     cluster.set_formed()?;
     others_are_healthy(context, &mut cluster)?;
     others_cannot_elect(context, &mut cluster)?;
-    owner_accepts_the_loss(context, &mut cluster)
+    owner_accepts_the_loss(context, &mut cluster)?;
+    two_disks_are_lost(context, &mut cluster)
 }
 
 fn others_are_healthy(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
@@ -46,6 +48,8 @@ fn others_are_healthy(context: &CaseContext<'_>, cluster: &mut TestCluster) -> R
     let output = cluster.init("demo-2")?.output();
     context.verify("node 2 is formatted again", output.contains("demo-2/data becomes a metadata directory"))?;
     context.verify("init has checked the other voters", !output.contains("without a check"))?;
+    let has_evidence = output.contains("have shown all records up to high watermark");
+    context.verify_observed("init prints its evidence", has_evidence, &output)?;
     for pod in ["demo-0", "demo-1"] {
         let auth = cluster.node(pod)?.property("listener.name.controller.ssl.client.auth")?;
         context.verify(&format!("the controller {pod} requires a client certificate"), auth == "required")?;
@@ -123,6 +127,38 @@ fn owner_accepts_the_loss(context: &CaseContext<'_>, cluster: &mut TestCluster) 
     cluster.wait_for_brokers(2)?;
     cluster.start_kafka("demo-1")?;
     expect_complete(context, cluster)
+}
+
+/// Both followers lose their disks. When they run init, the leader still reports recent fetches of both.
+fn two_disks_are_lost(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    let leader = cluster.pod_of(cluster.client()?.leader()?)?;
+    let mut followers = cluster.pods();
+    followers.retain(|pod| *pod != leader);
+    // A kill waits for the end of the process, so both are suspended first.
+    for pod in &followers {
+        cluster.node(pod)?.kafka.suspend()?;
+    }
+    let mut commands = Vec::new();
+    for pod in &followers {
+        let node = cluster.node_mut(pod)?;
+        node.kafka.kill()?;
+        fs::rename(node.data_folder(), node.folder.join("lost"))?;
+        let mut command = cluster.kraftlet_command(pod);
+        command.arg("init").arg("--settings").arg(cluster.settings_file());
+        commands.push(command);
+    }
+    let results: Vec<_> = thread::scope(|scope| {
+        let runs: Vec<_> = commands.iter_mut().map(|command| scope.spawn(|| run_command(command))).collect();
+        runs.into_iter().map(|run| run.join().map_err(|_| anyhow!("the thread of init has panicked"))).collect()
+    });
+    for (pod, result) in followers.iter().zip(results) {
+        let finished = result??;
+        let output = finished.output();
+        let waits = finished.code() == 1 && output.contains("holds no metadata log");
+        context.verify_observed(&format!("{pod} waits for the other voters"), waits, &output)?;
+        context.verify(&format!("{pod} is not formatted"), !cluster.node(pod)?.data_folder().exists())?;
+    }
+    Ok(())
 }
 
 fn dynamic(context: &CaseContext<'_>) -> Result<()> {

@@ -24,10 +24,10 @@ use kraftlet::kafka::node_id::NodeId;
 use kraftlet::kafka::uuid::DirectoryId;
 use kraftlet::kafka::version::KafkaVersion;
 use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use kraftlet::storage::empty_disk::QuorumQueryResponse;
 use kraftlet::storage::io::observe;
 use kraftlet::storage::observed::ObservedStorage;
 use kraftlet::storage::plan::{StoragePlan, plan};
+use kraftlet::storage::quorum_query::QuorumQueryResponse;
 use kraftlet::storage::refusal::StorageRefusal;
 
 /// Directory ids that are all different, also between runs.
@@ -195,5 +195,9 @@ fn leader_response(high_watermark: Option<i64>, others: &[(i32, i64, i64)]) -> Q
         voters: others.iter().copied().map(state).collect(),
         observers: vec![],
     };
-    QuorumQueryResponse { node_id: node(2), result: Ok(info) }
+    let mut first = info.clone();
+    for voter in &mut first.voters {
+        voter.last_fetch_timestamp_ms = voter.last_fetch_timestamp_ms.min(Some(1_000_000 - 2_000));
+    }
+    QuorumQueryResponse { node_id: node(2), result: Ok(info), first: Some(first) }
 }

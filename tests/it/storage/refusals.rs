@@ -9,10 +9,10 @@ use kraftlet::kafka::checkpoint::{encode_bootstrap_checkpoint, encode_first_snap
 use kraftlet::kafka::metadata_records::MetadataRecord;
 use kraftlet::kafka::record_batch::{BatchKind, RecordBatch};
 use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use kraftlet::storage::empty_disk::{QuorumQueryError, QuorumQueryResponse};
 use kraftlet::storage::metadata_dir::needs_quorum_query;
 use kraftlet::storage::observed::{DirectoryAccess, LogDirState, ObservedStorage, WriteAccess};
 use kraftlet::storage::plan::{DirectoryType, LogDirOutcome, plan};
+use kraftlet::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
 use kraftlet::storage::refusal::StorageRefusal;
 
 use crate::storage::{
@@ -591,6 +591,7 @@ fn empty_metadata_disk_is_formatted_only_without_data_loss() {
         vec![QuorumQueryResponse {
             node_id: node(2),
             result: Err(QuorumQueryError::NotRunning("connection refused".to_owned())),
+            first: None,
         }]
     };
     let healthy = || vec![leader_response(Some(100), &[(1, 90, 9_000), (2, 101, 0), (3, 100, 400)])];
@@ -604,7 +605,13 @@ fn empty_metadata_disk_is_formatted_only_without_data_loss() {
         (ProcessRoles::Combined, None, NeverFormed, behind(), (true, vec!["EmptyDiskVotersBehind"], None)),
         (ProcessRoles::Combined, None, Formed, silent(), (true, vec!["EmptyDiskLeaderMissing"], None)),
         (ProcessRoles::Combined, None, Formed, behind(), (true, vec!["EmptyDiskVotersBehind"], None)),
-        (ProcessRoles::Combined, None, Formed, healthy(), (true, vec![], Some(DirectoryType::Metadata))),
+        (
+            ProcessRoles::Combined,
+            None,
+            Formed,
+            healthy(),
+            (true, vec!["EmptyDiskVerified"], Some(DirectoryType::Metadata)),
+        ),
         (
             ProcessRoles::Controller,
             None,
@@ -702,6 +709,7 @@ fn lost_metadata_disk_is_detected_by_another_log_dir() {
     let answers = answers.map(|(from, why)| QuorumQueryResponse {
         node_id: node(from),
         result: Err(QuorumQueryError::MayBeRunning(why.to_owned())),
+        first: None,
     });
     let refusals = make_plan(&wanted, &answers, &mut TestDirectoryIds(9)).unwrap_err();
     compare(refusals, root.path(), &[("EmptyDiskLeaderMissing", want)]);

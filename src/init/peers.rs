@@ -1,0 +1,183 @@
+//! The queries of `init` to the other controllers, and the endpoints of other nodes.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::derived_properties;
+use crate::cluster::listener::Listener;
+use crate::cluster::model::ClusterNode;
+use crate::kafka::connection_error::ConnectionError;
+use crate::kafka::endpoint::{Endpoint, EndpointTls};
+use crate::kafka::io::KafkaConnection;
+use crate::kafka::node_id::NodeId;
+use crate::kafka::sasl::SaslLogin;
+use crate::pki::handshake::TlsClient;
+use crate::program;
+use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::program::inputs::NodeInputs;
+use crate::storage::holders::Holders;
+use crate::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
+
+/// A listener of another node.
+#[derive(Debug, Clone)]
+pub struct Peer {
+    pub node_id: NodeId,
+    pub endpoint: Result<Endpoint, QuorumQueryError>,
+}
+
+/// More than a quorum has controllers.
+pub const MAX_CONCURRENT: usize = 64;
+
+/// A healthy voter fetches twice a second.
+pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// For a node that accepts connections. A busy JVM may need seconds for a handshake.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// When a cluster is formed no other node runs yet, and each node may wait for this time.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The leader itself treats a voter as gone after 2 s without a fetch (`controller.quorum.fetch.timeout.ms`).
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub fn other_controllers(inputs: &NodeInputs) -> Vec<ClusterNode> {
+    let NodeInputs { cluster, node, facts, .. } = inputs;
+    let mut others = cluster.nodes(facts.namespace.as_deref());
+    others.retain(|peer| peer.node_id != node.node_id && peer.pool.roles.is_controller());
+    others
+}
+
+/// The endpoints of `listener` on these nodes. `client` is an error if its certificate does not exist yet.
+pub fn endpoints(
+    inputs: &NodeInputs,
+    nodes: &[ClusterNode],
+    listener: Option<&Listener>,
+    client: Result<Option<&TlsClient>, &str>,
+) -> Result<Vec<Peer>, CommandError> {
+    let Some(listener) = listener else { return Ok(Vec::new()) };
+    let login = login(inputs, listener);
+    let client = client.map_err(|cause| format!("not queried: {cause}"));
+    let mut peers = Vec::new();
+    for node in nodes {
+        let (host, port) = inputs.cluster.address(node, listener)?;
+        let endpoint = match (&login, &client) {
+            (Ok(login), Ok(client)) => tls_for(&host, listener, *client)
+                .map(|tls| Endpoint { address: derived_properties::host_port(&host, port), tls, login: login.clone() })
+                .map_err(QuorumQueryError::MayBeRunning),
+            // No node can be queried. A new cluster forms all the same. With an empty disk of a cluster that has
+            // formed, `init` refuses and shows this message.
+            (Err(message), _) | (_, Err(message)) => Err(QuorumQueryError::NotRunning(message.clone())),
+        };
+        peers.push(Peer { node_id: node.node_id, endpoint });
+    }
+    Ok(peers)
+}
+
+/// Queries the controllers about the quorum, concurrently.
+pub fn query_controllers(own_id: NodeId, controllers: &[Peer]) -> Result<Vec<QuorumQueryResponse>, CommandError> {
+    let queries = controllers.iter().cloned().map(|controller| query_controller(own_id, controller));
+    program::block_on(Exit::Retryable, program::run_concurrently(MAX_CONCURRENT, queries))
+}
+
+/// Opens a connection, whose deadline is [`RESPONSE_TIMEOUT`] from now.
+pub async fn connect(endpoint: &Endpoint) -> Result<KafkaConnection, ConnectionError> {
+    let mut connection = match KafkaConnection::open(endpoint, Instant::now() + CONNECT_TIMEOUT).await {
+        Err(ConnectionError::ResponseTimedOut { .. }) => {
+            KafkaConnection::open(endpoint, Instant::now() + RESPONSE_TIMEOUT).await?
+        }
+        opened => opened?,
+    };
+    connection.deadline = Instant::now() + RESPONSE_TIMEOUT;
+    Ok(connection)
+}
+
+/// Repeats the query to a leader until enough voters have fetched since its first response.
+async fn query_controller(own_id: NodeId, controller: Peer) -> QuorumQueryResponse {
+    let mut first = None;
+    let query = async {
+        let mut connection = connect(&controller.endpoint?).await.map_err(classify_query_error)?;
+        let mut result = connection.describe_quorum().await;
+        first = result.as_ref().ok().filter(|info| info.leader_id.is_some()).cloned();
+        let deadline = Instant::now() + FETCH_TIMEOUT;
+        while first.is_some() && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+            connection.deadline = Instant::now() + RESPONSE_TIMEOUT;
+            result = connection.describe_quorum().await;
+            let Ok(latest) = &result else { break };
+            let holders = latest.high_watermark.map(|offset| Holders::count(own_id, first.as_ref(), latest, offset));
+            if holders.is_some_and(|holders| holders.are_enough()) {
+                break;
+            }
+        }
+        connection.close().await;
+        result.map_err(classify_query_error)
+    };
+    let result = query.await;
+    QuorumQueryResponse { node_id: controller.node_id, result, first }
+}
+
+/// The login for a listener; `None` if it has no SASL.
+fn login(inputs: &NodeInputs, listener: &Listener) -> Result<Option<SaslLogin>, String> {
+    let name = &listener.name;
+    let missing = || format!("not queried: listener {name} needs a SASL login, and the settings have no `agent.sasl`");
+    listener.security_protocol.has_sasl().then(|| inputs.login.clone().ok_or_else(missing)).transpose()
+}
+
+/// The TLS parameters for `host`; `None` for a plaintext listener. One with TLS is never queried in plaintext.
+fn tls_for(host: &str, listener: &Listener, client: Option<&TlsClient>) -> Result<Option<EndpointTls>, String> {
+    if !listener.security_protocol.has_tls() {
+        return Ok(None);
+    }
+    let refused = |cause: &str| format!("not queried: listener {} needs TLS, and {cause}", listener.name);
+    let client = client.ok_or_else(|| refused("the certificate is not usable"))?;
+    let tls = EndpointTls::new(client.clone(), host);
+    tls.map(Some).ok_or_else(|| refused(&format!("{host:?} is no valid TLS server name")))
+}
+
+fn classify_query_error(error: ConnectionError) -> QuorumQueryError {
+    let message = error_chain(&error);
+    match error {
+        error if error.is_peer_absent() => QuorumQueryError::NotRunning(message),
+        error if error.is_not_leader() => QuorumQueryError::NotLeader(message),
+        _ => QuorumQueryError::MayBeRunning(message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pki::io::tls_client;
+    use crate::pki::testing;
+
+    #[test]
+    fn tls_listener_is_never_queried_in_plaintext() {
+        let ca = testing::root("ca");
+        let client = tls_client(&ca.private_key(), [&ca.certificate], std::slice::from_ref(&ca.certificate)).unwrap();
+        for (protocol, host, client, want) in [
+            ("PLAINTEXT", "kafka-1.kafka", None, Ok(None)),
+            ("PLAINTEXT", "kafka 1", Some(&client), Ok(None)),
+            ("SSL", "kafka-1.kafka", Some(&client), Ok(Some("kafka-1.kafka"))),
+            ("SSL", "2001:db8::1", Some(&client), Ok(Some("2001:db8::1"))),
+            (
+                "SSL",
+                "kafka-1.kafka",
+                None,
+                Err("not queried: listener CONTROLLER needs TLS, and the certificate is not usable"),
+            ),
+            (
+                "SSL",
+                "kafka 1",
+                Some(&client),
+                Err("not queried: listener CONTROLLER needs TLS, and \"kafka 1\" is no valid TLS server name"),
+            ),
+        ] {
+            let text = format!("{{name: CONTROLLER, port: 9093, for: [controllers], securityProtocol: {protocol}}}");
+            let settings = serde_saphyr::from_str(&text).unwrap();
+            let listener = Listener::new(&settings, Some(&"{pod}".parse().unwrap())).unwrap();
+            let got = tls_for(host, &listener, client);
+            let got = got.map(|tls| tls.map(|tls| tls.server_name.to_str().into_owned()));
+            assert_eq!(got, want.map(|name| name.map(str::to_owned)).map_err(str::to_owned), "{protocol} {host}");
+        }
+    }
+}
