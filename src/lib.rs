@@ -84,7 +84,8 @@
 //! 1. A refusal has changed no log directory, no store and no property file.
 //! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data.
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
-//!    ([`storage::empty_disk`]).
+//!    ([`storage::empty_disk`]), nor that of a broker while Kafka could elect its empty replicas
+//!    ([`storage::broker_disk`]).
 //! 4. Keys and passwords are never logged, and never in `server.properties` or on a command line.
 //! 5. Key and chain are in one file, which is replaced by a rename. So Kafka never reads the key of one leaf
 //!    with the chain of another.

@@ -386,7 +386,7 @@ pub struct StorageSettings {
     pub log_dirs: Vec<String>,
     /// The metadata log directory; by default the first of `logDirs`.
     pub metadata_log_dir: Option<String>,
-    /// Pods whose empty controller disk may be formatted even if committed metadata may be lost. For one start only.
+    /// Pods whose empty disk may be formatted even if metadata or records of topics may be lost. For one start only.
     #[schemars(extend("maxItems" = MAX_NAMES))]
     pub format_empty_disk_of: Vec<String>,
 }

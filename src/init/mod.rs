@@ -2,6 +2,7 @@
 
 pub mod certificates;
 pub mod peers;
+pub mod broker_queries;
 pub mod storage;
 pub mod engine;
 pub mod explain;
@@ -103,7 +104,7 @@ fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> 
     let is_ca_missing = creating_ca.iter().any(|provisioner| Some(&provisioner.name) == name);
     let client = if is_ca_missing { Err("the local CA does not exist yet") } else { Ok(client.as_ref()) };
     let engine_steps = successes([engine::steps(inputs, engine_jar)], &mut errors);
-    let plan = storage::plan(inputs, &wanted, &found, client);
+    let plan = storage::plan(inputs, &wanted, &found, client, &certificates);
     if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
         return Err(plan.err().into_iter().fold(error, CommandError::combine));
     }

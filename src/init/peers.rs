@@ -7,6 +7,7 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::derived_properties;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::ClusterNode;
+use crate::init::certificates::{CheckedCertificate, tls_client};
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::{Endpoint, EndpointTls};
 use crate::kafka::io::KafkaConnection;
@@ -18,6 +19,13 @@ use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs::NodeInputs;
 use crate::storage::holders::Holders;
 use crate::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
+
+/// The other nodes of the settings. A combined node is in both lists.
+#[derive(Debug)]
+pub struct Peers {
+    pub controllers: Vec<Peer>,
+    pub brokers: Vec<Peer>,
+}
 
 /// A listener of another node.
 #[derive(Debug, Clone)]
@@ -41,6 +49,23 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The leader itself treats a voter as gone after 2 s without a fetch (`controller.quorum.fetch.timeout.ms`).
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
+impl Peers {
+    /// `client` is for the controllers, and for the brokers if this node lacks the certificate of their listener.
+    pub fn new(
+        inputs: &NodeInputs,
+        client: Result<Option<&TlsClient>, &str>,
+        certificates: &[CheckedCertificate],
+    ) -> Result<Self, CommandError> {
+        let controllers = endpoints(inputs, &other_controllers(inputs), inputs.cluster.controller_listener(), client)?;
+        let listener = inputs.cluster.listeners.iter().find(|listener| listener.is_for_brokers());
+        let name = listener.and_then(|listener| listener.certificate.as_ref());
+        let certificate = certificates.iter().find(|certificate| Some(&certificate.name) == name);
+        let broker_client = certificate.map(|certificate| tls_client(&certificate.bundle)).transpose()?;
+        let client = if broker_client.is_some() { Ok(broker_client.as_ref()) } else { client };
+        Ok(Self { controllers, brokers: endpoints(inputs, &other_brokers(inputs), listener, client)? })
+    }
+}
+
 pub fn other_controllers(inputs: &NodeInputs) -> Vec<ClusterNode> {
     let NodeInputs { cluster, node, facts, .. } = inputs;
     let mut others = cluster.nodes(facts.namespace.as_deref());
@@ -48,8 +73,16 @@ pub fn other_controllers(inputs: &NodeInputs) -> Vec<ClusterNode> {
     others
 }
 
+/// Includes the optional brokers of a pool with `maxReplicas`.
+fn other_brokers(inputs: &NodeInputs) -> Vec<ClusterNode> {
+    let NodeInputs { cluster, node, facts, .. } = inputs;
+    let mut others = cluster.clone().scaled(u32::MAX).nodes(facts.namespace.as_deref());
+    others.retain(|peer| peer.node_id != node.node_id && peer.pool.roles.is_broker());
+    others
+}
+
 /// The endpoints of `listener` on these nodes. `client` is an error if its certificate does not exist yet.
-pub fn endpoints(
+fn endpoints(
     inputs: &NodeInputs,
     nodes: &[ClusterNode],
     listener: Option<&Listener>,
@@ -90,6 +123,23 @@ pub async fn connect(endpoint: &Endpoint) -> Result<KafkaConnection, ConnectionE
     };
     connection.deadline = Instant::now() + RESPONSE_TIMEOUT;
     Ok(connection)
+}
+
+/// The offset up to which each node has applied the metadata, if it has applied any. Queries them concurrently.
+pub async fn applied_offsets(peers: &[Peer]) -> Vec<Result<Option<i64>, QuorumQueryError>> {
+    let queries = peers.iter().map(|peer| {
+        let endpoint = peer.endpoint.clone();
+        async move { applied_offset(&endpoint?).await.map_err(classify_query_error) }
+    });
+    program::run_concurrently(MAX_CONCURRENT, queries).await
+}
+
+/// On a controller, the offset only changes with the features.
+pub async fn applied_offset(endpoint: &Endpoint) -> Result<Option<i64>, ConnectionError> {
+    let mut connection = connect(endpoint).await?;
+    let versions = connection.api_versions().await;
+    connection.close().await;
+    Ok(versions?.finalized_features_epoch)
 }
 
 /// Repeats the query to a leader until enough voters have fetched since its first response.

@@ -1,4 +1,4 @@
-//! The storage part of `init`: observes the log directories, queries other controllers, and plans the formatting.
+//! The storage part of `init`: observes the log directories, queries other nodes, and plans the formatting.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -7,13 +7,16 @@ use crate::cluster::io as cluster_io;
 use crate::cluster::model::QuorumVoters;
 use crate::disk::io as disk_io;
 use crate::disk::step::DiskStep;
+use crate::init::broker_queries::BrokerQuery;
+use crate::init::certificates::CheckedCertificate;
 use crate::init::peers;
-use crate::init::peers::other_controllers;
+use crate::init::peers::{Peers, other_controllers};
 use crate::kafka::metadata_records::{InitialVoter, MetadataRecord};
 use crate::kafka::scram::{ScramCredential, ScramMechanism};
 use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::{features, io as kafka_io, scram};
 use crate::pki::handshake::TlsClient;
+use crate::program;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::NodeInputs;
@@ -22,10 +25,18 @@ use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::observed::ObservedStorage;
 use crate::storage::plan::StoragePlan;
 use crate::storage::quorum_query::QuorumQueryResponse;
-use crate::storage::{io as storage_io, metadata_dir, plan, quorum_query};
+use crate::storage::refusal::StorageFinding;
+use crate::storage::{broker_disk, io as storage_io, metadata_dir, plan, quorum_query};
 
-/// A file in the run folder with the id of the cluster, see [`remember_leader`].
+/// A note that the cluster has formed. If the other controllers are all down at the next attempt, the cluster would
+/// look like a new one with `formed: false`, and this node would start with the empty disk that was refused before.
 const LEADER_SEEN_FILE: &str = "leader-seen";
+
+/// A note that this node id is not registered as a broker. The second voter of a static quorum needs it: when it may
+/// start, the first one is no longer the leader.
+const UNREGISTERED_FILE: &str = "broker-unregistered";
+
+const NOTE_MODE: u32 = 0o644;
 
 pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandError> {
     let NodeInputs { cluster, node, .. } = inputs;
@@ -41,7 +52,7 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
         ClusterFormation::FormedAndLossAccepted
     } else if cluster.formed {
         ClusterFormation::Formed
-    } else if has_seen_leader(&inputs.run_folder, &cluster.cluster_id) {
+    } else if has_note(&inputs.run_folder, LEADER_SEEN_FILE, &cluster.cluster_id) {
         ClusterFormation::LeaderSeen
     } else {
         ClusterFormation::NeverFormed
@@ -66,46 +77,96 @@ pub fn observe(wanted: &DesiredStorage) -> ObservedStorage {
     storage_io::observe(wanted.directories())
 }
 
-/// Plans the formatting. Queries the other controllers first if the plan depends on them.
+/// Plans the formatting. Queries the other nodes first if the plan depends on them.
 ///
-/// `client` has the leaf and the trust anchors that this run installs, if there are any. It is an error if they do not
-/// exist yet: a local CA is only created after all refusals were ruled out.
+/// `client` has the leaf and the trust anchors that this run installs for the controllers, if there are any. It is an
+/// error if they do not exist yet: a local CA is only created after all refusals were ruled out.
 pub fn plan(
     inputs: &NodeInputs,
     wanted: &DesiredStorage,
     found: &ObservedStorage,
     client: Result<Option<&TlsClient>, &str>,
+    certificates: &[CheckedCertificate],
 ) -> Result<StoragePlan, CommandError> {
-    let mut responses = Vec::new();
-    if metadata_dir::needs_quorum_query(found, wanted) {
-        let listener = inputs.cluster.controller_listener();
-        let controllers = peers::endpoints(inputs, &other_controllers(inputs), listener, client)?;
-        responses = peers::query_controllers(wanted.node_id, &controllers)?;
+    let has_empty_log_dir = !broker_disk::empty_log_dirs(found, wanted).is_empty();
+    if !has_empty_log_dir && !metadata_dir::needs_quorum_query(found, wanted) {
+        return plan_with_responses(wanted, found, &[], &random_ids(found)?);
     }
+    let peers = Peers::new(inputs, client, certificates)?;
+    let responses = peers::query_controllers(wanted.node_id, &peers.controllers)?;
     let planned = plan_with_responses(wanted, found, &responses, &random_ids(found)?);
-    if planned.is_err() && quorum_query::has_leader(&responses) {
-        let others: Vec<_> = other_controllers(inputs).iter().map(|other| other.node_id).collect();
-        if !quorum_query::is_only_new_voter(&responses, wanted.node_id, &others) {
-            remember_leader(&inputs.run_folder, &wanted.cluster_id);
-        }
+    let broker_note = check_broker_disk(inputs, wanted, found, &peers, &responses);
+    let others: Vec<_> = peers.controllers.iter().map(|other| other.node_id).collect();
+    let is_voter_refused = planned.is_err() && !quorum_query::is_only_new_voter(&responses, wanted.node_id, &others);
+    if quorum_query::has_leader(&responses) && (is_voter_refused || broker_note.is_err()) {
+        write_note(&inputs.run_folder, LEADER_SEEN_FILE, &wanted.cluster_id);
     }
-    planned
+    let mut plan = match planned {
+        Ok(plan) => plan,
+        Err(error) => return Err(broker_note.err().into_iter().fold(error, CommandError::combine)),
+    };
+    plan.notes.extend(broker_note?);
+    if has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id) {
+        // The broker registers when it starts.
+        plan.steps.insert(0, DiskStep::replace(inputs.run_folder.join(UNREGISTERED_FILE), "", NOTE_MODE));
+    }
+    Ok(plan)
 }
 
-/// Remembers for the next attempts that the cluster has formed. If the other controllers are all down then, the cluster
-/// would look like a new one with `formed: false`, and this node would start with the empty disk that was refused now.
+/// Refuses an empty log directory that could erase other replicas. Otherwise returns the evidence, if any is needed.
+fn check_broker_disk(
+    inputs: &NodeInputs,
+    wanted: &DesiredStorage,
+    found: &ObservedStorage,
+    peers: &Peers,
+    responses: &[QuorumQueryResponse],
+) -> Result<Option<StorageFinding>, CommandError> {
+    let empty: Vec<&PathBuf> = broker_disk::empty_log_dirs(found, wanted).iter().map(|dir| &dir.path).collect();
+    let Some(first) = empty.first() else { return Ok(None) };
+    let subject = format!("log directory {} of broker {} is empty", first.display(), wanted.node_id);
+    let has_partitions = found.dirs.iter().filter_map(|dir| dir.contents()).any(|dir| !dir.partitions.is_empty());
+    if wanted.formation == ClusterFormation::FormedAndLossAccepted {
+        let message = format!("{subject}, and is formatted without a check of its partitions, as the settings accept");
+        return Ok(Some(StorageFinding::new(Reason::EmptyDiskLossAccepted, message)));
+    }
+    if wanted.formation == ClusterFormation::NeverFormed && !has_partitions && !quorum_query::has_leader(responses) {
+        return Ok(None);
+    }
+    let query = BrokerQuery {
+        own_id: wanted.node_id,
+        intact_dirs: wanted.log_dirs.iter().filter(|dir| !empty.contains(dir)).cloned().collect(),
+        controllers: &peers.controllers,
+        brokers: &peers.brokers,
+        leader: quorum_query::leader(responses),
+    };
+    let mut observation = program::block_on(Exit::Retryable, query.observe())?;
+    if observation.is_unregistered {
+        write_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
+    } else if !observation.has_quorum_leader {
+        observation.is_unregistered = has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
+    }
+    match broker_disk::evaluate(&observation) {
+        Ok(evidence) => {
+            let message = format!("{subject}, and may be formatted: {evidence}");
+            Ok(Some(StorageFinding::new(Reason::EmptyDiskVerified, message)))
+        }
+        Err(refusal) => Err(CommandError::from_reported(&refusal.context(subject))),
+    }
+}
+
+/// Writes a note for the next attempts of this pod: a file in the run folder with the id of the cluster.
 ///
 /// Without a run folder nothing is written: a refused `init` creates no folder.
-fn remember_leader(run_folder: &Path, cluster_id: &ClusterId) {
+fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
     if run_folder.exists() {
-        let note = DiskStep::replace(run_folder.join(LEADER_SEEN_FILE), cluster_id.to_string(), 0o644);
+        let note = DiskStep::replace(run_folder.join(name), cluster_id.to_string(), NOTE_MODE);
         // The next attempt usually finds the leader again, so an error here is not worth another message.
         let _ = disk_io::apply([&note]);
     }
 }
 
-fn has_seen_leader(run_folder: &Path, cluster_id: &ClusterId) -> bool {
-    let note = cluster_io::read_no_follow(&run_folder.join(LEADER_SEEN_FILE));
+fn has_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> bool {
+    let note = cluster_io::read_no_follow(&run_folder.join(name));
     // A later release may add lines after the cluster id.
     note.is_ok_and(|note| String::from_utf8_lossy(&note).lines().next() == Some(&cluster_id.to_string()))
 }
@@ -190,10 +251,10 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let [one, other] = ["one", "other"].map(|id| id.parse::<ClusterId>().unwrap());
         let missing = home.path().join("run");
-        remember_leader(&missing, &one);
-        assert!(!missing.exists() && !has_seen_leader(&missing, &one));
-        remember_leader(home.path(), &one);
-        assert!(has_seen_leader(home.path(), &one) && !has_seen_leader(home.path(), &other));
+        write_note(&missing, LEADER_SEEN_FILE, &one);
+        assert!(!missing.exists() && !has_note(&missing, LEADER_SEEN_FILE, &one));
+        write_note(home.path(), LEADER_SEEN_FILE, &one);
+        assert!(has_note(home.path(), LEADER_SEEN_FILE, &one) && !has_note(home.path(), LEADER_SEEN_FILE, &other));
     }
 
     #[test]

@@ -48,6 +48,10 @@ impl ConnectionError {
         matches!(source, ResponseError::Rejected { code: ErrorCode::NOT_LEADER_OR_FOLLOWER, .. })
     }
 
+    pub fn is_not_controller(&self) -> bool {
+        matches!(self, Self::Response { source: ResponseError::Rejected { code: ErrorCode::NOT_CONTROLLER, .. }, .. })
+    }
+
     /// See [`DialError::is_peer_absent`].
     pub fn is_peer_absent(&self) -> bool {
         matches!(self, Self::Dial(error) if error.is_peer_absent())

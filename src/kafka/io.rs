@@ -32,7 +32,7 @@ use crate::kafka::topics::{TopicCursor, TopicPage};
 use crate::kafka::update_features::{decode_update_features, encode_update_features};
 use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
 use crate::kafka::wire::{WireReader, WireWriter};
-use crate::kafka::{configs, raft_voters, reassignments, registrations, requests, sasl, topics};
+use crate::kafka::{configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics};
 use crate::network::io::{ByteStream, connect_tcp};
 use crate::pki::handshake::PresentedCertificates;
 use crate::pki::reported_error::ReportedError;
@@ -133,6 +133,18 @@ impl KafkaConnection {
         }
         let api = self.require_common_version(KafkaApi::METADATA).await?;
         self.send_request(api, topics::encode_metadata(), topics::decode_metadata).await
+    }
+
+    /// Succeeds if the principal may describe any topic, so that [`Self::topics_page`] omits none.
+    pub async fn check_topics_visible(&mut self) -> Result<(), ConnectionError> {
+        let api = self.require_common_version(KafkaApi::METADATA).await?;
+        self.send_request(api, dry_runs::encode_visibility_check(), dry_runs::decode_visibility_check).await
+    }
+
+    /// Whether a broker may be registered, also as a fenced one. Only the leader of the controllers answers.
+    pub async fn may_be_registered(&mut self, broker: NodeId) -> Result<bool, ConnectionError> {
+        let api = self.require_common_version(KafkaApi::CREATE_TOPICS).await?;
+        self.send_request(api, dry_runs::encode_registration_check(broker), dry_runs::decode_registration_check).await
     }
 
     /// Returns `min.insync.replicas` of these topics. Omits topics that no longer exist.

@@ -21,6 +21,7 @@ pub mod update_features;
 pub mod describe_cluster;
 pub mod configs;
 pub mod topics;
+pub mod dry_runs;
 pub mod reassignments;
 pub mod describe_log_dirs;
 pub mod elect_leaders;

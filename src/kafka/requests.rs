@@ -85,6 +85,7 @@ impl ErrorCode {
     pub const NOT_LEADER_OR_FOLLOWER: Self = Self(6);
     pub const UNKNOWN_TOPIC_OR_PARTITION: Self = Self(3);
     pub const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
+    pub const INVALID_REPLICA_ASSIGNMENT: Self = Self(39);
     pub const NOT_CONTROLLER: Self = Self(41);
     pub const SASL_AUTHENTICATION_FAILED: Self = Self(58);
     pub const PREFERRED_LEADER_NOT_AVAILABLE: Self = Self(80);
@@ -135,6 +136,7 @@ impl KafkaApi {
     /// Newer versions only add fields that are not used here.
     pub const API_VERSIONS: Self = Self { name: "ApiVersions", key: 18, oldest: 3, version: 3 };
     pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12 };
+    pub const CREATE_TOPICS: Self = Self { name: "CreateTopics", key: 19, oldest: 7, version: 7 };
     pub const DESCRIBE_CONFIGS: Self = Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4 };
     pub const DESCRIBE_LOG_DIRS: Self = Self { name: "DescribeLogDirs", key: 35, oldest: 4, version: 5 };
     pub const ELECT_LEADERS: Self = Self { name: "ElectLeaders", key: 43, oldest: 2, version: 2 };

@@ -8,6 +8,7 @@ pub mod refusal;
 pub mod quorum_query;
 pub mod holders;
 pub mod empty_disk;
+pub mod broker_disk;
 pub mod inspect;
 pub mod layout;
 pub mod metadata_dir;

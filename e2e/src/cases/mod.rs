@@ -5,6 +5,7 @@ pub mod renewals;
 pub mod faulty_nodes;
 pub mod rolling_stop;
 pub mod empty_disk;
+pub mod last_replica;
 pub mod failing_disk;
 pub mod membership;
 pub mod drain;
@@ -55,6 +56,7 @@ pub fn all() -> Vec<TestCase> {
         doctor::cases(),
         engine::cases(),
         empty_disk::cases(),
+        last_replica::cases(),
         failing_disk::cases(),
         reload::cases(),
         logins::cases(),
