@@ -6,7 +6,7 @@ use crate::cluster::model::ClusterNode;
 use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
 use crate::doctor::checks::report::DoctorReport;
-use crate::doctor::checks::{agents, clock, disk, engine, listeners, properties, quorum, stores};
+use crate::doctor::checks::{agents, clock, disk, engine, formation, listeners, properties, quorum, stores};
 use crate::doctor::node_files::NodeFiles;
 use crate::doctor::observation::ClusterObservation;
 use crate::doctor::quorum::ObservedQuorum;
@@ -30,6 +30,9 @@ impl ClusterObservation<'_> {
         }
         self.check_quorum(all, &mut report);
         report.add_checks(2 * self.agents.len(), agents::evaluate(&self.agents, &report.all, now));
+        if let Some(local) = self.node_files.first() {
+            report.all.extend(formation::evaluate(local.required_storage.formation, &self.agents, now));
+        }
         report
     }
 

@@ -1,4 +1,4 @@
-//! The queries of `init` to the other controllers, and the endpoints of other nodes.
+//! The queries of `init` to the other nodes: about the quorum, and whether the cluster has formed.
 
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ use crate::pki::handshake::TlsClient;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs::NodeInputs;
+use crate::reason::Reason;
+use crate::storage::desired::ClusterFormation;
 use crate::storage::holders::Holders;
 use crate::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
 
@@ -63,6 +65,29 @@ impl Peers {
         let broker_client = certificate.map(|certificate| tls_client(&certificate.bundle)).transpose()?;
         let client = if broker_client.is_some() { Ok(broker_client.as_ref()) } else { client };
         Ok(Self { controllers, brokers: endpoints(inputs, &other_brokers(inputs), listener, client)? })
+    }
+
+    /// Whether the other nodes show that the cluster has formed. A node keeps its metadata when the leader is lost.
+    pub async fn formation(&self) -> ClusterFormation {
+        let queries = self.controllers.iter().chain(&self.brokers).map(|peer| {
+            let endpoint = peer.endpoint.clone().ok();
+            async move { Some(applied_offset(&endpoint?).await) }
+        });
+        let mut results = program::run_concurrently(MAX_CONCURRENT, queries).await.into_iter();
+        for (controller, result) in self.controllers.iter().zip(results.by_ref()) {
+            if matches!(result, Some(Ok(Some(1..)))) {
+                return ClusterFormation::ControllerHasMetadata(controller.node_id);
+            }
+        }
+        for (broker, result) in self.brokers.iter().zip(results) {
+            // A broker opens its listeners only after it has registered (`BrokerServer.startup`).
+            if result
+                .is_some_and(|result| result.map_or_else(|error| rejects_this_node(&error), |offset| offset.is_some()))
+            {
+                return ClusterFormation::BrokerServes(broker.node_id);
+            }
+        }
+        ClusterFormation::NeverFormed
     }
 }
 
@@ -183,6 +208,16 @@ fn tls_for(host: &str, listener: &Listener, client: Option<&TlsClient>) -> Resul
     let client = client.ok_or_else(|| refused("the certificate is not usable"))?;
     let tls = EndpointTls::new(client.clone(), host);
     tls.map(Some).ok_or_else(|| refused(&format!("{host:?} is no valid TLS server name")))
+}
+
+/// Whether the peer has rejected the certificate or the login of this node.
+fn rejects_this_node(error: &ConnectionError) -> bool {
+    use rustls::AlertDescription::{BadCertificate, CertificateRequired, CertificateUnknown, UnknownCA};
+    let is_leaf_rejected = matches!(
+        error.tls_error(),
+        Some(rustls::Error::AlertReceived(BadCertificate | CertificateRequired | CertificateUnknown | UnknownCA))
+    );
+    is_leaf_rejected || error.reason() == Reason::LoginRejected
 }
 
 fn classify_query_error(error: ConnectionError) -> QuorumQueryError {

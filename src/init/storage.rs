@@ -93,12 +93,14 @@ pub fn plan(
         return plan_with_responses(wanted, found, &[], &random_ids(found)?);
     }
     let peers = Peers::new(inputs, client, certificates)?;
-    let responses = peers::query_controllers(wanted.node_id, &peers.controllers)?;
+    let (formation, responses) = query_cluster(wanted, &peers)?;
+    let wanted = &DesiredStorage { formation, ..wanted.clone() };
     let planned = plan_with_responses(wanted, found, &responses, &random_ids(found)?);
     let broker_note = check_broker_disk(inputs, wanted, found, &peers, &responses);
     let others: Vec<_> = peers.controllers.iter().map(|other| other.node_id).collect();
     let is_voter_refused = planned.is_err() && !quorum_query::is_only_new_voter(&responses, wanted.node_id, &others);
-    if quorum_query::has_leader(&responses) && (is_voter_refused || broker_note.is_err()) {
+    let is_shown_by_peer = quorum_query::has_leader(&responses) || formation.is_shown_by_peer();
+    if is_shown_by_peer && (is_voter_refused || broker_note.is_err()) {
         write_note(&inputs.run_folder, LEADER_SEEN_FILE, &wanted.cluster_id);
     }
     let mut plan = match planned {
@@ -106,11 +108,38 @@ pub fn plan(
         Err(error) => return Err(broker_note.err().into_iter().fold(error, CommandError::combine)),
     };
     plan.notes.extend(broker_note?);
+    if formation == ClusterFormation::NeverFormed && !is_shown_by_peer && !has_partitions(found) {
+        let message = "the cluster is taken for a new one: the settings have `formed: false`, and no other node has \
+                       shown committed metadata; set `formed: true` when it runs";
+        plan.notes.push(StorageFinding::new(Reason::ClusterNotMarkedFormed, message));
+    }
     if has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id) {
         // The broker registers when it starts.
         plan.steps.insert(0, DiskStep::replace(inputs.run_folder.join(UNREGISTERED_FILE), "", NOTE_MODE));
     }
     Ok(plan)
+}
+
+/// Whether the cluster has formed, with the evidence of the other nodes, and the responses of the controllers.
+fn query_cluster(
+    wanted: &DesiredStorage,
+    peers: &Peers,
+) -> Result<(ClusterFormation, Vec<QuorumQueryResponse>), CommandError> {
+    let responses = peers::query_controllers(wanted.node_id, &peers.controllers)?;
+    if wanted.formation != ClusterFormation::NeverFormed || quorum_query::has_leader(&responses) {
+        return Ok((wanted.formation, responses));
+    }
+    let formation = program::block_on(Exit::Retryable, peers.formation())?;
+    if formation == ClusterFormation::NeverFormed {
+        return Ok((formation, responses));
+    }
+    // A new cluster may have elected its first leader between the two queries.
+    let responses = peers::query_controllers(wanted.node_id, &peers.controllers)?;
+    Ok((if quorum_query::has_leader(&responses) { wanted.formation } else { formation }, responses))
+}
+
+fn has_partitions(found: &ObservedStorage) -> bool {
+    found.dirs.iter().filter_map(|dir| dir.contents()).any(|contents| !contents.partitions.is_empty())
 }
 
 /// Refuses an empty log directory that could erase other replicas. Otherwise returns the evidence, if any is needed.
@@ -124,12 +153,14 @@ fn check_broker_disk(
     let empty: Vec<&PathBuf> = broker_disk::empty_log_dirs(found, wanted).iter().map(|dir| &dir.path).collect();
     let Some(first) = empty.first() else { return Ok(None) };
     let subject = format!("log directory {} of broker {} is empty", first.display(), wanted.node_id);
-    let has_partitions = found.dirs.iter().filter_map(|dir| dir.contents()).any(|dir| !dir.partitions.is_empty());
     if wanted.formation == ClusterFormation::FormedAndLossAccepted {
         let message = format!("{subject}, and is formatted without a check of its partitions, as the settings accept");
         return Ok(Some(StorageFinding::new(Reason::EmptyDiskLossAccepted, message)));
     }
-    if wanted.formation == ClusterFormation::NeverFormed && !has_partitions && !quorum_query::has_leader(responses) {
+    if wanted.formation == ClusterFormation::NeverFormed
+        && !has_partitions(found)
+        && !quorum_query::has_leader(responses)
+    {
         return Ok(None);
     }
     let query = BrokerQuery {

@@ -51,10 +51,24 @@ pub enum ClusterFormation {
     NeverFormed,
     /// The cluster has had a leader, so an empty controller disk means lost data.
     Formed,
-    /// The same, but by an earlier response of a leader to this pod. The settings have `formed: false`.
+    /// The same, but by a response to an earlier attempt of this pod. The settings have `formed: false`.
     LeaderSeen,
+    /// The same, because this controller has committed metadata. No leader responds.
+    ControllerHasMetadata(NodeId),
+    /// The same, because this broker serves requests. No leader responds.
+    BrokerServes(NodeId),
     /// The cluster has formed, and the settings accept for this node that committed records may be lost.
     FormedAndLossAccepted,
+}
+
+impl ClusterFormation {
+    /// Whether only the response of another node shows that the cluster has formed.
+    pub fn is_shown_by_peer(self) -> bool {
+        match self {
+            Self::LeaderSeen | Self::ControllerHasMetadata(_) | Self::BrokerServes(_) => true,
+            Self::NeverFormed | Self::Formed | Self::FormedAndLossAccepted => false,
+        }
+    }
 }
 
 impl DesiredStorage {

@@ -30,8 +30,8 @@
 //! and vote. `LogDirContents::lost_metadata_log` detects this. It ignores the files of a killed Kafka.
 //!
 //! No rule on a single node can detect these cases:
-//! * The settings still have `formed: false` after the cluster has formed. If the other controllers do not respond, the
-//!   cluster is taken for a new one. The response of a leader overrides the settings, but a stopped cluster has none.
+//! * The settings still have `formed: false`, and no other node has run with a leader since its start. The cluster is
+//!   then taken for a new one. Any leader, controller with committed metadata or serving broker overrides the settings.
 //! * A volume was restored from an old snapshot. Its log is only outdated, and Kafka treats it like that of a voter
 //!   that was down.
 //! * A log segment was truncated to zero bytes and not deleted. This looks like the first start of a killed Kafka.
@@ -100,7 +100,9 @@ pub fn evaluate(
             format!("{evidence}, and there is no other controller that could hold its records; {ACCEPT_LOSS}");
         return Err(StorageRefusal::new(Reason::EmptyDiskOtherControllersMissing, message));
     }
-    if can_observe {
+    // The cluster may be forming now. Only its leader can tell whether this node still has its initial vote.
+    let needs_leader = leader.is_none() && desired.formation.is_shown_by_peer();
+    if can_observe && !needs_leader {
         let vote = leader.and_then(|leader| Some((leader, unused_vote(desired, leader.info)?)));
         return vote.map_or(Ok(EmptyDiskStart::AsObserver), |(leader, directory_id)| {
             evaluate_formed_cluster(desired, Some(directory_id), leader)
@@ -308,6 +310,20 @@ mod tests {
         let responses = [stopped, failure(3, QuorumQueryError::NotLeader("not leader".to_owned()))];
         for evidence in [formed(), FormationEvidence::NoEvidence] {
             assert_eq!(decide(QuorumKind::Static, evidence, None, &responses), "EmptyDiskLeaderMissing");
+        }
+    }
+
+    #[test]
+    fn cluster_that_a_peer_shows_needs_a_leader() {
+        let responses = [
+            failure(2, QuorumQueryError::NotLeader("not leader".to_owned())),
+            failure(3, QuorumQueryError::NotRunning("connection refused".to_owned())),
+        ];
+        for quorum in [QuorumKind::Static, QuorumKind::Dynamic] {
+            let mut desired = desired(quorum, true);
+            desired.formation = ClusterFormation::BrokerServes(node(2));
+            let refusal = evaluate(&desired, &formed(), None, &responses).unwrap_err();
+            assert_eq!(refusal.reason(), Reason::EmptyDiskLeaderMissing);
         }
     }
 

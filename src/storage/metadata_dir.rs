@@ -154,7 +154,13 @@ fn formation_evidence(
         ),
         (ClusterFormation::Formed, _) => "the cluster has formed according to the settings".into(),
         (ClusterFormation::LeaderSeen, _) => {
-            "the cluster has formed, as a leader has responded to this pod before".into()
+            "the cluster has formed, as another node has shown to this pod before".into()
+        }
+        (ClusterFormation::ControllerHasMetadata(node_id), _) => {
+            format!("the cluster has formed, as controller {node_id} has committed metadata")
+        }
+        (ClusterFormation::BrokerServes(node_id), _) => {
+            format!("the cluster has formed, as broker {node_id} serves requests")
         }
         (ClusterFormation::NeverFormed, _) => {
             let Some(used) = log_dirs.iter().find(is_used) else { return FormationEvidence::NoEvidence };

@@ -592,7 +592,7 @@ fn a_cluster_with_a_known_leader_is_not_new() {
     let id = settings.lines().find_map(|line| line.strip_prefix("clusterId: ")).unwrap();
     fs::create_dir_all(cluster.path("pods/demo-0/run")).unwrap();
     fs::write(cluster.path("pods/demo-0/run/leader-seen"), id.trim_matches('"')).unwrap();
-    let want = "a leader has responded to this pod before";
+    let want = "another node has shown to this pod before";
     assert_exit(&cluster.init(&[POD_VARIABLE]), 1, &["[EmptyDiskLeaderMissing]", want]);
 }
 

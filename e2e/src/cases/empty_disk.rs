@@ -158,17 +158,49 @@ fn two_disks_are_lost(context: &CaseContext<'_>, cluster: &mut TestCluster) -> R
         context.verify_observed(&format!("{pod} waits for the other voters"), waits, &output)?;
         context.verify(&format!("{pod} is not formatted"), !cluster.node(pod)?.data_folder().exists())?;
     }
-    Ok(())
+    followers.iter().try_for_each(|pod| survivor_shows_the_formation(context, cluster, &leader, pod))
+}
+
+/// With `formed: false` and without a leader, only the metadata of the remaining controller shows the loss.
+fn survivor_shows_the_formation(
+    context: &CaseContext<'_>,
+    cluster: &mut TestCluster,
+    survivor: &str,
+    pod: &str,
+) -> Result<()> {
+    wait_until_not_leader(cluster, survivor)?;
+    let settings = cluster.folder.join("not-formed.yaml");
+    fs::write(&settings, fs::read_to_string(cluster.settings_file())?.replace("formed: true", "formed: false"))?;
+    // A new pod has no notes of earlier attempts.
+    fs::remove_dir_all(cluster.node(pod)?.run_folder())?;
+    let finished = cluster.try_init(pod, &settings, &[])?;
+    let output = finished.output();
+    let evidence = format!("controller {} has committed metadata", cluster.node(survivor)?.id()?);
+    let waits = finished.code() == 1 && output.contains(&evidence);
+    context.verify_observed(&format!("{pod} also waits with formed: false"), waits, &output)
+}
+
+/// Waits until the controller responds, and is not the leader.
+fn wait_until_not_leader(cluster: &TestCluster, pod: &str) -> Result<()> {
+    let node = cluster.node(pod)?;
+    let client = KraftletClient::read(&node.store_folder())?;
+    let controller = node.listener_at(9093)?;
+    wait::until(&format!("{pod} responds and is not the leader"), || {
+        let response = client.query(&controller, async |connection| Ok(connection.describe_quorum().await))?;
+        wait::holds(response.as_ref().is_err_and(|error| error.is_not_leader()), || format!("{response:?}"))
+    })
 }
 
 fn dynamic(context: &CaseContext<'_>) -> Result<()> {
     let settings = dynamic_quorum_settings(context, 0..3)? + LOCAL_CA;
     let mut cluster = small_cluster(context, "4.4.0", Combined(3), &settings)?;
     // The others elect a leader before the disk of node 2 is formatted.
-    for pod in ["demo-0", "demo-1"] {
-        cluster.init(pod)?;
-        cluster.start_kafka(pod)?;
-    }
+    cluster.init("demo-0")?;
+    cluster.start_kafka("demo-0")?;
+    wait_until_not_leader(&cluster, "demo-0")?;
+    let is_new = cluster.init("demo-1")?.output().contains("the cluster is taken for a new one");
+    context.verify("a controller that has never had a leader shows no formed cluster", is_new)?;
+    cluster.start_kafka("demo-1")?;
     wait_for_leader(&cluster, &["demo-0", "demo-1"])?;
     cluster.init("demo-2")?;
     cluster.start_kafka("demo-2")?;

@@ -13,5 +13,6 @@ pub mod clock;
 pub mod listeners;
 pub mod quorum;
 pub mod agents;
+pub mod formation;
 pub mod pods;
 pub mod installation;
