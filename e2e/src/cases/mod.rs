@@ -6,6 +6,7 @@ pub mod faulty_nodes;
 pub mod rolling_stop;
 pub mod empty_disk;
 pub mod last_replica;
+pub mod lost_quorum;
 pub mod failing_disk;
 pub mod membership;
 pub mod drain;
@@ -57,6 +58,7 @@ pub fn all() -> Vec<TestCase> {
         engine::cases(),
         empty_disk::cases(),
         last_replica::cases(),
+        lost_quorum::cases(),
         failing_disk::cases(),
         reload::cases(),
         logins::cases(),

@@ -1,0 +1,101 @@
+//! The two ways of `docs/how-to/lost-quorum.md`: two of three combined nodes have lost their disks.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::cases::last_replica::{elect_unclean_leaders, expect_wait};
+use crate::cluster::TestCluster;
+use crate::cluster::settings::SmallLayout::Combined;
+use crate::cluster::settings::{LOCAL_CA, small_cluster};
+use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::{repository, wait};
+
+const TOPIC: &str = "orders";
+const RECORDS: u32 = 100;
+
+pub fn cases() -> Vec<TestCase> {
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/lost-quorum", 4, lost_quorum).only_in_all()]
+}
+
+fn lost_quorum(context: &CaseContext<'_>) -> Result<()> {
+    let mut cluster = small_cluster(context, "4.4.0", Combined(3), LOCAL_CA)?;
+    cluster.bring_up()?;
+    cluster.client()?.round_trip(TOPIC, RECORDS)?;
+    cluster.client()?.wait_in_sync(TOPIC)?;
+    cluster.set_formed()?;
+    format_one_disk(context, &mut cluster)?;
+    copy_the_remaining_disk(context, &mut cluster)
+}
+
+/// The broker in demo-0 keeps running.
+fn format_one_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    lose_two_disks(cluster)?;
+    expect_wait(
+        context,
+        cluster,
+        "demo-1",
+        &["EmptyDiskLeaderMissing", "broker 0 runs and was in sync for all of them"],
+    )?;
+    let state = fs::read_to_string(cluster.node("demo-0")?.data_folder().join("__cluster_metadata-0/quorum-state"))?;
+    let [first, second] = if state.contains("\"leaderId\":1") { ["demo-2", "demo-1"] } else { ["demo-1", "demo-2"] };
+    let accepted = format!("storage:\n  formatEmptyDiskOf: [{first}]\n");
+    cluster.edit_settings(|text| text.replace("storage:\n", &accepted))?;
+    cluster.init(first)?;
+    cluster.start_kafka(first)?;
+    cluster.edit_settings(|text| text.replace(&accepted, "storage:\n"))?;
+    start_last_node(context, cluster, second)
+}
+
+/// The broker in demo-0 is killed too, so Kafka may take any of the three for the last leader of a partition.
+fn copy_the_remaining_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    lose_two_disks(cluster)?;
+    cluster.node_mut("demo-0")?.kafka.kill()?;
+    expect_wait(context, cluster, "demo-1", &["EmptyDiskLeaderMissing", "broker 0: cannot connect"])?;
+    let copy = cluster.node("demo-1")?.data_folder();
+    context.run(Command::new("cp").arg("-a").arg(cluster.node("demo-0")?.data_folder()).arg(&copy))?;
+    let page = fs::read_to_string(repository().join("docs/how-to/lost-quorum.md"))?;
+    let edit = page.lines().find(|line| line.trim().starts_with("sed -i")).context("the page has no `sed -i`")?;
+    let edit = edit.replace("/var/lib/kafka/data/log", &copy.display().to_string());
+    context.run(Command::new("sh").args(["-c", &edit]))?;
+    for pod in ["demo-0", "demo-1"] {
+        cluster.init(pod)?;
+        cluster.start_kafka(pod)?;
+    }
+    let settings = cluster.settings_file();
+    let output = context.eventually("the leaders of the partitions are known", || {
+        let output = cluster.try_init("demo-2", &settings, &[])?.output();
+        let is_known = output.contains("no leader for") || output.contains("their leaders have responded");
+        wait::holds(is_known, || output.clone()).map(|()| output)
+    })?;
+    context.note(&output);
+    if output.contains("EmptyDiskPartitionsAtRisk") {
+        elect_unclean_leaders(context, cluster, "demo-0")?;
+    }
+    start_last_node(context, cluster, "demo-2")
+}
+
+fn lose_two_disks(cluster: &mut TestCluster) -> Result<()> {
+    for pod in ["demo-1", "demo-2"] {
+        let node = cluster.node_mut(pod)?;
+        node.kafka.kill()?;
+        fs::remove_dir_all(node.data_folder())?;
+    }
+    Ok(())
+}
+
+fn start_last_node(context: &CaseContext<'_>, cluster: &mut TestCluster, pod: &str) -> Result<()> {
+    let output = cluster.init(pod)?.output();
+    context.verify_observed(
+        &format!("{pod} passes the normal checks"),
+        output.contains("EmptyDiskVerified"),
+        &output,
+    )?;
+    cluster.start_kafka(pod)?;
+    cluster.wait_for_all_brokers()?;
+    let client = cluster.client()?;
+    client.wait_caught_up(&[0, 1, 2])?;
+    client.wait_in_sync(TOPIC)?;
+    context.verify_that("all records are consumed", client.consume(TOPIC, RECORDS)).map(drop)
+}
