@@ -102,7 +102,8 @@ impl BrokerPartitions {
         }
         let (replicas, isr) = (partition.replicas.len(), partition.isr.len());
         let min_insync = usize::try_from(min_insync).unwrap_or(usize::MAX);
-        if isr < min_insync {
+        // Kafka never requires more replicas than the partition has (`Partition.effectiveMinIsr`).
+        if isr < min_insync.min(replicas) {
             self.under_min_isr.add(topic, partition);
         }
         let category = match (partition.isr.contains(&self.broker), isr) {
@@ -218,6 +219,21 @@ mod tests {
         ] {
             let want = (Vec::from_iter(blocker.map(str::to_owned)), Vec::from_iter(note.map(str::to_owned)));
             assert_eq!(reasons(&[(replicas, in_sync, min_insync)]), want, "{replicas:?} {in_sync:?} {min_insync}");
+        }
+    }
+
+    #[test]
+    fn min_isr_is_limited_to_the_number_of_replicas() {
+        for (replicas, in_sync, min_insync, want) in [
+            (&[1][..], &[1][..], 2, 0),
+            (&[1, 2], &[1, 2], 3, 0),
+            (&[1], &[], 2, 1),
+            (&[1, 2], &[1], 3, 1),
+            (&[1, 2, 3], &[1], 2, 1),
+        ] {
+            let mut partitions = BrokerPartitions::new(node(1), at(0));
+            partitions.add("orders", &partition(0, replicas, in_sync), min_insync);
+            assert_eq!(partitions.under_min_isr.count, want, "{replicas:?} {in_sync:?} {min_insync}");
         }
     }
 
