@@ -38,7 +38,7 @@ pub struct ClusterSettings {
     /// The metadata version of a new cluster, for example 4.3 or 4.3-IV0; by default the newest of `kafkaVersion`.
     #[serde(default)]
     pub metadata_version: Option<String>,
-    /// Whether the cluster has run. If so, an empty controller disk is only formatted if no metadata can be lost.
+    /// Whether the cluster has run. If so, an empty disk is only formatted if that erases no metadata or other replica.
     #[serde(default)]
     pub formed: bool,
     /// How nodes find the voters of the controller quorum.

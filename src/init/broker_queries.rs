@@ -16,7 +16,7 @@ use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::program;
 use crate::program::command_error::error_chain;
-use crate::storage::broker_disk::{BrokerDiskObservation, LostReplicas, PartitionsUnknown};
+use crate::storage::broker_disk::{BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown};
 use crate::storage::quorum_query::LeaderResponse;
 
 pub struct BrokerQuery<'a> {
@@ -25,7 +25,7 @@ pub struct BrokerQuery<'a> {
     pub intact_dirs: Vec<PathBuf>,
     pub controllers: &'a [Peer],
     pub brokers: &'a [Peer],
-    pub leader: Option<LeaderResponse<'a>>,
+    pub leader: Result<LeaderResponse<'a>, LeaderUnknown>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +60,7 @@ impl BrokerQuery<'_> {
         let mut observers = self.leader.iter().flat_map(|leader| &leader.info.observers);
         BrokerDiskObservation {
             has_other_brokers: !self.brokers.is_empty() || observers.any(|other| other.replica_id != self.own_id),
-            has_quorum_leader: self.leader.is_some(),
+            quorum_leader: self.leader.clone().map(drop),
             is_unregistered: matches!(registration, Some(Ok(false))),
             partitions,
         }
@@ -68,7 +68,7 @@ impl BrokerQuery<'_> {
 
     /// Whether this node may be registered. `None` without a leader.
     async fn registration(&self) -> Option<Result<bool, ConnectionError>> {
-        let leader_id = self.leader?.leader_id;
+        let leader_id = self.leader.as_ref().ok()?.leader_id;
         let leader = self.controllers.iter().find(|controller| controller.node_id == leader_id)?;
         Some(may_be_registered(leader.endpoint.as_ref().ok()?, self.own_id).await)
     }
@@ -130,7 +130,7 @@ impl BrokerQuery<'_> {
         &self,
         connection: &mut KafkaConnection,
     ) -> Result<Vec<ListedBroker>, ReadError> {
-        let Some(leader) = self.leader else { return Ok(Vec::new()) };
+        let Ok(leader) = &self.leader else { return Ok(Vec::new()) };
         // A new leader has no high watermark. No record is committed beyond the longest log.
         let longest_log = leader.info.voters.iter().filter_map(|voter| voter.log_end_offset).max();
         let high_watermark = leader.info.high_watermark.or(longest_log).unwrap_or(i64::MAX);

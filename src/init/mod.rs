@@ -39,7 +39,7 @@ use crate::yaml_tree::YamlNode;
 
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong settings or usage. \
 If a run ends with 1, 2 or 64 before its first step, it has written nothing except the key of a pending request to \
-cert-manager, and a note in the run folder that the cluster has a leader.")]
+cert-manager, and notes in the run folder on what other nodes have reported.")]
 pub struct InitArgs {
     #[command(flatten)]
     inputs: InputArgs,
@@ -87,7 +87,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 
 /// Observes the node and plans all steps. It writes at most: a missing local CA, but only if nothing is refused;
 /// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
-/// cannot be taken back; and a note that the cluster has a leader.
+/// cannot be taken back; and notes on what other nodes have reported.
 fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> Result<InitPlan, CommandError> {
     let wanted = storage::required_storage(inputs)?;
     let found = storage::observe(&wanted);

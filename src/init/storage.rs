@@ -21,8 +21,9 @@ use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::NodeInputs;
 use crate::reason::Reason;
+use crate::storage::broker_disk::LeaderUnknown;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use crate::storage::observed::ObservedStorage;
+use crate::storage::observed::{MetadataLog, ObservedStorage};
 use crate::storage::plan::StoragePlan;
 use crate::storage::quorum_query::QuorumQueryResponse;
 use crate::storage::refusal::StorageFinding;
@@ -108,7 +109,7 @@ pub fn plan(
         Err(error) => return Err(broker_note.err().into_iter().fold(error, CommandError::combine)),
     };
     plan.notes.extend(broker_note?);
-    if formation == ClusterFormation::NeverFormed && !is_shown_by_peer && !has_partitions(found) {
+    if formation == ClusterFormation::NeverFormed && !is_shown_by_peer && !has_records(found) {
         let message = "the cluster is taken for a new one: the settings have `formed: false`, and no other node has \
                        shown committed metadata; set `formed: true` when it runs";
         plan.notes.push(StorageFinding::new(Reason::ClusterNotMarkedFormed, message));
@@ -138,8 +139,12 @@ fn query_cluster(
     Ok((if quorum_query::has_leader(&responses) { wanted.formation } else { formation }, responses))
 }
 
-fn has_partitions(found: &ObservedStorage) -> bool {
-    found.dirs.iter().filter_map(|dir| dir.contents()).any(|contents| !contents.partitions.is_empty())
+/// Whether an intact directory of this node has partitions or metadata records, which only a formed cluster writes.
+fn has_records(found: &ObservedStorage) -> bool {
+    found.dirs.iter().filter_map(|dir| dir.contents()).any(|contents| {
+        !contents.partitions.is_empty()
+            || matches!(contents.metadata_log, MetadataLog::Present { has_records: true, .. })
+    })
 }
 
 /// Refuses an empty log directory that could erase other replicas. Otherwise returns the evidence, if any is needed.
@@ -157,9 +162,7 @@ fn check_broker_disk(
         let message = format!("{subject}, and is formatted without a check of its partitions, as the settings accept");
         return Ok(Some(StorageFinding::new(Reason::EmptyDiskLossAccepted, message)));
     }
-    if wanted.formation == ClusterFormation::NeverFormed
-        && !has_partitions(found)
-        && !quorum_query::has_leader(responses)
+    if wanted.formation == ClusterFormation::NeverFormed && !has_records(found) && !quorum_query::has_leader(responses)
     {
         return Ok(None);
     }
@@ -168,12 +171,12 @@ fn check_broker_disk(
         intact_dirs: wanted.log_dirs.iter().filter(|dir| !empty.contains(dir)).cloned().collect(),
         controllers: &peers.controllers,
         brokers: &peers.brokers,
-        leader: quorum_query::leader(responses),
+        leader: quorum_query::leader(responses).ok_or_else(|| LeaderUnknown(quorum_query::render_responses(responses))),
     };
     let mut observation = program::block_on(Exit::Retryable, query.observe())?;
     if observation.is_unregistered {
         write_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
-    } else if !observation.has_quorum_leader {
+    } else if observation.quorum_leader.is_err() {
         observation.is_unregistered = has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
     }
     match broker_disk::evaluate(&observation) {

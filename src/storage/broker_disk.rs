@@ -27,7 +27,7 @@ use crate::storage::refusal::StorageRefusal;
 pub struct BrokerDiskObservation {
     /// In the settings, or among the observers of the quorum.
     pub has_other_brokers: bool,
-    pub has_quorum_leader: bool,
+    pub quorum_leader: Result<(), LeaderUnknown>,
     /// Whether a leader of the quorum has reported that this node id is not registered.
     pub is_unregistered: bool,
     pub partitions: Result<LostReplicas, PartitionsUnknown>,
@@ -53,6 +53,11 @@ pub struct LostReplicas {
 #[error("{0}")]
 pub struct PartitionsUnknown(pub String);
 
+/// With the response of each controller. They may have a leader, and be unreachable from this node.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("no controller reports a leader: {0}")]
+pub struct LeaderUnknown(pub String);
+
 const ACCEPT_LOSS: &str =
     "to accept that all replicas of a partition may be erased, add the pod to storage.formatEmptyDiskOf";
 
@@ -70,14 +75,14 @@ pub fn evaluate(observation: &BrokerDiskObservation) -> Result<String, StorageRe
     if !observation.has_other_brokers {
         return Ok("the cluster has no other broker".to_owned());
     }
-    let cause = match &observation.partitions {
-        Ok(partitions) if observation.has_quorum_leader => return partitions.evaluate(),
+    let cause = match (&observation.quorum_leader, &observation.partitions) {
+        (Ok(()), Ok(partitions)) => return partitions.evaluate(),
         _ if observation.is_unregistered => {
             return Ok("the leader of the quorum has reported that this node id is not registered".to_owned());
         }
-        Ok(partitions) => format!("the quorum has no leader; {}", partitions.last_known_state()),
-        Err(error) if observation.has_quorum_leader => error.to_string(),
-        Err(error) => format!("the quorum has no leader; {error}"),
+        (Err(no_leader), Ok(partitions)) => format!("{no_leader}; {}", partitions.last_known_state()),
+        (Ok(()), Err(error)) => error.to_string(),
+        (Err(no_leader), Err(error)) => format!("{no_leader}; {error}"),
     };
     let message = format!("the leaders of its partitions are unknown ({cause}); start the other nodes; {ACCEPT_LOSS}");
     Err(StorageRefusal::retryable(Reason::EmptyDiskPartitionsUnknown, message))
@@ -178,7 +183,7 @@ mod tests {
         partitions.responding_leaders.insert(node(2));
         BrokerDiskObservation {
             has_other_brokers: true,
-            has_quorum_leader: true,
+            quorum_leader: Ok(()),
             is_unregistered: false,
             partitions: Ok(partitions),
         }
@@ -228,7 +233,7 @@ mod tests {
     fn partitions_without_a_quorum_permit_nothing() {
         for (leader, want) in [(2, "runs and was in sync for all of them"), (3, "was not in sync for orders-0")] {
             let mut observation = observation(&[1, 2, 3], &[leader], Some(leader));
-            observation.has_quorum_leader = false;
+            observation.quorum_leader = Err(LeaderUnknown("controller 2: not leader".to_owned()));
             assert_eq!(refusal(&observation), UNKNOWN);
             assert!(evaluate(&observation).unwrap_err().to_string().contains(want), "{want}");
         }

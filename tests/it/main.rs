@@ -14,6 +14,7 @@ mod describe_quorum;
 mod reload;
 #[cfg(test)]
 mod program;
+mod empty_disk;
 #[cfg(test)]
 mod properties;
 #[cfg(test)]
