@@ -51,12 +51,13 @@ pub fn check_order(order: &CaSecret, published: Option<&PublishedTrust>) -> Resu
     ca_secret::check_format(order).map_err(SignerRefusal::unusable_ca)?;
     let Some(published) = published else { return Ok(()) };
     let ordered = order.data.get(ORDER_KEY).map(|value| value.expose().trim_ascii());
-    if ordered == Some(published.digest().to_string().as_bytes()) {
+    let digest = published.digest().to_string();
+    if ordered == Some(digest.as_bytes()) {
         return Ok(());
     }
     let message = format!(
-        "Secret {}/{} orders a new CA, but its key {ORDER_KEY} is not the SHA-256 of the published trust anchors; \
-         restore the CA, or order a new one again: {RESTORE_GUIDE}",
+        "Secret {}/{} orders a new CA, but its key {ORDER_KEY} is not {digest}, the SHA-256 of the published trust \
+         anchors; restore the CA, or order a new one again: {RESTORE_GUIDE}",
         order.metadata.namespace, order.metadata.name
     );
     Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaOrderMismatch, message))
