@@ -42,7 +42,7 @@ pub(super) fn from_5609f74(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     reader.follow("how-to/uninstall.md")?;
     kafka.cluster.install(kafka.context)?;
-    expect_renewals(kafka, &ca, "a new installation")?;
+    expect_renewals(kafka, &ca, "the signer of a new installation and the old agents")?;
     kafka.stop_clients()
 }
 
