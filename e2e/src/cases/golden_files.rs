@@ -12,7 +12,7 @@ pub fn cases() -> Vec<TestCase> {
     let case = |kind: &str, release: &'static str, compare: fn(&CaseContext<'_>, &str) -> Result<()>| {
         let name = format!("java/{kind}/{release}");
         let case = TestCase::standalone(CaseTag::Java, name, 1, move |context| compare(context, release));
-        if ["3.9.2", "4.4.0"].contains(&release) { case } else { case.only_in_all() }
+        if release == "4.4.0" { case } else { case.only_in_all() }
     };
     let files = RELEASES.map(|release| case("golden-files", release, compare));
     let names = config_names::RELEASES.map(|release| case("config-names", release, compare_names));

@@ -22,7 +22,8 @@ pub fn cases() -> Vec<TestCase> {
         }),
         TestCase::standalone(CaseTag::Kafka, "kafka/reload/dedicated-3.9.2-dynamic", 4, |context| {
             dedicated(context, "3.9.2", true)
-        }),
+        })
+        .only_in_all(),
     ]
 }
 
