@@ -13,7 +13,7 @@
 //! | an order | others | | `CaOrderMismatch` |
 //! | a CA, not yet converted | only others | has all of them | `CaSecretConflict` |
 //!
-//! An order is a Secret in the place of the lost one, with [`ORDER_KEY`] as its only key. So it needs the permission
+//! An order is a Secret in the place of the lost one, with `replace-ca` as its only key. So it needs the permission
 //! to write CAs, it ends with the write of a new or a restored CA, and a copy of it does not fit the next CA.
 
 use crate::pki::reported_error::ReportedError;
