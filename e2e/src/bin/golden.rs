@@ -46,7 +46,7 @@ fn run(mut arguments: GoldenArguments) -> Result<()> {
     for release in arguments.releases {
         let mut cases = cases::of_release(&release).with_context(|| format!("no golden files for Kafka {release}"))?;
         let work = folder.path().join(format!("golden-{release}"));
-        storage_tool::format_all(&mut cases, &testbed.release(&release)?.class_path(), &work)?;
+        storage_tool::format_all(&testbed.cache, &mut cases, &testbed.release(&release)?.class_path(), &work)?;
         cases.iter().try_for_each(|case| storage_tool::save(case, &work))?;
         println!("Kafka {release}: {} cases", cases.len());
     }

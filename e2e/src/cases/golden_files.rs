@@ -5,6 +5,7 @@ use anyhow::{Context, Result};
 
 use crate::golden::{cases, config_names, storage_tool};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::machine::Prerequisite;
 use crate::testbed::{RELEASES, release};
 
 /// Two cases for each release that has golden files, and one for each of the others.
@@ -14,14 +15,20 @@ pub fn cases() -> Vec<TestCase> {
         let case = TestCase::standalone(CaseTag::Java, name, 1, move |context| compare(context, release));
         if release == "4.4.0" { case } else { case.only_in_all() }
     };
-    let files = RELEASES.map(|release| case("golden-files", release, compare));
+    let files = RELEASES
+        .map(|release| case("golden-files", release, compare).needs([Prerequisite::Jdk(storage_tool::GOLDEN_JAVA)]));
     let names = config_names::RELEASES.map(|release| case("config-names", release, compare_names));
     files.into_iter().chain(names).collect()
 }
 
 fn compare(context: &CaseContext<'_>, release: &str) -> Result<()> {
     let mut cases = cases::of_release(release).with_context(|| format!("no golden files for Kafka {release}"))?;
-    storage_tool::format_all(&mut cases, &context.testbed.release(release)?.class_path(), &context.folder)?;
+    storage_tool::format_all(
+        &context.testbed.cache,
+        &mut cases,
+        &context.testbed.release(release)?.class_path(),
+        &context.folder,
+    )?;
     let differences = storage_tool::differences(&cases, release, &context.folder)?;
     let claim = format!("the files of {} golden cases are equal to those in tests/golden", cases.len());
     context.verify_observed(&claim, differences.is_empty(), differences.join("\n"))

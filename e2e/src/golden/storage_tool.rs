@@ -5,20 +5,26 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 
+use crate::cache::TestCache;
 use crate::cluster::files::walk;
 use crate::golden::case::{GoldenCase, GoldenEntry};
 use crate::golden::normalisation;
+use crate::machine::jdk;
 use crate::process::output_of;
 use crate::repository;
+
+/// The release of Java that has written the golden files. From 18 on, `Properties.store` sorts the lines of
+/// `meta.properties`.
+pub const GOLDEN_JAVA: u32 = 17;
 
 /// Formats every case with one JVM. The files of a case are then in `work/<case>/disk`.
 ///
 /// `class_path` must contain the release's jars and the class `FormatMany`.
-pub fn format_all(cases: &mut [GoldenCase], class_path: &str, work: &Path) -> Result<()> {
+pub fn format_all(cache: &TestCache, cases: &mut [GoldenCase], class_path: &str, work: &Path) -> Result<()> {
     let jobs = work.join("jobs");
     fs::create_dir_all(&jobs)?;
     for case in cases.iter() {
@@ -32,7 +38,8 @@ pub fn format_all(cases: &mut [GoldenCase], class_path: &str, work: &Path) -> Re
         let arguments = case.arguments(&settings.display().to_string());
         fs::write(jobs.join(format!("{}.args", case.name)), arguments.join("\n") + "\n")?;
     }
-    let mut java = Command::new("java");
+    let home = jdk::find(cache, GOLDEN_JAVA).with_context(|| format!("there is no JDK {GOLDEN_JAVA}"))?;
+    let mut java = Command::new(home.join("bin/java"));
     java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8", "-cp", class_path]);
     output_of(java.arg("FormatMany").arg(&jobs))?;
     for case in cases {

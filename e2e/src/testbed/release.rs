@@ -12,6 +12,7 @@ use std::process::Command;
 use anyhow::{Result, bail};
 
 use crate::cache::{TestCache, hash_of};
+use crate::machine::jdk::OLDEST_JAVA;
 use crate::process::{output_of, retried, run_with_log};
 use crate::repository;
 
@@ -63,7 +64,7 @@ impl KafkaRelease {
             parts.push(fs::read(source_of(class))?);
         }
         let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
-        let key = format!("kafka-{version}-clients-{}", hash_of(&parts));
+        let key = format!("kafka-{version}-clients-java-{OLDEST_JAVA}-{}", hash_of(&parts));
         let classes = cache.entry(&key, |folder| compile(&libs, folder))?;
         Ok(Self { version: version.to_owned(), libs, classes, has_fast_keystores: true, archive: ClassArchive::Unused })
     }
@@ -185,6 +186,8 @@ fn compile(libs: &Path, folder: &Path) -> Result<()> {
     let class_path = format!("{}/*", libs.display());
     let classes = tempfile::tempdir()?;
     let mut javac = Command::new("javac");
+    // The cache outlives a change of the JDK, and not all cases use the same one.
+    javac.args(["--release", &OLDEST_JAVA.to_string()]);
     javac.args(["-encoding", "UTF-8", "-nowarn", "-Xlint:none", "-cp", &class_path, "-d"]).arg(classes.path());
     output_of(javac.args(CLASSES.map(source_of)))?;
     let mut jar = Command::new("jar");
