@@ -80,7 +80,7 @@ impl<'a> PageReader<'a> {
             let want = blocks.next_if(|[_, next]| next.starts_with("text\n")).and_then(|[_, next]| next.get(5..));
             let (want, paragraph) = (want.unwrap_or_default(), before.trim_end().rsplit("\n\n").next().unwrap_or(""));
             match block.split_once('\n') {
-                _ if paragraph.starts_with(NOT_RUN) => {}
+                _ if paragraph.trim_start().starts_with(NOT_RUN) => {}
                 Some(("sh", commands)) if paragraph.contains("Repeat") => {
                     self.kafka.context.eventually(paragraph, || self.run(commands, want))?;
                 }
