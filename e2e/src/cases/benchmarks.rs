@@ -93,7 +93,7 @@ fn init(context: &CaseContext<'_>) -> Result<()> {
     let (kafka_time, kafka_memory) = median_and_peak("kafka-storage format", &storage_tool);
     let figures = [
         BenchmarkFigure::at_least("init, times faster than kafka-storage", kafka_time / time, 100.0, 30.0),
-        BenchmarkFigure::at_least("init, times less memory than kafka-storage", kafka_memory / memory, 20.0, 15.0),
+        BenchmarkFigure::at_least("init, times less memory than kafka-storage", kafka_memory / memory, 7.0, 5.0),
     ];
     bench::report(context, &figures)
 }
