@@ -18,6 +18,9 @@ const OPTIONAL_PODS: [&str; 2] = ["events-broker-3", "events-broker-4"];
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let example = example_with_one_controller(kafka)?;
     let example = example.replace("roles: [broker]\n", "roles: [broker]\n      maxReplicas: 5\n");
+    // All brokers lose their `emptyDir` when the rack restarts, so none can tell `init` that there are no partitions.
+    let example =
+        with_setting(&example, "storage: {formatEmptyDiskOf: [events-broker-0, events-broker-1, events-broker-2]}");
     kafka.apply(&with_setting(&example, "membership: {scaleDown: auto}"))?;
     kafka.expect_healthy()?;
     restart_rack(kafka)?;
