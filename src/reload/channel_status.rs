@@ -444,6 +444,18 @@ mod tests {
     }
 
     #[test]
+    fn restart_replaces_a_leaf_that_was_renewed_just_before() {
+        let mut observed = after(StartNote::default(), vec![installed("a", 10, "t"), kafka_running()]);
+        let restart = [kafka_stopped(), kafka_running(), served("b", 20)];
+        for observation in [installed("b", 20, "t"), served("b", 20)].into_iter().chain(restart) {
+            observation(&mut observed, at(3));
+        }
+        let node = node("");
+        let leaves: Vec<_> = channel_statuses(&node, &observed).iter().map(|status| status.leaf).collect();
+        assert_eq!(leaves, [Some(Fingerprint::of(b"b")); 3]);
+    }
+
+    #[test]
     fn start_note_is_used_until_kafka_stops() {
         let first = after(
             StartNote::default(),

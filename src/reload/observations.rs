@@ -57,6 +57,8 @@ impl ChannelObservations {
     pub fn record_served(&mut self, listener: ListenerName, leaf: StoreFingerprint) {
         self.record_expiry(leaf);
         insert_bounded(&mut self.served, listener, leaf);
+        // The next start of Kafka is later than this handshake, so it cannot read stores that were replaced before.
+        self.replaced.clear();
     }
 
     /// Records what the engine reports for a channel; if its instances differ, the state of an outdated one.

@@ -3,6 +3,8 @@
 //! With the Admin API, a dedicated controller still loads a new leaf. The inter-broker listener does not, and the agent
 //! must report that Kafka has to be restarted.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use jiff::{SignedDuration, Timestamp};
 
@@ -11,6 +13,7 @@ use crate::cluster::settings::SmallLayout::Dedicated;
 use crate::cluster::settings::{MOUNTED_CERTIFICATE, small_cluster};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::openssl::{EXPIRES_IN_FIVE_DAYS, KeyFormat, LeafValidity, OpensslPki};
+use crate::process::run_command;
 use crate::{tls, wait};
 
 /// The lifetime of the leaf that expires. It is long enough for a reload on a busy machine.
@@ -89,6 +92,20 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     cluster.node_mut("broker-0")?.kafka.stop()?;
     cluster.start_kafka("broker-0")?;
     expect_presented_leaf(context, &cluster, &pki, broker, "last")?;
+    context.eventually("doctor reports neither the replaced leaf nor another restart", || {
+        let mut doctor = cluster.kraftlet_command("broker-0");
+        let printed = run_command(doctor.args(["doctor", "--settings"]).arg(cluster.settings_file()))?.stdout;
+        let is_outdated = |line: &str| {
+            line.contains("broker-0") && (line.ends_with("  RestartNeeded") || line.ends_with("  LeafExpired"))
+        };
+        let status = cluster.node("broker-0")?.agent()?.status()?;
+        let channels = status["channels"].as_array().into_iter().flatten();
+        let leaves: BTreeSet<_> = channels.map(|channel| channel["leaf"]["fingerprint"].as_str()).collect();
+        let has_new_leaf = leaves == BTreeSet::from([Some(pki.fingerprint("broker-0-last")?.as_str())]);
+        wait::holds(has_new_leaf && printed.contains(" checks of ") && !printed.lines().any(is_outdated), || {
+            format!("{printed}{leaves:?}")
+        })
+    })?;
     expect_serving(context, &cluster)
 }
 
