@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::error_chain::error_chain;
+use crate::kafka::access::KafkaPrincipal;
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster, encode_describe_cluster};
@@ -45,6 +46,7 @@ pub struct KafkaConnection {
     pub deadline: Instant,
     /// What the peer presented in the TLS handshake; empty without TLS.
     pub presented: PresentedCertificates,
+    principal: KafkaPrincipal,
     correlation_id: i32,
     /// Requested once.
     versions: Option<ApiVersions>,
@@ -93,7 +95,9 @@ impl KafkaConnection {
                 }
             }
         };
-        let mut connection = Self { address, stream, deadline, presented, correlation_id: 0, versions: None };
+        let principal = KafkaPrincipal::of(endpoint, &presented);
+        let mut connection =
+            Self { address, stream, deadline, presented, principal, correlation_id: 0, versions: None };
         if let Some(login) = &endpoint.login {
             connection.log_in(login).await?;
         }
@@ -350,6 +354,7 @@ impl KafkaConnection {
         tracing::debug!("{} to {address}: {outcome} after {} ms", api.name, started_at.elapsed().as_millis());
         let Ok(response) = response else { return Err(ConnectionError::ResponseTimedOut { address }) };
         let decoded = api.response_body(&response?, self.correlation_id).and_then(decode);
+        let decoded = decoded.map_err(|error| self.principal.explain_denial(api, error));
         decoded.map_err(|source| ConnectionError::Response { address, wanted: api.name, source })
     }
 

@@ -28,5 +28,6 @@ pub mod elect_leaders;
 pub mod registrations;
 pub mod sasl;
 pub mod endpoint;
+pub mod access;
 pub mod connection_error;
 pub mod io;

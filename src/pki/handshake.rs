@@ -29,6 +29,8 @@ pub struct TlsClient {
     verifier: Arc<dyn ServerCertVerifier>,
     /// Leaves that are accepted without verification.
     pinned: Arc<BTreeSet<Fingerprint>>,
+    /// Of the leaf that it presents, for messages.
+    subject: Arc<str>,
 }
 
 /// Verifies the server of one handshake, presents the agent's leaf if the server requests one, and records both. Can
@@ -56,7 +58,15 @@ impl TlsClient {
     /// `verifier` must be the one with which `config` was built.
     pub fn new(mut config: ClientConfig, verifier: Arc<dyn ServerCertVerifier>) -> Self {
         config.resumption = Resumption::disabled();
-        Self { config, verifier, pinned: Arc::default() }
+        Self { config, verifier, pinned: Arc::default(), subject: Arc::default() }
+    }
+
+    pub fn with_subject(self, subject: &str) -> Self {
+        Self { subject: subject.replace(char::is_control, " ").into(), ..self }
+    }
+
+    pub fn subject(&self) -> &str {
+        &self.subject
     }
 
     /// Also accepts these leaves, whatever their dates, names and issuers are. The server must still prove that it

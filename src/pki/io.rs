@@ -88,6 +88,8 @@ pub fn tls_client<'a>(
     chain: impl IntoIterator<Item = &'a Certificate>,
     anchors: &[Certificate],
 ) -> Result<TlsClient, PkiError> {
+    let mut chain = chain.into_iter().peekable();
+    let subject = chain.peek().copied().map(Certificate::subject).unwrap_or_default();
     let (chain, leaf) = chain_and_leaf(chain);
     let mut roots = RootCertStore::empty();
     for anchor in anchors {
@@ -102,7 +104,7 @@ pub fn tls_client<'a>(
     let builder = ClientConfig::builder_with_provider(crypto_provider()).with_protocol_versions(ALL_VERSIONS);
     let builder = builder.map_err(tls_error(&leaf))?.dangerous().with_custom_certificate_verifier(verifier.clone());
     let config = builder.with_client_auth_cert(chain, key_der(key)).map_err(tls_error(&leaf))?;
-    Ok(TlsClient::new(config, verifier))
+    Ok(TlsClient::new(config, verifier).with_subject(subject))
 }
 
 /// The configuration of kraftlet's own servers: this key and chain, TLS 1.2 and 1.3, and `clients` as the verifier of

@@ -1,0 +1,104 @@
+//! Names the principal and the ACL behind a request that Kafka's authorizer has denied. Kafka's response has neither.
+
+use std::fmt;
+
+use crate::kafka::endpoint::Endpoint;
+use crate::kafka::requests::{ErrorCode, KafkaApi, ResponseError};
+use crate::pki::handshake::PresentedCertificates;
+
+/// The principal of a connection, by the rules of `DefaultKafkaPrincipalBuilder`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KafkaPrincipal {
+    Login(String),
+    /// The subject of the client's leaf. Kafka may map it to another name.
+    Subject(String),
+    Anonymous,
+}
+
+const TOPIC_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(29);
+const CLUSTER_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(31);
+
+impl KafkaPrincipal {
+    /// `presented` is the result of the handshake with `endpoint`.
+    pub fn of(endpoint: &Endpoint, presented: &PresentedCertificates) -> Self {
+        match (&endpoint.login, &endpoint.tls) {
+            (Some(login), _) => Self::Login(login.username().to_owned()),
+            (None, Some(tls)) if presented.requests_client_leaf => Self::Subject(tls.client.subject().to_owned()),
+            (None, _) => Self::Anonymous,
+        }
+    }
+
+    /// Replaces Kafka's message in a denial of `api`. Other errors are returned as they are.
+    pub fn explain_denial(&self, api: KafkaApi, error: ResponseError) -> ResponseError {
+        match error {
+            ResponseError::Rejected { code, .. } if is_denial(&error) => {
+                let resource = if code == TOPIC_AUTHORIZATION_FAILED { "the topics" } else { "the cluster" };
+                let message = match required_operation(api) {
+                    Some(operation) => format!("{self} needs the ACL {operation} on {resource}"),
+                    None => format!("{self} lacks an ACL on {resource}"),
+                };
+                ResponseError::Rejected { code, message: Some(message) }
+            }
+            other => other,
+        }
+    }
+}
+
+impl fmt::Display for KafkaPrincipal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Login(name) => write!(f, "User:{name}"),
+            Self::Subject(subject) => write!(f, "User:{subject}, or the name that Kafka maps it to,"),
+            Self::Anonymous => f.write_str("User:ANONYMOUS"),
+        }
+    }
+}
+
+pub fn is_denial(error: &ResponseError) -> bool {
+    matches!(error, ResponseError::Rejected { code: TOPIC_AUTHORIZATION_FAILED | CLUSTER_AUTHORIZATION_FAILED, .. })
+}
+
+/// The operation that `KafkaApis` and `ControllerApis` authorize, as `kafka-acls.sh --operation` spells it.
+fn required_operation(api: KafkaApi) -> Option<&'static str> {
+    Some(match api.name {
+        "DescribeLogDirs"
+        | "DescribeQuorum"
+        | "DescribeTopicPartitions"
+        | "ListPartitionReassignments"
+        | "Metadata" => "Describe",
+        "AddRaftVoter"
+        | "AlterPartitionReassignments"
+        | "ElectLeaders"
+        | "RemoveRaftVoter"
+        | "UnregisterBroker"
+        | "UpdateFeatures" => "Alter",
+        "CreateTopics" => "Create",
+        "DescribeConfigs" => "DescribeConfigs",
+        "IncrementalAlterConfigs" => "AlterConfigs",
+        "ControllerRegistration" => "ClusterAction",
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denial_names_the_principal_and_the_acl() {
+        let login = KafkaPrincipal::Login("agent".to_owned());
+        let subject = KafkaPrincipal::Subject("CN=node".to_owned());
+        let mapped = "User:CN=node, or the name that Kafka maps it to, needs the ACL Alter on the cluster";
+        for (principal, api, code, want) in [
+            (&login, KafkaApi::DESCRIBE_QUORUM, 31, "User:agent needs the ACL Describe on the cluster"),
+            (&login, KafkaApi::DESCRIBE_CONFIGS, 29, "User:agent needs the ACL DescribeConfigs on the topics"),
+            (&subject, KafkaApi::ADD_RAFT_VOTER, 31, mapped),
+            (&KafkaPrincipal::Anonymous, KafkaApi::API_VERSIONS, 31, "User:ANONYMOUS lacks an ACL on the cluster"),
+            (&login, KafkaApi::DESCRIBE_QUORUM, 6, "from Kafka"),
+        ] {
+            let error =
+                |message: &str| ResponseError::Rejected { code: ErrorCode(code), message: Some(message.into()) };
+            assert_eq!(principal.explain_denial(api, error("from Kafka")), error(want));
+        }
+    }
+}
