@@ -146,6 +146,10 @@ fn check_certificates(bundle: &CertificateBundle, warn_within: Duration, now: Sy
 
 fn expiry_finding(certificate: &Certificate, within: Duration, now: SystemTime) -> Option<PreflightFinding> {
     let (subject, not_after) = (subject_or_fingerprint(certificate), certificate.not_after());
+    if not_after < now {
+        let message = format!("the trusted CA {subject} has expired at {}", timestamp(not_after));
+        return Some(PreflightFinding::warning(Reason::CaExpired, message));
+    }
     let message = format!("certificate {subject} expires at {}", timestamp(not_after));
     let mut finding = PreflightFinding::warning(Reason::CertificateExpiresSoon, message);
     finding.expiring = Some(certificate.fingerprint());
