@@ -1,6 +1,7 @@
 //! Selects the agents that a command connects to: the one of this pod, or those of all nodes in the settings.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use clap::Args;
 
@@ -10,9 +11,11 @@ use crate::health::address;
 use crate::health::client::agent_target::AgentTarget;
 use crate::pod::io as pod_io;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs;
 use crate::program::inputs::InputArgs;
+use crate::program::{inputs, print_note};
 use crate::reason::Reason;
+use crate::sidecar::local_agent;
+use crate::sidecar::local_agent::AttachedAgent;
 
 #[derive(Debug, Args)]
 pub struct AgentArgs {
@@ -35,15 +38,17 @@ pub struct SelectedAgent {
 
 pub fn select_status_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, CommandError> {
     let is_another_pod = args.all || args.inputs.pod_name.is_some();
-    select_agents(args, if is_another_pod { address::read_address } else { address::local_read_address })
+    let address = if is_another_pod { address::read_address } else { address::local_read_address };
+    select_agents(args, address, AttachedAgent::read_address)
 }
 
 /// Selects agents, at the port that accepts orders. That port is on loopback, so several nodes need different
 /// addresses, as in the settings of `new-cluster --local`.
 pub fn select_orders_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, CommandError> {
-    let agents = select_agents(args, |cluster, node| {
+    let orders_address = |cluster: &Cluster, node: &ClusterNode| {
         address::listen_addresses(cluster, node).map(|addresses| addresses.orders.to_string())
-    })?;
+    };
+    let agents = select_agents(args, orders_address, |attached| attached.addresses.orders)?;
     let mut by_address = BTreeMap::new();
     for SelectedAgent { name, address } in &agents {
         let address = address.to_string();
@@ -61,11 +66,26 @@ pub fn select_orders_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, Comma
 fn select_agents(
     args: &AgentArgs,
     address: fn(&Cluster, &ClusterNode) -> Result<String, TemplateError>,
+    attached_address: fn(&AttachedAgent) -> SocketAddr,
 ) -> Result<Vec<SelectedAgent>, CommandError> {
     if let Some(address) = &args.address {
         return Ok(vec![SelectedAgent { name: address.clone(), address: AgentTarget::Direct(address.clone()) }]);
     }
-    let cluster = inputs::read_cluster(&args.inputs.settings)?;
+    if let Some(attached) = AttachedAgent::from_environment()? {
+        attached.check_selection(&args.inputs, "status")?;
+        if args.all {
+            print_note("note: an attached sidecar has no list of the other nodes; kubectl kraftlet reaches all");
+        }
+        let address = AgentTarget::Direct(attached_address(&attached).to_string());
+        return Ok(vec![SelectedAgent { name: attached.pod, address }]);
+    }
+    // An agent runs on the settings that `init` has accepted. Only the mounted ones have the present nodes.
+    let accepted = local_agent::accepted_inputs(&args.inputs).map(|accepted| accepted.cluster);
+    let cluster = match accepted {
+        Some(accepted) if args.all => inputs::read_cluster(&args.inputs.settings).unwrap_or(accepted),
+        Some(accepted) => accepted,
+        None => inputs::read_cluster(&args.inputs.settings)?,
+    };
     let nodes = if args.all {
         cluster.nodes(namespace(args)?.as_deref())
     } else {

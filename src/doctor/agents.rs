@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::doctor::checks::agents::AgentReport;
-use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::node_files::DoctorNodes;
 use crate::health::address;
 use crate::health::client::agent_target::AgentTarget;
@@ -18,7 +17,7 @@ use crate::program::command_error::CommandError;
 use crate::reporting::text::BoundedText;
 
 /// An agent responds from memory, so this time is for the network.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+pub const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Each query has a connection, and some machines allow only few file descriptors.
 pub const MAX_CONCURRENT: usize = 64;
@@ -33,9 +32,10 @@ pub async fn query_agents(nodes: &DoctorNodes) -> Result<Vec<AgentReport>, Comma
     let mut queries = Vec::new();
     for node in &nodes.all {
         let pod = node.pod.to_string();
-        let is_own = matches!(&nodes.location, DoctorLocation::Pod { pod: own, .. } if *own == pod);
-        let address_of = if is_own { address::local_read_address } else { address::read_address };
-        let target = AgentTarget::Direct(address_of(&first.cluster, node)?);
+        let target = match nodes.local.iter().find(|local| local.inputs.node.pod == node.pod) {
+            Some(local) => AgentTarget::Direct(local.agent_address.clone()),
+            None => AgentTarget::Direct(address::read_address(&first.inputs.cluster, node)?),
+        };
         queries.push(query_agent(pod, Some(node.node_id), target, QUERY_TIMEOUT));
     }
     Ok(program::run_concurrently(MAX_CONCURRENT, queries).await)

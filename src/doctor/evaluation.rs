@@ -4,35 +4,45 @@ use std::time::SystemTime;
 
 use crate::cluster::model::ClusterNode;
 use crate::doctor::checks::engine::EngineReport;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::doctor::checks::report::DoctorReport;
-use crate::doctor::checks::{agents, clock, disk, engine, formation, listeners, properties, quorum, stores};
-use crate::doctor::node_files::NodeFiles;
+use crate::doctor::checks::{
+    agents, changed_node, clock, disk, engine, formation, listeners, properties, quorum, recovery, stores,
+};
+use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::observation::ClusterObservation;
 use crate::doctor::quorum::ObservedQuorum;
 use crate::reason::Reason;
 
 impl ClusterObservation<'_> {
-    /// Runs every check of every node. `all` has the nodes of the cluster.
-    pub fn evaluate(&self, all: &[ClusterNode], now: SystemTime) -> DoctorReport {
+    /// Runs every check of every node.
+    pub fn evaluate(&self, nodes: &DoctorNodes, now: SystemTime) -> DoctorReport {
         let mut report = DoctorReport::default();
-        for local in &self.node_files {
-            // The settings are valid, otherwise the doctor would have failed before.
-            report.add_check(None);
+        for (local, settings) in self.node_files.iter().zip(&nodes.local) {
             self.check_files(local, now, &mut report);
+            // The check of each log directory may have the same refusal.
+            let is_known = |refusal: &DoctorFinding| {
+                report.all.iter().any(|known| known.reason == refusal.reason && known.pod == refusal.pod)
+            };
+            let refusals: Vec<_> = settings.refusals.iter().filter(|refusal| !is_known(refusal)).cloned().collect();
+            report.add_check(refusals);
         }
         report.add_checks(self.handshakes.len(), listeners::evaluate(&self.handshakes, now));
-        for what in &self.unchecked {
-            report.add_unchecked(what);
-        }
+        report.all.extend(self.unchecked.iter().cloned());
+        report.add_check(self.denials.iter().cloned());
         for (local, engines) in self.node_files.iter().zip(&self.engine_reports) {
             self.check_engines(local, engines, &mut report);
         }
-        self.check_quorum(all, &mut report);
+        self.check_quorum(&nodes.all, &mut report);
         report.add_checks(2 * self.agents.len(), agents::evaluate(&self.agents, &report.all, now));
         if let Some(local) = self.node_files.first() {
             report.all.extend(formation::evaluate(local.required_storage.formation, &self.agents, now));
         }
+        let snapshots = agents::snapshots(&self.agents);
+        recovery::evaluate(&snapshots, &mut report.all);
+        let down = changed_node::nodes_without_listeners(&report.all, &snapshots);
+        changed_node::evaluate(&down, &snapshots, &[], &mut report.all);
+        report.all.extend(agents::unexplained_health(&self.agents, &report.all, now));
         report
     }
 
@@ -49,8 +59,9 @@ impl ClusterObservation<'_> {
         if let Some((path, found)) = &local.engine_jar {
             report.add_check(engine::evaluate_jar(pod, path, found, self.release_jar.as_ref().ok()));
             if let Err(error) = &self.release_jar {
-                report
-                    .add_unchecked(format_args!("whether the engine's jar belongs to this kraftlet release: {error}"));
+                let cause = format!("not checked: whether it belongs to this kraftlet release: {error}");
+                let jar = CheckedObject::of_pod(DoctorArea::Engine, pod, path.display());
+                report.all.push(jar.unknown(error.reason(), cause));
             }
         }
     }

@@ -8,12 +8,18 @@ use tokio::time::Instant;
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::ClusterNode;
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::listeners::HandshakeResult;
 use crate::doctor::node_files::NodeFiles;
 use crate::kafka::endpoint::{Endpoint, EndpointTls};
+use crate::pki::certificate::Fingerprint;
 use crate::pki::hostname::Host;
+use crate::pki::io as pki_io;
 use crate::program;
 use crate::program::command_error::CommandError;
+use crate::reason::Reason;
+use crate::reload::attached_certificate::AttachedCertificate;
+use crate::reload::attached_node::AttachedNode;
 use crate::reload::io as reload_io;
 use crate::reload::verify::ListenerHandshake;
 
@@ -23,11 +29,11 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Limits open files and CPU load.
 const MAX_CONCURRENT: usize = 32;
 
-/// Makes all handshakes from the checked nodes. Also returns messages about the listeners that cannot be checked.
+/// Makes all handshakes from the checked nodes. Also returns findings about the listeners that cannot be checked.
 pub async fn check_listeners(
     node_files: &[NodeFiles<'_>],
     all: &[ClusterNode],
-) -> Result<(Vec<HandshakeResult>, Vec<String>), CommandError> {
+) -> Result<(Vec<HandshakeResult>, Vec<DoctorFinding>), CommandError> {
     let mut planned = Vec::new();
     for local in node_files {
         let (cluster, node) = (&local.inputs.cluster, &local.inputs.node);
@@ -50,12 +56,41 @@ pub async fn check_listeners(
             }
         }
     }
-    let unchecked = planned.iter().filter_map(|one| one.as_ref().err().cloned()).collect();
+    let unchecked =
+        planned.iter().filter_map(|one| one.as_ref().err().map(|finding| DoctorFinding::clone(finding))).collect();
     Ok((program::run_concurrently(MAX_CONCURRENT, planned.into_iter().flatten()).await, unchecked))
 }
 
+/// The same for an attached node. Its peers are not known, so only its own listeners are checked.
+pub async fn check_attached_listeners(pod: &str, node: &AttachedNode) -> (Vec<HandshakeResult>, Vec<DoctorFinding>) {
+    let mut planned = Vec::new();
+    let mut unchecked = Vec::new();
+    for listener in &node.node.listeners {
+        let name = listener.name.as_str();
+        let has_tls = listener.security_protocol.has_tls();
+        let certificate = node.certificates.iter().find(|certificate| certificate.listeners.contains(&listener.name));
+        let bundle = certificate.filter(|_| has_tls).and_then(AttachedCertificate::bundle);
+        let installed_leaf = bundle.as_ref().map(|bundle| bundle.leaf().fingerprint());
+        let mut client =
+            bundle.and_then(|bundle| pki_io::tls_client(bundle.key(), bundle.chain(), bundle.anchors()).ok());
+        if listener.tls_name.is_none() {
+            // No name is known for which the leaf must be valid.
+            client = client.map(|client| client.with_pinned_leaves(installed_leaf.into_iter().collect()));
+        }
+        let host = listener.tls_name.as_ref().map_or_else(|| listener.host.clone(), Host::to_string);
+        let tls = client.and_then(|client| EndpointTls::new(client, &host));
+        if has_tls && tls.is_none() {
+            unchecked.push(not_checked(pod, name));
+            continue;
+        }
+        let endpoint = Endpoint { address: listener.address(), tls, login: None };
+        planned.push(handshake(pod.to_owned(), pod.to_owned(), name.to_owned(), endpoint, installed_leaf));
+    }
+    (program::run_concurrently(MAX_CONCURRENT, planned).await, unchecked)
+}
+
 /// Plans a handshake with a listener of `pod`, whose leaf must be valid for `host`. `pod_files` are the files of that
-/// pod, if they can be read. Returns a message if the node has no usable certificate for a listener with TLS.
+/// pod, if they can be read. Returns a finding if the node has no usable certificate for a listener with TLS.
 fn plan_handshake(
     local: &NodeFiles<'_>,
     pod: &str,
@@ -63,22 +98,35 @@ fn plan_handshake(
     host: &str,
     address: String,
     pod_files: Option<&NodeFiles<'_>>,
-) -> Result<impl Future<Output = HandshakeResult> + use<>, String> {
-    let (client_pod, pod, name) = (local.pod.clone(), pod.to_owned(), listener.name.clone());
+) -> Result<impl Future<Output = HandshakeResult> + use<>, Box<DoctorFinding>> {
     let stores = local.stores_of(listener).filter(|_| listener.security_protocol.has_tls());
     let tls = stores.and_then(|stores| EndpointTls::new(stores.client.clone()?, host));
     if listener.security_protocol.has_tls() && tls.is_none() {
-        return Err(format!(
-            "handshakes of {client_pod} with listener {name}: {client_pod} has no usable certificate for it"
-        ));
+        return Err(Box::new(not_checked(&local.pod, &listener.name)));
     }
     let installed = pod_files.and_then(|files| files.stores_of(listener)?.bundle.as_ref());
     let installed_leaf = installed.map(|bundle| bundle.leaf().fingerprint());
-    Ok(async move {
-        let endpoint = Endpoint { address, tls, login: None };
-        let (presented, response) = reload_io::handshake(&endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await;
-        let observation = ListenerHandshake::new(&presented, response);
-        let leaf = presented.certificates().ok().and_then(|chain| chain.into_iter().next());
-        HandshakeResult { client_pod, pod, listener: name, observation, leaf, installed_leaf }
-    })
+    let endpoint = Endpoint { address, tls, login: None };
+    Ok(handshake(local.pod.clone(), pod.to_owned(), listener.name.clone(), endpoint, installed_leaf))
+}
+
+async fn handshake(
+    client_pod: String,
+    pod: String,
+    listener: String,
+    endpoint: Endpoint,
+    installed_leaf: Option<Fingerprint>,
+) -> HandshakeResult {
+    let (presented, response) = reload_io::handshake(&endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await;
+    let observation = ListenerHandshake::new(&presented, response);
+    let leaf = presented.certificates().ok().and_then(|chain| chain.into_iter().next());
+    HandshakeResult { client_pod, pod, listener, observation, leaf, installed_leaf }
+}
+
+fn not_checked(client_pod: &str, listener: &str) -> DoctorFinding {
+    let cause = "no handshake was made, because the node has no certificate that kraftlet can use for it";
+    CheckedObject::of_pod(DoctorArea::Kafka, client_pod, "handshakes")
+        .unknown(Reason::ListenerNotChecked, cause)
+        .with_evidence(format_args!("listener {listener}"))
+        .with_next(NextCommand::Status)
 }

@@ -4,10 +4,13 @@
 //! agents. Then [`crate::doctor::checks`] evaluates the observations. It writes nothing and orders nothing.
 
 pub mod checks;
+pub mod next_start;
 pub mod node_files;
 pub mod handshakes;
 pub mod quorum;
 pub mod agents;
+pub mod authorization;
+pub mod attached;
 pub mod observation;
 pub mod evaluation;
 pub mod output;
@@ -19,6 +22,8 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, NextCommand};
+use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::node_files::DoctorNodes;
 use crate::doctor::observation::ClusterObservation;
@@ -27,6 +32,8 @@ use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::output_format::OutputFormat;
+use crate::reason::Reason;
+use crate::sidecar::local_agent::AttachedAgent;
 
 /// Check settings, files, certificates, handshakes, quorum, disks, clocks, engine and agents.
 #[derive(Debug, Args)]
@@ -39,6 +46,9 @@ use crate::program::output_format::OutputFormat;
 Each finding has a cause, its evidence and a command that is safe to run. The most severe finding comes first. \
 Nothing is written. The checks of a healthy cluster take about a second. If the quorum has no leader, or commits \
 nothing, they take as long as an election may take.
+
+If the mounted settings are invalid, those that the pod was started with are used. In an attached sidecar \
+(KRAFTLET_ATTACH), the node's properties are used. To find why a container has ended, run kubectl kraftlet doctor.
 
 Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong settings or usage.")]
@@ -68,6 +78,20 @@ const RECHECK_DELAY: Duration = Duration::from_secs(3);
 
 pub fn run(args: &DoctorArgs) -> Result<CommandOutput, CommandError> {
     let begun = Instant::now();
+    if let Some(agent) = AttachedAgent::from_environment()? {
+        agent.check_selection(&args.inputs, "doctor")?;
+        let mut report = program::block_on(Exit::Undetermined, attached::check(&agent))?;
+        if args.all {
+            let cause = "not checked: an attached sidecar has no list of them";
+            let others = CheckedObject::new(DoctorArea::Agent, "other nodes").unknown(Reason::HealthUnknown, cause);
+            report.add_check([others.with_next(NextCommand::Doctor)]);
+        }
+        let namespace = args.inputs.namespace.clone().or_else(|| std::env::var("POD_NAMESPACE").ok());
+        let location = DoctorLocation::Pod { pod: agent.pod.clone(), namespace };
+        let view =
+            DoctorView { report: &report, nodes: vec![agent.pod], location: &location, duration: begun.elapsed() };
+        return Ok(view.render(args.output));
+    }
     let nodes = DoctorNodes::read(&args.inputs, args.all)?;
     let style = ProgressStyle::with_template("{spinner} {elapsed} {wide_msg}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
@@ -87,7 +111,7 @@ async fn check_nodes(args: &DoctorArgs, nodes: &DoctorNodes, bar: &ProgressBar) 
         sleep(RECHECK_DELAY).await;
         observation = ClusterObservation::observe(nodes, args.engine_jar.as_deref()).await?;
     }
-    Ok(observation.evaluate(&nodes.all, SystemTime::now()))
+    Ok(observation.evaluate(nodes, SystemTime::now()))
 }
 
 /// Shows the progress bar if `work` takes longer than [`PROGRESS_DELAY`].

@@ -17,6 +17,8 @@ use crate::disk::step::FileContent;
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::properties::{CheckedFile, PropertiesFile};
 use crate::doctor::checks::stores::CheckedStores;
+use crate::doctor::next_start;
+use crate::doctor::next_start::NodeSettings;
 use crate::health::address;
 use crate::init::certificates::CertificateProvisioner;
 use crate::init::storage;
@@ -24,6 +26,7 @@ use crate::kafka::meta_properties::MetaProperties;
 use crate::program::command_error::{CommandError, Exit, error_chain};
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::program::{accepted_settings, inputs};
+use crate::quorum::io::ControllerEndpoint;
 use crate::quorum::node_config::NodeConfig;
 use crate::reason::Reason;
 use crate::reload::channel::{NodeChannels, ReloadMethod};
@@ -36,7 +39,7 @@ use crate::storage::observed::{LogDirState, MetadataLog, ObservedFile as Storage
 /// The nodes to check, and all nodes of the cluster.
 pub struct DoctorNodes {
     /// The nodes whose files can be read here; at least one.
-    pub local: Vec<NodeInputs>,
+    pub local: Vec<NodeSettings>,
     pub all: Vec<ClusterNode>,
     pub location: DoctorLocation,
 }
@@ -55,7 +58,8 @@ pub struct NodeFiles<'a> {
 }
 
 impl DoctorNodes {
-    /// Reads the settings. The doctor fails if they are invalid, because without them it cannot check anything.
+    /// Reads the settings. Fails if they are invalid and `init` has accepted no others, because then nothing can be
+    /// checked.
     pub fn read(args: &InputArgs, with_all: bool) -> Result<Self, CommandError> {
         let pods: Vec<Option<String>> = if with_all {
             let nodes = inputs::read_cluster(&args.settings)?.nodes(None);
@@ -66,7 +70,8 @@ impl DoctorNodes {
         let mut location = DoctorLocation::Machine { settings: args.settings.display().to_string() };
         let mut local = Vec::new();
         for pod_name in pods {
-            let inputs = inputs::read(&InputArgs { pod_name: pod_name.clone(), ..args.clone() })?;
+            let settings = next_start::read(&InputArgs { pod_name: pod_name.clone(), ..args.clone() })?;
+            let inputs = &settings.inputs;
             // Several nodes run on this machine, with all their files, only if each has its own loopback address.
             if address::listen_addresses(&inputs.cluster, &inputs.node)?.read_ip.is_none() {
                 if let Some(pod) = pod_name {
@@ -79,14 +84,15 @@ impl DoctorNodes {
                 let (pod, namespace) = (inputs.node.pod.to_string(), inputs.facts.namespace.clone());
                 location = DoctorLocation::Pod { pod, namespace };
             }
-            local.push(inputs);
+            local.push(settings);
         }
-        let all = local.first().map(|one| one.cluster.nodes(one.facts.namespace.as_deref())).unwrap_or_default();
+        let first = local.first().map(|settings| &settings.inputs);
+        let all = first.map(|inputs| inputs.cluster.nodes(inputs.facts.namespace.as_deref())).unwrap_or_default();
         Ok(Self { local, all, location })
     }
 
     pub fn pod_names(&self) -> Vec<String> {
-        self.local.iter().map(|one| one.node.pod.to_string()).collect()
+        self.local.iter().map(|settings| settings.inputs.node.pod.to_string()).collect()
     }
 }
 
@@ -119,6 +125,12 @@ impl<'a> NodeFiles<'a> {
     pub fn stores_of(&self, listener: &Listener) -> Option<&CheckedStores> {
         let name = listener.certificate.as_ref()?;
         self.stores.iter().find(|one| one.name == *name)
+    }
+
+    /// Empty if the controllers need a certificate and this node has no usable one.
+    pub fn controller_endpoints(&self) -> Vec<ControllerEndpoint> {
+        let stores = self.inputs.cluster.controller_listener().and_then(|listener| self.stores_of(listener));
+        self.controllers.endpoints(stores.and_then(|stores| stores.client.as_ref()))
     }
 
     /// The listeners whose channels use the engine, each with its installed certificate.

@@ -10,11 +10,12 @@ use crate::cluster::{io as cluster_io, ssl_engine};
 use crate::disk::step::FileContent;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::engine::EngineReport;
+use crate::doctor::checks::finding::DoctorFinding;
 use crate::doctor::checks::listeners::HandshakeResult;
 use crate::doctor::checks::quorum::reported_state;
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::quorum::ObservedQuorum;
-use crate::doctor::{agents, handshakes, quorum};
+use crate::doctor::{agents, authorization, handshakes, quorum};
 use crate::health::log_dir_condition;
 use crate::init::engine;
 use crate::pki::reported_error::ReportedError;
@@ -28,8 +29,10 @@ pub struct ClusterObservation<'a> {
     /// In the order of `node_files`.
     pub engine_reports: Vec<EngineReport>,
     pub handshakes: Vec<HandshakeResult>,
-    /// Messages about the listeners that could not be checked.
-    pub unchecked: Vec<String>,
+    /// The findings about the listeners that could not be checked.
+    pub unchecked: Vec<DoctorFinding>,
+    /// The findings about requests that a controller has denied.
+    pub denials: Vec<DoctorFinding>,
     pub agents: Vec<AgentReport>,
     /// The controllers; `None` if no checked node can query them.
     pub quorum: Option<ObservedQuorum>,
@@ -41,11 +44,13 @@ pub struct ClusterObservation<'a> {
 
 impl<'a> ClusterObservation<'a> {
     pub async fn observe(nodes: &'a DoctorNodes, engine_jar: Option<&Path>) -> Result<Self, CommandError> {
-        let node_files: Vec<NodeFiles<'a>> = nodes.local.iter().map(NodeFiles::read).collect::<Result<_, _>>()?;
-        let (handshakes, agents, quorum) = tokio::join!(
+        let node_files = nodes.local.iter().map(|settings| NodeFiles::read(&settings.inputs));
+        let node_files: Vec<NodeFiles<'a>> = node_files.collect::<Result<_, _>>()?;
+        let (handshakes, agents, quorum, denials) = tokio::join!(
             handshakes::check_listeners(&node_files, &nodes.all),
             agents::query_agents(nodes),
-            quorum::observe(&node_files)
+            quorum::observe(&node_files),
+            authorization::denied_requests(&node_files)
         );
         let (handshakes, unchecked) = handshakes?;
         // A handshake has the engines check their files, so their reports are read afterwards.
@@ -57,6 +62,7 @@ impl<'a> ClusterObservation<'a> {
             node_files,
             handshakes,
             unchecked,
+            denials,
             agents: agents?,
             quorum,
             release_jar: engine::read_jar(engine_jar).map(FileContent::new),

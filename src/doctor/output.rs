@@ -101,7 +101,7 @@ impl DoctorView<'_> {
 
     fn next_command(&self, finding: &DoctorFinding) -> Option<BoundedText> {
         let pod = finding.pod().unwrap_or_default();
-        finding.next.map(|next| BoundedText::new(self.location.command(next, pod)))
+        finding.next.clone().map(|next| BoundedText::new(self.location.command(next, pod)))
     }
 }
 

@@ -72,8 +72,7 @@ pub async fn observe(node_files: &[NodeFiles<'_>]) -> Option<ObservedQuorum> {
 fn choose_observer<'a, 'b>(node_files: &'a [NodeFiles<'b>]) -> Option<(&'a NodeFiles<'b>, Vec<ControllerEndpoint>)> {
     let candidate = |local: &'a NodeFiles<'b>| {
         let stores = local.stores_of(local.inputs.cluster.controller_listener()?);
-        let client = stores.and_then(|stores| stores.client.as_ref());
-        let controllers = local.controllers.endpoints(client);
+        let controllers = local.controller_endpoints();
         let findings = stores.map_or(0, |stores| stores.preflight.len());
         (!controllers.is_empty()).then_some((findings, local, controllers))
     };

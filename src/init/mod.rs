@@ -4,6 +4,7 @@ pub mod certificates;
 pub mod peers;
 pub mod broker_queries;
 pub mod storage;
+pub mod next_start;
 pub mod engine;
 pub mod explain;
 

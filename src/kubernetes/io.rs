@@ -147,6 +147,16 @@ impl ApiClient {
         self.request_object(path, Request::get(path.as_str()).body(Vec::new()).map_err(ApiError::unreachable)?).await
     }
 
+    /// Reads a response that is not JSON, such as a log. Bytes that are not UTF-8 are replaced.
+    pub async fn get_text(&self, path: &ResourcePath) -> ApiResult<String> {
+        let request = Request::get(path.as_str()).body(Vec::new()).map_err(ApiError::unreachable)?;
+        with_timeout(self.response_timeout, async {
+            let (mut permit, body) = self.send(path, request).await?;
+            Ok(String::from_utf8_lossy(&permit.read_object(path, body).await?).into_owned())
+        })
+        .await
+    }
+
     /// Returns `None` if the object does not exist.
     pub async fn find<T: DeserializeOwned>(&self, path: &ResourcePath) -> ApiResult<Option<T>> {
         match self.get(path).await {

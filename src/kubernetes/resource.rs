@@ -77,6 +77,11 @@ impl ResourcePath {
         Self(format!("{}/{name}", self.0))
     }
 
+    /// The path of the last `lines` in the log of a pod's container, or of its previous run.
+    pub fn container_log(&self, container: &str, is_previous: bool, lines: u32) -> Result<Self, ApiError> {
+        Ok(Self(format!("{}/log?container={}&previous={is_previous}&tailLines={lines}", self.0, checked(container)?)))
+    }
+
     pub fn collection(&self) -> Self {
         Self(self.0.rsplit_once('/').map_or("", |(collection, _)| collection).to_owned())
     }

@@ -2,6 +2,7 @@
 //! rolling restart, the steps to scale it, and what a client needs. The command line observes and acts.
 
 pub mod object_name;
+pub mod container_exit;
 pub mod pods;
 pub mod pod_owner;
 pub mod cluster_health;

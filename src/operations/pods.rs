@@ -6,7 +6,9 @@ use jiff::Timestamp;
 use serde::Deserialize;
 
 use crate::inject::annotations;
+use crate::inject::image_profile::ImageProfile;
 use crate::kubernetes::object_meta::ObjectMeta;
+use crate::operations::container_exit::{ContainerExit, ExitSequel};
 use crate::pod::name::PodName;
 use crate::reporting::text::BoundedText;
 
@@ -75,6 +77,7 @@ struct PodContainerStatus {
     name: String,
     state: PodContainerState,
     last_state: PodContainerState,
+    restart_count: u32,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -91,6 +94,7 @@ struct ContainerStateDetails {
     reason: String,
     message: String,
     exit_code: i32,
+    finished_at: Option<String>,
 }
 
 /// The default port for status requests, if the pod has no named port for them.
@@ -225,6 +229,38 @@ impl ClusterPod {
         let message = message.map(|message| format!(": {message}")).unwrap_or_default();
         // The kubelet and the container wrote these texts: `BoundedText` removes control characters.
         Some(BoundedText::new(format_args!("{description}{message}")).to_string())
+    }
+
+    /// The name of Kafka's container: the annotated one, `kafka`, one with an image of Kafka, or the first.
+    pub fn kafka_container(&self) -> Option<&str> {
+        let name = self.metadata.annotations.get(annotations::CONTAINER).map_or("kafka", String::as_str);
+        let containers = &self.spec.containers;
+        let by_name = containers.iter().find(|container| container.name == name);
+        let by_image = containers.iter().find(|container| ImageProfile::of_image(&container.image).is_some());
+        by_name.or(by_image).or(containers.first()).map(|container| container.name.as_str())
+    }
+
+    pub fn is_running(&self, container: &str) -> bool {
+        self.statuses().any(|status| status.name == container && status.state.running.is_some())
+    }
+
+    /// How a container has ended the last time; `None` if it never has.
+    pub fn last_exit(&self, container: &str) -> Option<ContainerExit> {
+        let status = self.statuses().find(|status| status.name == container)?;
+        let (ended, sequel) = match &status.state.terminated {
+            Some(ended) => (ended, ExitSequel::Terminated),
+            None if status.state.running.is_some() => (status.last_state.terminated.as_ref()?, ExitSequel::Running),
+            None => (status.last_state.terminated.as_ref()?, ExitSequel::Waiting),
+        };
+        Some(ContainerExit {
+            container: container.to_owned(),
+            exit_code: ended.exit_code,
+            runtime_reason: ended.reason.clone(),
+            message: ended.message.clone(),
+            ended_at: ended.finished_at.as_ref().and_then(|time| time.parse::<Timestamp>().ok()).map(Into::into),
+            restart_count: status.restart_count,
+            sequel,
+        })
     }
 
     /// The environment of `kraftlet init` in this pod, and the variables whose values the manifest does not have.

@@ -102,7 +102,8 @@ pub fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<(), Strin
 
 /// The message of the agent's condition that the current settings are refused. A new pod would not start with them.
 pub fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
-    let refused = snapshot.conditions.iter().find(|condition| condition.reason == Reason::SettingsRefused);
+    let reasons = [Reason::SettingsRefused, Reason::MountedCertificateRefused];
+    let refused = snapshot.conditions.iter().find(|condition| reasons.iter().any(|reason| condition.reason == *reason));
     refused.map(|condition| &condition.message)
 }
 

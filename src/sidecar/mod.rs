@@ -34,6 +34,7 @@ pub mod settings_loop;
 pub mod events_loop;
 pub mod start_inputs;
 pub mod setup;
+pub mod local_agent;
 #[cfg(test)]
 pub(crate) mod testing;
 

@@ -1,8 +1,8 @@
 //! The loop that compares the mounted settings with the properties that Kafka was started with.
 //!
 //! The kubelet updates a changed ConfigMap in the pod within a minute or two; Kafka keeps the properties it was
-//! started with. A pending restart is shown in the status and is no condition. Settings that `init` would refuse
-//! are a condition at once: the pod runs, but cannot start again.
+//! started with. A pending restart is shown in the status and is no condition. Settings and mounted
+//! certificates that `init` would refuse are a condition at once: the pod runs, but cannot start again.
 //!
 //! The agent uses changed brokers without a restart, and in a dynamic quorum also changed controllers.
 
@@ -17,6 +17,8 @@ use tokio::time::sleep;
 use crate::cluster::io as cluster_io;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::property_line::differences;
+use crate::error_chain::error_chain;
+use crate::init::next_start;
 use crate::kafka::properties;
 use crate::membership::pool_size::{PoolSize, ScaleDownPolicy};
 use crate::program::inputs;
@@ -40,8 +42,14 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The keys that a restart would change; `None` if the files that Kafka was started with cannot be read.
 type ChangedKeys = Option<Vec<BoundedText>>;
 
-/// The present settings, and the comparison for this pod. An error is the reason why they are refused.
-type SettingsComparison = (Result<Cluster, String>, Result<ChangedKeys, String>);
+/// In both results, an error is the reason why the settings are refused.
+#[derive(Clone)]
+struct SettingsComparison {
+    present: Result<Cluster, String>,
+    changed_keys: Result<ChangedKeys, String>,
+    /// Why `init` would refuse the mounted certificates.
+    certificate_refusals: Vec<String>,
+}
 
 /// Replaces the nodes that `init` has accepted by those of the mounted settings. It is called before the loops start:
 /// with outdated nodes, a restarted agent would remove the voters and brokers that were added since.
@@ -60,32 +68,62 @@ pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let heartbeat = context.state.watchdog.watch_loop("settings", HEARTBEAT_TIMEOUT, Instant::now());
     let mut comparison_task = BackgroundTask::<SettingsComparison>::default();
     let (mut published, mut repeated, mut pool_size) = (None, None, PoolSize::default());
+    let mut published_refusals = Vec::new();
     loop {
         heartbeat.record(Instant::now());
-        if let Some((present, comparison)) = comparison_task.take_result().await.or(repeated.take()) {
+        if let Some(result) = comparison_task.take_result().await.or(repeated.take()) {
             // The nodes of such a pool change without the settings.
-            if present.as_ref().is_ok_and(|cluster| cluster.scalable_pool().is_some()) {
-                repeated = Some((present.clone(), comparison.clone()));
+            if result.present.as_ref().is_ok_and(|cluster| cluster.scalable_pool().is_some()) {
+                repeated = Some(result.clone());
+            }
+            let SettingsComparison { present, changed_keys, certificate_refusals } = result;
+            if published_refusals != certificate_refusals {
+                publish_certificate_refusals(&context, &certificate_refusals, published_refusals.is_empty());
+                published_refusals = certificate_refusals;
             }
             let present = present.map(|cluster| with_present_size(&context, cluster, &mut pool_size));
-            let comparison = update_nodes(&context, inputs, present).and(comparison);
+            let comparison = update_nodes(&context, inputs, present).and(changed_keys);
             if published.as_ref() != Some(&comparison) {
                 publish(&context, comparison.clone());
                 published = Some(comparison);
             }
         }
         if comparison_task.is_due(COMPARE_INTERVAL) {
-            let (args, run_folder) = (args.clone(), inputs.run_folder.clone());
-            comparison_task.start(spawn_blocking(move || compare(&args, &run_folder)));
+            let args = args.clone();
+            let started_with = inputs.cluster.clone();
+            let run_folder = inputs.run_folder.clone();
+            comparison_task.start(spawn_blocking(move || compare(&args, &started_with, &run_folder)));
         }
         sleep(LOOP_INTERVAL).await;
     }
 }
 
-fn compare(args: &InputArgs, run_folder: &Path) -> SettingsComparison {
+fn compare(args: &InputArgs, started_with: &Cluster, run_folder: &Path) -> SettingsComparison {
     let present = inputs::read_cluster(&args.settings).map_err(|failure| failure.message());
     let of_pod = present.clone().and_then(|cluster| inputs::read_for_pod(cluster, args).map_err(|one| one.message()));
-    (present, of_pod.map(|inputs| changed_keys(&inputs, run_folder)))
+    let certificate_refusals = match &of_pod {
+        Ok(inputs) => next_start::certificate_refusals(inputs, started_with, SystemTime::now()),
+        Err(_) => Vec::new(),
+    };
+    let changed_keys = of_pod.and_then(|inputs| {
+        check_storage(&inputs, started_with)?;
+        Ok(changed_keys(&inputs, run_folder))
+    });
+    SettingsComparison { present, changed_keys, certificate_refusals }
+}
+
+/// Checks the log directories against changed settings. That reads the metadata log, so it is done only after a change
+/// that `init` may refuse.
+fn check_storage(present: &NodeInputs, started_with: &Cluster) -> Result<(), String> {
+    let new = &present.cluster.templates;
+    let old = &started_with.templates;
+    let has_same_dirs = new.log_dirs == old.log_dirs && new.metadata_log_dir == old.metadata_log_dir;
+    if has_same_dirs && present.cluster.kafka_version >= started_with.kafka_version {
+        return Ok(());
+    }
+    let refusals = next_start::storage_refusals(present).map_err(|error| error.message())?;
+    let messages: Vec<String> = refusals.iter().map(|refusal| error_chain(refusal)).collect();
+    if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }
 }
 
 /// The cluster with the optional brokers that are members now.
@@ -164,6 +202,17 @@ fn publish(context: &SidecarContext, comparison: Result<ChangedKeys, String>) {
     let condition = message.map(|message| HealthCondition::new(Reason::SettingsRefused, &message, now, now));
     context.publisher.set_conditions("settings", condition);
     context.publisher.update(|snapshot| snapshot.set_changed_keys(changed_keys));
+}
+
+/// `is_new`: there was no refusal before. A message may contain the time, so only the first one is logged.
+fn publish_certificate_refusals(context: &SidecarContext, refusals: &[String], is_new: bool) {
+    let message = format!("this pod cannot start again with its mounted files: {}", refusals.join("; "));
+    if is_new {
+        context.publisher.publish_warning(Reason::MountedCertificateRefused, &message);
+    }
+    let now = SystemTime::now();
+    let condition = HealthCondition::new(Reason::MountedCertificateRefused, &message, now, now);
+    context.publisher.set_conditions("mounted certificates", (!refusals.is_empty()).then_some(condition));
 }
 
 fn changed_keys(present: &NodeInputs, run_folder: &Path) -> ChangedKeys {

@@ -46,7 +46,7 @@ pub struct AttachArgs {
     pub attach: Option<PathBuf>,
     /// The Kafka release that runs there. Some ways to reload certificates depend on it
     #[arg(long, env = "KRAFTLET_KAFKA_VERSION", requires = "attach")]
-    kafka_version: Option<KafkaVersion>,
+    pub kafka_version: Option<KafkaVersion>,
     /// A folder where the agent notes which certificates Kafka was started with, for the time after its own restart
     #[arg(long, env = "KRAFTLET_STATE", value_name = "FOLDER", requires = "attach")]
     state: Option<PathBuf>,
@@ -153,10 +153,15 @@ impl SidecarSetup {
         };
         let namespace = std::env::var("POD_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
         let host_names = HostNames::new(None, namespace.as_deref(), &default_cluster_domain());
-        let orders = args.bind.filter(IpAddr::is_loopback).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-        let orders = SocketAddr::new(orders, args.orders_port);
-        let listen_addresses = AgentListenAddresses { read_ip: args.bind, read_port: args.port, orders };
-        Ok(Self { context, listen_addresses, host_names, snapshots, lock })
+        Ok(Self { context, listen_addresses: args.listen_addresses(), host_names, snapshots, lock })
+    }
+}
+
+impl AttachArgs {
+    pub fn listen_addresses(&self) -> AgentListenAddresses {
+        let orders = self.bind.filter(IpAddr::is_loopback).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let orders = SocketAddr::new(orders, self.orders_port);
+        AgentListenAddresses { read_ip: self.bind, read_port: self.port, orders }
     }
 }
 
@@ -203,7 +208,7 @@ pub fn node_channels(inputs: &NodeInputs) -> Result<(NodeProperties, NodeChannel
 }
 
 /// The pod's name, or the host name outside Kubernetes.
-fn pod_name() -> String {
+pub fn pod_name() -> String {
     let from_environment = std::env::var("POD_NAME").ok().filter(|name| !name.is_empty());
     from_environment.or_else(|| nix::unistd::gethostname().ok()?.into_string().ok()).unwrap_or_default()
 }

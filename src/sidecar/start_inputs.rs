@@ -25,21 +25,26 @@ const SERVER_PROPERTIES: &str = "server.properties";
 /// The accepted inputs. If `init` has not recorded them, or if they are unusable, the mounted ones. `run_folder` is
 /// `--run-folder`.
 pub fn read(args: &InputArgs, run_folder: Option<&Path>) -> Result<NodeInputs, CommandError> {
-    let pod = inputs::read_pod_inputs(args)?.facts;
-    let candidates =
-        [run_folder.map(Path::to_owned), mounted_run_folder(args, &pod), Some(default_run_folder().into())];
-    let initialized = candidates.into_iter().flatten().find(|folder| folder.join(SERVER_PROPERTIES).exists());
-    let Some(folder) = initialized else { return inputs::read(args) };
-    match read_accepted(&folder, pod) {
+    match read_recorded(args, run_folder) {
         Ok(Some(accepted)) => Ok(accepted),
         Ok(None) => inputs::read(args),
         Err(error) => {
-            let file = folder.join(accepted_settings::FILE_NAME);
-            let problem = format!("{} cannot be used: {}", file.display(), error_chain(&error));
+            let problem = error_chain(&error);
             tracing::warn!(reason = error.reason().name(), "{problem}; the sidecar runs on the mounted settings");
             inputs::read(args)
         }
     }
+}
+
+/// The accepted inputs; `None` if `init` has recorded none for this pod, or if no pod is selected.
+pub fn read_recorded(args: &InputArgs, run_folder: Option<&Path>) -> Result<Option<NodeInputs>, ReportedError> {
+    let Ok(pod) = inputs::read_pod_inputs(args).map(|pod| pod.facts) else { return Ok(None) };
+    let candidates =
+        [run_folder.map(Path::to_owned), mounted_run_folder(args, &pod), Some(default_run_folder().into())];
+    let initialized = candidates.into_iter().flatten().find(|folder| folder.join(SERVER_PROPERTIES).exists());
+    let Some(folder) = initialized else { return Ok(None) };
+    let file = folder.join(accepted_settings::FILE_NAME);
+    read_accepted(&folder, pod).map_err(|error| error.context(format!("{} cannot be used", file.display())))
 }
 
 /// `None` if the folder has no accepted settings of this pod.

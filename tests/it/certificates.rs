@@ -14,14 +14,19 @@ fn new_cluster() -> LocalCluster {
 }
 
 /// The host of node 0; the settings contain a template.
-fn host(cluster: &LocalCluster) -> String {
+pub(crate) fn host(cluster: &LocalCluster) -> String {
     let settings = fs::read_to_string(cluster.path("cluster.yaml")).unwrap();
     let template = settings.lines().find_map(|line| line.strip_prefix("host: ")).unwrap();
     template.trim_matches('"').replace("{nodeId+1}", "1")
 }
 
 /// Writes a mounted Secret: a key, a leaf with these extended key usages, and as `ca.crt` its issuer or another CA.
-fn mount(cluster: &LocalCluster, common_name: &str, usages: &[ExtendedKeyUsagePurpose], trusts_issuer: bool) {
+pub(crate) fn mount(
+    cluster: &LocalCluster,
+    common_name: &str,
+    usages: &[ExtendedKeyUsagePurpose],
+    trusts_issuer: bool,
+) {
     let ca = |name: &str| {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
@@ -45,11 +50,11 @@ fn mount(cluster: &LocalCluster, common_name: &str, usages: &[ExtendedKeyUsagePu
     fs::write(folder.join("ca.crt"), if trusts_issuer { issuer_pem } else { other_pem }).unwrap();
 }
 
-const BOTH_USAGES: [ExtendedKeyUsagePurpose; 2] =
+pub(crate) const BOTH_USAGES: [ExtendedKeyUsagePurpose; 2] =
     [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
 
 /// Changes the source of the certificate `node` to the mounted Secret.
-fn use_mounted(cluster: &LocalCluster) {
+pub(crate) fn use_mounted(cluster: &LocalCluster) {
     cluster.edit("localCa", "mounted");
     cluster.edit("/ca\"", "/mounted\"");
 }

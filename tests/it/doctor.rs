@@ -41,7 +41,14 @@ fn without_init_that_is_the_only_finding() {
     let cluster = LocalCluster::new(&[]);
     let findings = findings(&cluster, 1, &[]);
     assert_eq!(reasons(&findings), ["LogDirNotFormatted"]);
-    let want = ["StoreMissing", "PropertiesMissing", "EngineJarMissing", "AgentNotRunning", "QuorumNotQueried"];
+    let want = [
+        "StoreMissing",
+        "PropertiesMissing",
+        "EngineJarMissing",
+        "AgentNotRunning",
+        "ListenerNotChecked",
+        "QuorumNotQueried",
+    ];
     assert_eq!(consequences(&findings), want);
     assert!(!cluster.path("pods").exists() && !cluster.path("ca").exists());
 }

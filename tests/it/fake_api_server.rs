@@ -29,6 +29,8 @@ pub(crate) struct FakeApiObjects(Arc<Mutex<FakeApiState>>);
 #[derive(Default)]
 struct FakeApiState {
     objects: BTreeMap<String, Value>,
+    /// Responses that are not JSON, by path and query.
+    texts: BTreeMap<String, String>,
     version: u64,
     /// By token: the status of a TokenReview.
     tokens: BTreeMap<String, Value>,
@@ -58,6 +60,10 @@ impl FakeApiObjects {
         state.version += 1;
         object["metadata"]["resourceVersion"] = json!(state.version.to_string());
         state.objects.insert(path.to_owned(), object);
+    }
+
+    pub(crate) fn put_text(&self, path_and_query: &str, text: &str) {
+        self.0.lock().unwrap().texts.insert(path_and_query.to_owned(), text.to_owned());
     }
 
     pub(crate) fn get(&self, path: &str) -> Option<Value> {
@@ -140,6 +146,9 @@ impl FakeApiObjects {
         }
         if let Some((code, message)) = state.refusals.get(path) {
             return error_response(*code, message);
+        }
+        if let Some(text) = state.texts.get(&format!("{path}?{query}")) {
+            return (200, json!(text));
         }
         if path.ends_with("/tokenreviews") {
             state.token_reviews += 1;

@@ -158,6 +158,7 @@ pub(crate) fn healthy_snapshot(pod: &str) -> Snapshot {
     snapshot.node.pod = BoundedText::new(pod);
     for certificate in &mut snapshot.certificates {
         certificate.installed.as_mut().unwrap().not_after = later;
+        certificate.trust.anchors.iter_mut().for_each(|anchor| anchor.not_after = later);
     }
     for channel in &mut snapshot.channels {
         if let Some(leaf) = &mut channel.leaf {

@@ -101,7 +101,7 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
     certificates:\n  node:\n    source: {secret: {name: events-node-tls}}\n";
 
 /// A cluster of two ready pods without conditions. The first one leads the quorum.
-fn cluster() -> FakeCluster {
+pub(crate) fn cluster() -> FakeCluster {
     let proxied = FakeCluster::default();
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 2}}));
     for node_id in 0..2 {
@@ -143,7 +143,7 @@ fn cluster() -> FakeCluster {
 }
 
 /// Sets the status that the agent of this pod reports. The pod is safe to stop.
-fn set_agent_status(proxied: &FakeCluster, snapshot: &Snapshot) {
+pub(crate) fn set_agent_status(proxied: &FakeCluster, snapshot: &Snapshot) {
     let agent = FakeAgentResponses::from([
         ("/v1/status", (200, json!(snapshot))),
         ("/v1/safe-to-stop", (200, json!({"apiVersion": "kraftlet.dev/v1", "safe": true, "message": ""}))),
@@ -158,7 +158,7 @@ fn order(state: &str, reason: &str, message: &str) -> Json {
     json!({"number": 1, "acceptedAt": "2026-11-23T18:08:54Z", "state": state, "reason": reason, "message": message})
 }
 
-fn snapshot_of(proxied: &FakeCluster, pod: &str) -> Snapshot {
+pub(crate) fn snapshot_of(proxied: &FakeCluster, pod: &str) -> Snapshot {
     let agents = proxied.agents.lock().unwrap();
     status_document::parse(agents[pod]["/v1/status"].1.to_string().as_bytes()).unwrap()
 }

@@ -68,7 +68,11 @@ mod events;
 #[cfg(test)]
 mod kubectl;
 #[cfg(test)]
+mod doctor_pods;
+#[cfg(test)]
 mod sidecar;
+#[cfg(test)]
+mod next_start;
 #[cfg(test)]
 mod engine_jar;
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
 use crate::signer::wait_for;
 
 /// Killed when it is dropped.
-struct RunningSidecar(Child);
+pub(crate) struct RunningSidecar(pub(crate) Child);
 
 impl Drop for RunningSidecar {
     fn drop(&mut self) {

@@ -10,7 +10,7 @@ use crate::cluster::files::replace_file;
 use crate::cluster::settings::SmallLayout::Combined;
 use crate::cluster::settings::{LOCAL_CA, small_cluster};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
-use crate::process::{ProcessOutput, run_command};
+use crate::process::{ProcessOutput, output_of, run_command};
 
 /// One case, which tests one fault after another. Each is repaired before the next.
 pub fn cases() -> Vec<TestCase> {
@@ -20,14 +20,22 @@ pub fn cases() -> Vec<TestCase> {
 fn run(context: &CaseContext<'_>) -> Result<()> {
     let mut cluster = small_cluster(context, "4.4.0", Combined(3), LOCAL_CA)?;
     cluster.bring_up()?;
+    create_topic_with_one_replica(context, &cluster)?;
     cluster.start_sidecars()?;
     let healthy = expect_healthy(context, &cluster, &["--all"])?;
     context.verify("the output for a healthy cluster is one line", healthy.stdout.lines().count() == 1)?;
     expect_healthy(context, &cluster, &["--pod-name", "demo-2"])?;
 
     // Each agent may repeat its renewal some minutes after a change of the CA's files, so that fault comes last.
-    let faults: [fn(&CaseContext<'_>, &mut TestCluster) -> Result<()>; 6] =
-        [sidecar_stopped, property_changed, stores_replaced, kafka_suspended, nodes_stopped, ca_key_lost];
+    let faults: [fn(&CaseContext<'_>, &mut TestCluster) -> Result<()>; 7] = [
+        sidecar_stopped,
+        property_changed,
+        stores_replaced,
+        kafka_suspended,
+        nodes_stopped,
+        change_ends_node,
+        ca_key_lost,
+    ];
     for fault in faults {
         // Each function also repairs the fault.
         fault(context, &mut cluster)?;
@@ -35,6 +43,15 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     }
     let json = doctor(&cluster, &["--all", "--output", "json"])?.stdout;
     context.verify("the JSON output has no findings", json.contains("\"findings\": []"))
+}
+
+/// It has fewer replicas than the cluster's `min.insync.replicas`, which is no fault. It stays during all faults.
+fn create_topic_with_one_replica(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    let node = cluster.node("demo-0")?;
+    context.verify("min.insync.replicas is 2", node.property("min.insync.replicas")? == "2")?;
+    let mut tool = cluster.release.tool(&context.testbed.cache, "org.apache.kafka.tools.TopicCommand")?;
+    tool.args(["--bootstrap-server", &node.listener_at(9092)?, "--command-config"]).arg(cluster.client()?.properties);
+    output_of(tool.args(["--create", "--topic", "single", "--replica-assignment", "0"])).map(drop)
 }
 
 fn doctor(cluster: &TestCluster, arguments: &[&str]) -> Result<ProcessOutput> {
@@ -167,6 +184,26 @@ fn voters_edited(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result
     let difference = format!("  - {key} is {edited}; want {voters}");
     expect_findings(context, cluster, 1, &first, &[difference.as_str(), "  - KafkaNotRunning: "])?;
     Ok(replace_file(&file, before)?)
+}
+
+/// The settings get a property that `init` accepts and Kafka does not, and one pod is restarted with it.
+fn change_ends_node(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    let before = fs::read_to_string(cluster.settings_file())?;
+    cluster.edit_settings(|text| format!("{text}properties: {{all: {{metric.reporters: no.such.Reporter}}}}\n"))?;
+    cluster.stop_pod("demo-2")?;
+    cluster.start_pod("demo-2")?;
+    cluster.node_mut("demo-2")?.kafka.wait()?;
+    let others = [
+        "  the node is down after a change of the settings (metric.reporters); do not restart the other nodes",
+        "  - still without the change: demo-0, demo-1",
+        "  - KafkaNotRunning: ",
+        "  next: kraftlet explain --pod-name demo-2",
+        "  do not restart this pod while demo-2 is down",
+    ];
+    expect_findings(context, cluster, 1, "critical  demo-2: node  NodeDownAfterChange", &others)?;
+    replace_file(&cluster.settings_file(), before)?;
+    cluster.node_mut("demo-2")?.sidecar.stop()?;
+    cluster.start_pod("demo-2")
 }
 
 fn ca_key_lost(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {

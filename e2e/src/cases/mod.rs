@@ -15,6 +15,7 @@ pub mod logins;
 pub mod certificates;
 pub mod expired_leaf;
 pub mod doctor;
+pub mod why_ended;
 pub mod reload;
 pub mod renewal_faults;
 pub mod engine;
@@ -55,6 +56,7 @@ pub fn all() -> Vec<TestCase> {
         expired_leaf::cases(),
         attach::cases(),
         doctor::cases(),
+        why_ended::cases(),
         engine::cases(),
         empty_disk::cases(),
         last_replica::cases(),

@@ -1,7 +1,7 @@
 //! `kubectl kraftlet doctor`: checks a cluster from outside.
 //!
-//! It queries the API server and all agents. The files, disks and handshakes of a node can be checked only by
-//! `kraftlet doctor` in its pod.
+//! It queries the API server and all agents, and reads the logs of containers that have failed. The files, disks and
+//! handshakes of a node can be checked only by `kraftlet doctor` in its pod.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,11 +13,16 @@ use crate::cli::kubectl::session::{
     ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, RESPONSE_TIMEOUT, with_api,
 };
 use crate::doctor::agents::{MAX_CONCURRENT, query_agent};
+use crate::doctor::checks::changed_node::DownNode;
+use crate::doctor::checks::containers::{ContainerFault, ContainerLog};
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
-use crate::doctor::checks::{agents, pods};
+use crate::doctor::checks::{agents, changed_node, containers, pods, recovery};
 use crate::doctor::output::DoctorView;
 use crate::health::snapshot::Snapshot;
+use crate::kubernetes::error::ApiError;
+use crate::kubernetes::io::ApiClient;
+use crate::kubernetes::resource::ApiResource;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::{BOLD, OutputFormat};
@@ -32,7 +37,8 @@ Each finding has a cause, its evidence and a command that is safe to run. The mo
 first. To check the files and disks of one node, run the command in its pod:
   kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet doctor
 
-Required permissions: list pods; get and create pods/portforward.
+Required permissions: list pods; get and create pods/portforward; get statefulsets; to name why a container has \
+ended also get pods/log.
 Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong usage.")]
 pub struct KubectlDoctorArgs {
@@ -43,6 +49,15 @@ pub struct KubectlDoctorArgs {
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
 }
+
+/// After a fatal error, Kafka logs hundreds of lines while it shuts down.
+const LOG_LINES: u32 = 2000;
+
+/// For a log whose lines are so long that [`LOG_LINES`] exceed the limit of a response.
+const FEW_LOG_LINES: u32 = 100;
+
+/// Half of the requests that the client sends at a time, so that none times out while it waits for its turn.
+const MAX_CONCURRENT_LOGS: usize = 8;
 
 pub fn run(cluster: &ClusterArgs, args: &KubectlDoctorArgs) -> Result<CommandOutput, CommandError> {
     with_api(cluster, CommandAccess::ReadOnly, async |api| {
@@ -91,23 +106,71 @@ impl CheckedCluster {
 }
 
 async fn check_cluster(session: &ClusterSession) -> DoctorReport {
+    let mut report = DoctorReport::default();
     let owners = session.owners().await;
-    let outdated = owners.iter().flatten().flat_map(|owner| owner.outdated_pods(&session.pods).unwrap_or_default());
-    let outdated: Vec<&str> = outdated.collect();
+    let mut outdated = Vec::new();
+    for owner in owners.iter().flatten() {
+        match owner.outdated_pods(&session.pods) {
+            Ok(pods) => outdated.extend(pods),
+            Err(message) => report.add_check([pods::template_unknown(&message)]),
+        }
+    }
     let missing = owners.map(|owners| owners.iter().filter_map(|owner| owner.missing_pods(&session.pods)).collect());
     // The expected node ids are in the settings, which are not read here.
     let agents = session.pods.iter().map(|pod| session.status_port(pod));
     let queries = agents.map(|agent| query_agent(agent.name, None, agent.address, RESPONSE_TIMEOUT));
     let responses = program::run_concurrently(MAX_CONCURRENT, queries).await;
-    let snapshots: Vec<&Snapshot> = responses.iter().filter_map(|one| one.status.as_ref().ok()).collect();
+    let snapshots = agents::snapshots(&responses);
+    let down = check_containers(session, &snapshots, &mut report).await;
     let now = SystemTime::now();
-    let mut report = DoctorReport::default();
     report.add_checks(session.pods.len(), pods::evaluate(&session.pods, &snapshots, &missing, now));
-    if missing.is_err_and(|error| error.is_forbidden()) {
-        report.add_unchecked("whether pods are missing: no permission to get StatefulSets");
-    }
     report.add_check(pods::outdated_template(&outdated));
     report.add_check(pods::different_reports(&snapshots));
     report.add_checks(2 * responses.len(), agents::evaluate(&responses, &report.all, now));
+    recovery::evaluate(&snapshots, &mut report.all);
+    changed_node::evaluate(&down, &snapshots, &outdated, &mut report.all);
+    report.all.extend(agents::unexplained_health(&responses, &report.all, now));
     report
+}
+
+/// Checks why containers have ended. Returns the nodes that do not start.
+async fn check_containers(
+    session: &ClusterSession,
+    snapshots: &[&Snapshot],
+    report: &mut DoctorReport,
+) -> Vec<DownNode> {
+    let now = SystemTime::now();
+    let mut faults = Vec::new();
+    for pod in &session.pods {
+        faults.extend(containers::faults(pod, now).into_iter().map(|fault| (pod.name(), fault)));
+    }
+    let reads = faults.iter().map(|(pod, fault)| read_log(session.api.clone(), (*pod).to_owned(), fault.clone()));
+    let logs = program::run_concurrently(MAX_CONCURRENT_LOGS, reads).await;
+    let mut findings = Vec::new();
+    let mut down = Vec::new();
+    for ((pod, fault), log) in faults.iter().zip(&logs) {
+        let snapshot = snapshots.iter().find(|snapshot| snapshot.node.pod.as_str() == *pod).copied();
+        let Some(finding) = fault.evaluate(pod, log, snapshot) else { continue };
+        if fault.prevents_start() {
+            // Each attempt of `init` reads the mounted settings again.
+            let has_present_settings = matches!(fault, ContainerFault::InitFailed(_))
+                || snapshot.is_some_and(|snapshot| snapshot.restart_pending == Some(false));
+            down.push(DownNode { finding: finding.clone(), has_present_settings });
+        }
+        findings.push(finding);
+    }
+    report.add_checks(session.pods.len(), findings);
+    down
+}
+
+async fn read_log(api: ApiClient, pod: String, fault: ContainerFault) -> ContainerLog {
+    let (container, is_previous) = fault.log();
+    let pod = ApiResource::PODS.named(api.namespace(), &pod)?;
+    match api.get_text(&pod.container_log(container, is_previous, LOG_LINES)?).await {
+        // `limitBytes` would cut off the end of the log, where the error is.
+        Err(ApiError::TooLarge { .. }) => {
+            api.get_text(&pod.container_log(container, is_previous, FEW_LOG_LINES)?).await
+        }
+        log => log,
+    }
 }

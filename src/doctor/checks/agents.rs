@@ -5,12 +5,13 @@
 
 use std::time::SystemTime;
 
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
-use crate::doctor::checks::unfinished;
+use crate::doctor::checks::{expired_ca, recovery, unfinished};
 use crate::error_chain::error_chain;
 use crate::health::client::io::AgentError;
-use crate::health::snapshot::Snapshot;
+use crate::health::node_health::NodeHealth;
+use crate::health::snapshot::{ChannelSnapshot, Snapshot};
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumState;
 use crate::reason::Reason;
@@ -39,10 +40,35 @@ pub fn evaluate(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -
         findings.extend(evaluate_agent(report, now));
         let Ok(snapshot) = &report.status else { continue };
         for condition in snapshot.conditions.iter().chain(&renewal_errors(snapshot)) {
-            if !is_covered(condition, &report.pod, known) {
+            if !is_covered(condition, &report.pod, known) && !is_resolved_by_restart(condition, snapshot) {
                 findings.push(evaluate_condition(condition, &report.pod, snapshot, now));
             }
         }
+    }
+    findings
+}
+
+/// The status of each agent that responds.
+pub fn snapshots(all: &[AgentReport]) -> Vec<&Snapshot> {
+    all.iter().filter_map(|report| report.status.as_ref().ok()).collect()
+}
+
+/// The findings about nodes that their agents do not report as healthy, if `known` has only warnings. Otherwise the
+/// doctor would call a cluster healthy that `status` does not.
+pub fn unexplained_health(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
+    if known.iter().any(|finding| finding.severity != DoctorSeverity::Warning) {
+        return Vec::new();
+    }
+    let mut findings = Vec::new();
+    for snapshot in snapshots(all).into_iter().filter(|snapshot| recovery::ongoing(snapshot).is_none()) {
+        let node = CheckedObject::of_pod(DoctorArea::Agent, snapshot.node.pod.as_str(), "node");
+        let (health, causes) = snapshot.health_and_causes(now);
+        let finding = match health {
+            NodeHealth::Healthy | NodeHealth::HealthyWithWarnings => continue,
+            NodeHealth::Unknown => node.unknown(Reason::NodeNotObserved, "its agent has no complete observation of it"),
+            NodeHealth::Unhealthy => node.critical(Reason::HealthCheckFailed, "its agent reports it as not healthy"),
+        };
+        findings.push(finding.with_evidence_lines(causes).with_next(NextCommand::Status));
     }
     findings
 }
@@ -69,6 +95,8 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         findings.push(found.with_next(NextCommand::Describe));
     }
     findings.extend(unfinished::evaluate(&report.pod, snapshot));
+    let certificates = snapshot.certificates.iter();
+    findings.extend(certificates.filter_map(|certificate| expired_ca::evaluate(&report.pod, certificate, now)));
     let expired = snapshot.channels.iter().filter_map(|channel| {
         let not_after = channel.leaf?.not_after.filter(|not_after| *not_after <= now)?;
         Some(format!("{} since {:.0}", channel.name, rfc3339(not_after)))
@@ -133,6 +161,21 @@ fn is_covered(condition: &HealthCondition, pod: &str, known: &[DoctorFinding]) -
     })
 }
 
+/// Whether a renewal has asked for a restart, and every channel has its installed leaf since. The agent reports the
+/// failed renewal until its next attempt, which may be minutes later.
+fn is_resolved_by_restart(condition: &HealthCondition, snapshot: &Snapshot) -> bool {
+    let has_installed_leaf = |channel: &ChannelSnapshot| {
+        let certificate = snapshot.certificates.iter().find(|certificate| certificate.name == channel.certificate);
+        let installed = certificate.and_then(|certificate| certificate.installed.as_ref());
+        installed.zip(channel.leaf).is_some_and(|(installed, leaf)| installed.fingerprint == leaf.fingerprint)
+    };
+    let mut errors = snapshot.certificates.iter().flat_map(|certificate| certificate.errors.iter());
+    condition.reason == Reason::RestartNeeded
+        && errors.any(|error| error.reason == Reason::RestartNeeded)
+        && !snapshot.channels.is_empty()
+        && snapshot.channels.iter().all(has_installed_leaf)
+}
+
 fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapshot, now: SystemTime) -> DoctorFinding {
     let HealthCondition { reason, message, since, deadline, .. } = condition;
     let is_renewal = snapshot.certificates.iter().any(|one| one.renewals_by_reason.contains_key(reason));
@@ -152,9 +195,8 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::checks::finding::DoctorSeverity;
     use crate::doctor::checks::next_command::DoctorLocation;
-    use crate::health::snapshot::RenewalOutcome;
+    use crate::health::snapshot::{LeafInUse, RenewalOutcome};
     use crate::health::testing::{at, full_snapshot};
     use crate::reporting::text::BoundedText;
 
@@ -280,6 +322,20 @@ mod tests {
         check(&[report], &[], &[(DoctorSeverity::Warning, "CaKeyMissing", "demo-0: condition")]);
     }
 
+    #[test]
+    fn restart_ends_the_request_of_a_renewal_for_one() {
+        for (is_restarted, want) in [(false, 1), (true, 0)] {
+            let report = agent_report("demo-0", |snapshot| {
+                record_renewals(snapshot, &[Reason::LeafRenewed, Reason::RestartNeeded]);
+                let installed = snapshot.certificates[0].installed.as_ref().unwrap().fingerprint;
+                for channel in snapshot.channels.iter_mut().filter(|_| is_restarted) {
+                    channel.leaf = Some(LeafInUse { fingerprint: installed, not_after: Some(at(120)), anchor: None });
+                }
+            });
+            assert_eq!(evaluate(&[report], &[], at(60)).len(), want, "{is_restarted}");
+        }
+    }
+
     fn record_renewals(snapshot: &mut Snapshot, reasons: &[Reason]) {
         let certificate = &mut snapshot.certificates[0];
         for reason in reasons {
@@ -295,7 +351,7 @@ mod tests {
         let all = [agent_report("demo-0", |one| one.conditions.push(condition))];
         let location = DoctorLocation::Cluster { flags: " --namespace prod".to_owned(), cluster: "events".to_owned() };
         let found = evaluate(&all, &[], at(60));
-        let next = found.iter().filter_map(|one| Some(location.command(one.next?, "demo-0")));
+        let next = found.iter().filter_map(|one| Some(location.command(one.next.clone()?, "demo-0")));
         assert_eq!(next.collect::<Vec<_>>(), ["kubectl kraftlet status --namespace prod --cluster events"]);
     }
 }

@@ -1,6 +1,8 @@
 //! Which findings explain which others.
 
-use FaultStage::{Absent, Agent, Certificates, Cluster, Disk, Down, Engine, Files, Isolated, Leaf, NotReady, Renewal};
+use FaultStage::{
+    Absent, Agent, Certificates, Changed, Cluster, Disk, Down, Ended, Engine, Files, Isolated, Leaf, NotReady, Renewal,
+};
 
 use crate::doctor::checks::finding::DoctorArea;
 use crate::reason::Reason;
@@ -17,6 +19,10 @@ pub enum FaultStage {
     Engine,
     /// Kafka and its peers do not accept each other's certificates.
     Leaf,
+    /// A node is down after a change that the others do not have yet.
+    Changed,
+    /// A container has failed, and the finding has its error.
+    Ended,
     Down,
     /// Kafka runs, but cannot work with its peers.
     Isolated,
@@ -29,11 +35,25 @@ pub enum FaultStage {
 
 /// Each chain leads from causes to consequences. A finding explains those of all later stages about the same pod, and
 /// those of the stage `Cluster` about any pod.
-pub const CHAINS: [&[FaultStage]; 3] = [
+pub const CHAINS: [&[FaultStage]; 4] = [
     &[Disk, Files, Down, Isolated, NotReady, Absent, Cluster],
     &[Disk, Files, Down, NotReady, Agent],
     &[Renewal, Certificates, Engine, Leaf, Down, Isolated, NotReady, Absent, Cluster],
+    &[Changed, Ended, Down, Isolated, NotReady, Absent, Cluster],
 ];
+
+/// Whether `cause` explains `consequence` about the same pod, although their stages do not.
+pub fn is_direct_cause(cause: Reason, consequence: Reason) -> bool {
+    use Reason::*;
+    match cause {
+        // Without an agent, nothing renews or reloads a leaf.
+        AgentNotRunning => matches!(consequence, CertificateExpired | LeafExpired | LeafOutdated | RenewalOverdue),
+        // A leaf ends with its CA at the latest, if kraftlet has issued it.
+        CaExpired => consequence == CertificateExpired,
+        PrincipalNotSuperUser => consequence == NodePrincipalDenied,
+        _ => false,
+    }
+}
 
 impl FaultStage {
     pub fn of_area(area: DoctorArea) -> Option<Self> {
@@ -56,13 +76,17 @@ impl FaultStage {
             LeafAlreadyDue | LeafExpired | LeafInvalid | LeafIsCa | LeafNamesMissing | LeafNotPresented
             | LeafNotYetValid | LeafOutdated | LeafRejected | LeafReloadIncomplete | LeafSubjectChanged | LeafUnexpected
             | NewLeafHandshakeFailed | TruststoreMismatch => Leaf,
-            KafkaNotResponding | KafkaNotRunning => Down,
+            NodeDownAfterChange => Changed,
+            InitFailed | KafkaClassNotFound | KafkaConfigurationInvalid | KafkaDiskFailed | KafkaEnded | KafkaOomKilled
+            | KafkaOutOfFileDescriptors | KafkaOutOfMemory | KafkaPortInUse | KafkaStoreUnreadable
+            | NodePrincipalDenied => Ended,
+            KafkaNotResponding | KafkaNotRunning | LogRecoveryRunning => Down,
             BrokerFrozen | ClusterIdMismatch | ControllerWedged | NodeIdDuplicate => Isolated,
             PodNotReady => NotReady,
             BrokerFenced | BrokerMetadataStale | ControllerBehind | ControllerDirectoryIdMismatch
             | ControllerNotFetching | ControllerNotListed | ControllerNotVoter | EngineReportMissing
             | ListenerNotResponding | ListenerNotVerified | ListenerUnreachable | ListenersOutdated | PeerUnreachable
-            | PodsMissing => Absent,
+            | AgentPrincipalDenied | ListenerNotChecked | LogNotRead | PodsMissing => Absent,
             ControllerRequestRejected | OtherReplicasNotInSync | PartitionsUnderMinIsr | QuorumDegraded | QuorumForming
             | QuorumLeaderless | QuorumMajorityLost | QuorumNotQueried | QuorumReportsMismatch | QuorumUnknown
             | QuorumUnstable | QuorumWedged => Cluster,

@@ -55,7 +55,7 @@ named_enum!(DoctorArea: Installation = "installation", Disk = "disk", Renewal = 
     Quorum = "quorum", Agent = "agent");
 
 /// What a person can do about a finding. Each is safe to run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NextCommand {
     /// Shows the status of all nodes.
     Status,
@@ -65,6 +65,10 @@ pub enum NextCommand {
     Events,
     /// Shows why a node's containers do not run: events, exit codes, termination messages.
     Describe,
+    /// Checks the cluster from outside, where the states and logs of containers show why they have ended.
+    Doctor,
+    /// Shows the log of a container of the node's pod, or of its previous run.
+    ContainerLog { container: BoundedText, is_previous: bool },
     /// Shows what `init` would do for a node, or why it refuses.
     Explain,
     /// Renews the node's certificates.

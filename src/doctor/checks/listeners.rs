@@ -186,7 +186,8 @@ impl ListenerFinding {
 
     fn next_command(self) -> NextCommand {
         match self {
-            Self::ConnectionRefused | Self::NoResponse | Self::Unreachable => NextCommand::Describe,
+            Self::ConnectionRefused => NextCommand::Doctor,
+            Self::NoResponse | Self::Unreachable => NextCommand::Describe,
             Self::NoLeafPresented | Self::LeafExpired | Self::OldLeafPresented => NextCommand::Renew,
             Self::LeafNotYetValid => NextCommand::Date,
             Self::LeafInvalid | Self::ClientRejected => NextCommand::Status,

@@ -5,6 +5,7 @@
 use std::fmt;
 
 use crate::doctor::checks::finding::NextCommand;
+use crate::reporting::text::BoundedText;
 
 /// Where the doctor runs. The commands depend on it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,7 +24,10 @@ pub struct ShellQuoted<'a>(pub &'a str);
 impl DoctorLocation {
     /// The command to run here. `pod` is the affected pod.
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
-        use NextCommand::{Date, Describe, Events, Explain, Log, Rebalance, Renew, Restart, Status, Unblock, Upgrade};
+        use NextCommand::{
+            ContainerLog, Date, Describe, Doctor, Events, Explain, Log, Rebalance, Renew, Restart, Status, Unblock,
+            Upgrade,
+        };
         let quoted = ShellQuoted(pod);
         match self {
             Self::Pod { pod: own, namespace } => {
@@ -34,6 +38,8 @@ impl DoctorLocation {
                     Explain if own == pod => "kraftlet explain".to_owned(),
                     Renew if own == pod => "kraftlet renew".to_owned(),
                     Describe | Explain | Renew => format!("kubectl describe pod {quoted}{flag}"),
+                    Doctor => format!("kubectl kraftlet doctor{flag}"),
+                    ContainerLog { container, is_previous } => log_command(pod, &container, is_previous, &flag),
                     Events if namespace.is_some() => format!("kubectl events{flag}"),
                     Upgrade => format!("kubectl kraftlet upgrade{flag}"),
                     Unblock => format!("kubectl kraftlet upgrade{flag} --unblock"),
@@ -43,7 +49,7 @@ impl DoctorLocation {
             }
             Self::Machine { settings } => match next {
                 Date => "date --utc".to_owned(),
-                Describe | Explain => {
+                Describe | Explain | Doctor | ContainerLog { .. } => {
                     format!("kraftlet explain --pod-name {quoted} --settings {}", ShellQuoted(settings))
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
@@ -61,11 +67,18 @@ impl DoctorLocation {
                 Events => format!("kubectl events{flags}"),
                 Log(deployment) => format!("kubectl logs deployment/{deployment} --all-pods{flags}"),
                 Describe => format!("kubectl describe pod {quoted}{flags}"),
+                Doctor => format!("kubectl kraftlet doctor{flags} --cluster {cluster}"),
+                ContainerLog { container, is_previous } => log_command(pod, &container, is_previous, flags),
                 Explain => format!("kubectl kraftlet explain{flags} --cluster {cluster} {quoted}"),
                 Renew => format!("kubectl kraftlet renew{flags} --cluster {cluster} {quoted} --wait"),
             },
         }
     }
+}
+
+fn log_command(pod: &str, container: &BoundedText, is_previous: bool, flags: &str) -> String {
+    let previous = if is_previous { " --previous" } else { "" };
+    format!("kubectl logs {} --container {}{previous}{flags}", ShellQuoted(pod), ShellQuoted(container.as_str()))
 }
 
 impl fmt::Display for ShellQuoted<'_> {
@@ -95,6 +108,7 @@ mod tests {
             (&pod, NextCommand::Explain, "demo-0", "kraftlet explain"),
             (&pod, NextCommand::Renew, "demo-1", "kubectl describe pod demo-1 --namespace prod"),
             (&pod, NextCommand::Renew, "demo-0", "kraftlet renew"),
+            (&pod, NextCommand::Doctor, "demo-1", "kubectl kraftlet doctor --namespace prod"),
             (&alone, NextCommand::Events, "demo-0", "kraftlet status --all"),
             (&alone, NextCommand::Describe, "demo-0", "kubectl describe pod demo-0"),
             (&machine, NextCommand::Status, "demo-1", "kraftlet status --all --settings FILE"),

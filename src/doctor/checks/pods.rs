@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
+use crate::doctor::checks::containers;
+use crate::doctor::checks::containers::ContainerFault;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::difference_reason;
 use crate::error_chain::error_chain;
@@ -17,8 +19,7 @@ use crate::reporting::text::BoundedText;
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.
 const START_DURATION: Duration = Duration::from_mins(5);
 
-/// Checks all pods. `missing` has a message for each StatefulSet with too few pods. That the permission to read
-/// StatefulSets is missing is no finding.
+/// Checks all pods. `missing` has a message for each StatefulSet with too few pods.
 pub fn evaluate(
     pods: &[ClusterPod],
     snapshots: &[&Snapshot],
@@ -27,10 +28,9 @@ pub fn evaluate(
 ) -> Vec<DoctorFinding> {
     let mut findings = Vec::new();
     let stateful_set = CheckedObject::new(DoctorArea::Kafka, "StatefulSet");
-    if let Err(error) = missing
-        && !error.is_forbidden()
-    {
-        let cause = format!("not checked: whether pods are missing: {}", error_chain(error));
+    if let Err(error) = missing {
+        let cause = if error.is_forbidden() { "no permission to get StatefulSets".into() } else { error_chain(error) };
+        let cause = format!("not checked: whether pods are missing: {cause}");
         findings.push(stateful_set.unknown(error.reason(), cause));
     }
     for message in missing.iter().flatten() {
@@ -55,6 +55,10 @@ pub fn evaluate(
 
 fn not_ready(pod: &ClusterPod, snapshots: &[&Snapshot], now: SystemTime) -> Option<DoctorFinding> {
     let cause = pod.not_ready_reason()?;
+    // The agent serves the readiness probe. Its end has a finding of its own.
+    if containers::faults(pod, now).iter().any(|fault| matches!(fault, ContainerFault::AgentEnded(_))) {
+        return None;
+    }
     let is_new = pod.created_at().is_some_and(|created| now < SystemTime::from(created) + START_DURATION);
     let starting =
         is_new.then_some("the pod is less than five minutes old; if it is still starting, check again later");
@@ -69,6 +73,12 @@ pub fn outdated_template(pods: &[&str]) -> Option<DoctorFinding> {
     let cause = "its template has changed; with updateStrategy OnDelete, only a restart applies that to these pods";
     let found = CheckedObject::new(DoctorArea::Files, "StatefulSet").warning(Reason::PodTemplateOutdated, cause);
     (!pods.is_empty()).then(|| found.with_evidence(pods.join(", ")).with_next(NextCommand::Restart))
+}
+
+/// The finding about a StatefulSet whose outdated pods are not known.
+pub fn template_unknown(message: &str) -> DoctorFinding {
+    let cause = format!("not checked: whether pods have an outdated template: {message}");
+    CheckedObject::new(DoctorArea::Files, "StatefulSet").unknown(Reason::HealthUnknown, cause)
 }
 
 /// A finding for each difference between the quorums that the agents report.
@@ -146,7 +156,7 @@ mod tests {
 
     #[test]
     fn health_is_unknown_if_stateful_sets_cannot_be_read() {
-        for (code, want) in [(403, None), (500, Some(DoctorSeverity::Unknown))] {
+        for (code, want) in [(403, Some(DoctorSeverity::Unknown)), (500, Some(DoctorSeverity::Unknown))] {
             let missing = Err(ApiError::from_response(code, b"etcd is away"));
             let found = evaluate(&[], &[], &missing, at(60));
             assert_eq!(found.first().map(|one| one.severity), want, "{code}");

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::doctor::checks::fault_stage::{CHAINS, FaultStage};
+use crate::doctor::checks::fault_stage::{CHAINS, FaultStage, is_direct_cause};
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::reason::Reason;
 use crate::reporting::text::{BoundedText, ReasonText};
@@ -40,7 +40,7 @@ impl DoctorReport {
         self.all.extend(found);
     }
 
-    /// Notes something that was not checked. It does not affect the exit code.
+    /// Notes something that need not be checked, or that a finding prevents. It does not affect the exit code.
     pub fn add_unchecked(&mut self, what: impl fmt::Display) {
         let what = BoundedText::new(what);
         if !self.unchecked.contains(&what) {
@@ -68,9 +68,9 @@ fn first_cause<'a>(one: &StagedFinding<'a>, all: &[StagedFinding<'a>]) -> &'a Do
     let mut first = one;
     // Each step leads to an earlier stage.
     for _ in CHAINS.into_iter().flatten() {
-        // The nearest cause: a stopped Kafka rather than a missing file of another node.
+        // The nearest cause: a stopped Kafka rather than a missing file or a recovery of another node.
         let causes = all.iter().filter(|cause| cause.explains(first));
-        match causes.max_by_key(|cause| cause.finding.area) {
+        match causes.max_by_key(|cause| (cause.finding.severity != DoctorSeverity::Warning, cause.finding.area)) {
             Some(cause) => first = cause,
             None => return first.finding,
         }
@@ -92,11 +92,14 @@ impl<'a> StagedFinding<'a> {
         let is_same_pod = self.pod == other.pod;
         let is_near = is_same_pod || self.pod.is_none() || other.is_of_cluster;
         // What will fail later does not explain what fails now. But a changed file is only a warning until its node
-        // fails.
+        // fails, and so is a recovery until the cluster needs its node.
         let is_severe = self.finding.severity <= other.finding.severity.max(DoctorSeverity::Critical)
-            || is_same_pod && self.finding.reason == Reason::PropertiesMismatch;
+            || is_same_pod && self.finding.reason == Reason::PropertiesMismatch
+            || self.finding.reason == Reason::LogRecoveryRunning;
+        let reasons = self.finding.reason.known().zip(other.finding.reason.known());
+        let is_direct = is_same_pod && reasons.is_some_and(|(cause, consequence)| is_direct_cause(cause, consequence));
         let is_in_order = |stages| matches!(stages, (Some(cause), Some(other)) if cause < other);
-        is_near && is_severe && self.stages.into_iter().zip(other.stages).any(is_in_order)
+        is_near && is_severe && (is_direct || self.stages.into_iter().zip(other.stages).any(is_in_order))
     }
 }
 
@@ -277,6 +280,32 @@ mod tests {
             ],
             &["critical quorum ClusterIdMismatch cluster id"],
         );
+    }
+
+    #[test]
+    fn stopped_agent_explains_what_it_has_not_renewed() {
+        let agent = "critical agent AgentNotRunning demo-1: agent";
+        check(
+            &[
+                "critical certificates CertificateExpired demo-1: certificate node",
+                "critical kafka LeafExpired demo-1: Kafka",
+                "critical quorum QuorumDegraded controller quorum",
+                agent,
+            ],
+            &[agent],
+        );
+        check(&["warning certificates RenewalOverdue demo-1: certificate node", agent], &[agent]);
+        let of_other_pod = "critical kafka LeafExpired demo-0: Kafka";
+        check(&[of_other_pod, agent], &[of_other_pod, agent]);
+    }
+
+    #[test]
+    fn recovery_explains_the_cluster_unless_a_node_is_down() {
+        let recovery = "warning kafka LogRecoveryRunning demo-1: Kafka";
+        let partitions = "critical agent PartitionsUnderMinIsr demo-0: condition";
+        let down = "critical kafka KafkaNotRunning demo-2: Kafka";
+        check(&[partitions, recovery], &["critical kafka LogRecoveryRunning demo-1: Kafka"]);
+        check(&[partitions, recovery, down], &[down, recovery]);
     }
 
     #[test]

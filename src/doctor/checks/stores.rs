@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use crate::certificates::bundle::CertificateBundle;
+use crate::certificates::ca_rotation::verifying_anchors;
 use crate::certificates::requirements::PreflightFinding;
 use crate::certificates::schedule::RenewalSchedule;
 use crate::certificates::truststore_check::subject_or_fingerprint;
@@ -69,11 +70,10 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
     let evidence = format!("{}; now it is {:.0}", describe_leaf(leaf), rfc3339(now));
     let anchors: Vec<String> = bundle.anchors().iter().map(subject_or_fingerprint).collect();
     let trusted = format!("{} has {}", truststore.display(), anchors.join(", "));
-    // The leaf's approaching expiry is ignored: leaves may be short-lived, and the schedule shows late renewals.
-    for one in preflight.iter().filter(|one| one.expiring != Some(leaf.fingerprint())) {
-        let severity = if one.is_refusal { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
-        let found = certificate.finding(severity, one.reason(), error_chain(one)).with_evidence(&evidence);
-        findings.push(found.with_evidence(&trusted).with_next(NextCommand::Renew));
+    for finding in evaluate_preflight(&certificate, bundle, preflight, now) {
+        // A CA that has expired issues no leaf.
+        let next = if finding.reason == Reason::CaExpired { NextCommand::Status } else { NextCommand::Renew };
+        findings.push(finding.with_evidence(&trusted).with_next(next));
     }
     let late_at = schedule.renew_point_at(leaf.validity());
     let remaining = leaf.not_after().duration_since(late_at).unwrap_or_default();
@@ -83,6 +83,28 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
         let due = format!("the renewal was due at {:.0}", rfc3339(schedule.due_at(leaf.validity())));
         let found = certificate.warning(Reason::RenewalOverdue, cause).with_evidence(&evidence).with_evidence(due);
         findings.push(found.with_next(NextCommand::Renew));
+    }
+    findings
+}
+
+/// The findings about `certificate`, from the results of the preflight check of its `bundle`.
+pub fn evaluate_preflight(
+    certificate: &CheckedObject,
+    bundle: &CertificateBundle,
+    results: &[PreflightFinding],
+    now: SystemTime,
+) -> Vec<DoctorFinding> {
+    let leaf = bundle.leaf();
+    let evidence = format!("{}; now it is {:.0}", describe_leaf(leaf), rfc3339(now));
+    let valid_anchors = Vec::from_iter(bundle.anchors().iter().filter(|anchor| now <= anchor.not_after()).cloned());
+    let valid_issuers = verifying_anchors(leaf, bundle.intermediates(), &valid_anchors, bundle.valid_time(now));
+    let mut findings = Vec::new();
+    // The leaf's approaching expiry is ignored: leaves may be short-lived, and the schedule shows late renewals.
+    for result in results.iter().filter(|result| result.expiring != Some(leaf.fingerprint())) {
+        // Java accepts a leaf of an expired CA, but clients with OpenSSL do not.
+        let is_critical = result.is_refusal || result.reason() == Reason::CaExpired && valid_issuers.is_empty();
+        let severity = if is_critical { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
+        findings.push(certificate.finding(severity, result.reason(), error_chain(result)).with_evidence(&evidence));
     }
     findings
 }

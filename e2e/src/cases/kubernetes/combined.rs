@@ -47,7 +47,15 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     pending_restart(kafka)?;
     sidecars_killed(kafka)?;
     kafka.expect_no_restarts(false)?;
-    kafka.stop_clients()
+    kafka.stop_clients()?;
+    kafka_killed(kafka)
+}
+
+/// The last line of the log in the finding shows that the log of the ended container was read.
+fn kafka_killed(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.cluster.kill_container(&kafka.field("pod", "events-1", "{.status.containerStatuses[0].containerID}")?)?;
+    let next = "next: kubectl logs events-1 --container kafka";
+    kafka.expect_findings(&["events-1: Kafka  KafkaEnded", "Kafka was killed with SIGKILL", "  - [20", next])
 }
 
 /// Creates PersistentVolumes with folders of this machine, one for the volume claim of each pod.

@@ -1,0 +1,46 @@
+//! Checks whether the authorizer of each controller accepts the principal of the checked nodes.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::doctor::agents::MAX_CONCURRENT;
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::doctor::node_files::NodeFiles;
+use crate::error_chain::error_chain;
+use crate::kafka::connection_error::ConnectionError;
+use crate::kafka::endpoint::Endpoint;
+use crate::kafka::{access, io as kafka_io};
+use crate::program;
+use crate::reason::Reason;
+
+/// As for a round of queries to the quorum.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A finding for each denied request. Each controller has its own `super.users`, so all are queried. The check of the
+/// quorum reports those that do not respond.
+pub async fn denied_requests(node_files: &[NodeFiles<'_>]) -> Vec<DoctorFinding> {
+    let mut queries = Vec::new();
+    for local in node_files {
+        let controllers = local.controller_endpoints().into_iter();
+        queries.extend(controllers.map(|controller| denied_request(local.pod.clone(), controller.endpoint)));
+    }
+    program::run_concurrently(MAX_CONCURRENT, queries).await.into_iter().flatten().collect()
+}
+
+async fn denied_request(pod: String, endpoint: Endpoint) -> Option<DoctorFinding> {
+    let error = kafka_io::describe_quorum(&endpoint, Instant::now() + QUERY_TIMEOUT).await.err()?;
+    if !matches!(&error, ConnectionError::Response { source, .. } if access::is_denial(source)) {
+        return None;
+    }
+    let principal = CheckedObject::of_pod(DoctorArea::Kafka, &pod, "principal");
+    let finding = if endpoint.login.is_some() {
+        principal
+            .critical(Reason::AgentPrincipalDenied, "a controller denies the user of agent.sasl; want a super user")
+    } else {
+        let cause = "a controller denies the principal that Kafka and its agent have on this node; want a super user, \
+                     because Kafka needs the ACL ClusterAction on the cluster too";
+        principal.critical(Reason::NodePrincipalDenied, cause)
+    };
+    Some(finding.with_evidence(error_chain(&error)).with_next(NextCommand::Explain))
+}

@@ -1,0 +1,22 @@
+//! Checks whether the CA of an installed leaf has expired, from the status of an agent.
+
+use std::time::SystemTime;
+
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::health::snapshot::{AnchorSnapshot, CertificateSnapshot};
+use crate::reason::Reason;
+use crate::reporting::text::rfc3339;
+
+pub fn evaluate(pod: &str, certificate: &CertificateSnapshot, now: SystemTime) -> Option<DoctorFinding> {
+    let anchors = &certificate.trust.anchors;
+    let fingerprint = certificate.installed.as_ref()?.anchor?;
+    let AnchorSnapshot { subject, not_after, .. } = anchors.iter().find(|anchor| anchor.fingerprint == fingerprint)?;
+    // A CA may have been issued again with the same name and key.
+    if anchors.iter().any(|anchor| anchor.subject == *subject && now <= anchor.not_after) {
+        return None;
+    }
+    let name = format_args!("certificate {}", certificate.name);
+    let cause = format!("its CA {subject} has expired at {:.0}; want a new CA in its source", rfc3339(*not_after));
+    let finding = CheckedObject::of_pod(DoctorArea::Certificates, pod, name).critical(Reason::CaExpired, cause);
+    Some(finding.with_next(NextCommand::Status))
+}

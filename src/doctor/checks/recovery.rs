@@ -1,0 +1,41 @@
+//! Tells a broker that recovers its logs from one that is down. Both refuse connections, but a restart would begin
+//! the recovery again.
+
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::health::snapshot::Snapshot;
+use crate::quorum::status::LogRecovery;
+use crate::reason::Reason;
+
+/// What every broker shows until it has recovered its logs.
+const EXPECTED: [Reason; 9] = [
+    Reason::BrokerFenced,
+    Reason::EngineReportMissing,
+    Reason::KafkaNotRunning,
+    Reason::ListenerNotVerified,
+    Reason::ListenerUnreachable,
+    Reason::ListenersOutdated,
+    Reason::LogNotRead,
+    Reason::PeerUnreachable,
+    Reason::PodNotReady,
+];
+
+/// Replaces the expected findings about each recovering broker by one warning.
+pub fn evaluate(snapshots: &[&Snapshot], findings: &mut Vec<DoctorFinding>) {
+    for snapshot in snapshots {
+        let Some(LogRecovery { recovered_partitions, all_partitions }) = ongoing(snapshot) else { continue };
+        let pod = snapshot.node.pod.as_str();
+        let is_expected = |finding: &DoctorFinding| EXPECTED.iter().any(|reason| finding.reason == *reason);
+        findings.retain(|finding| finding.pod() != Some(pod) || !is_expected(finding));
+        let cause = "Kafka recovers its logs after an unclean stop; wait, because a restart begins the recovery again";
+        let finding = CheckedObject::of_pod(DoctorArea::Kafka, pod, "Kafka")
+            .warning(Reason::LogRecoveryRunning, cause)
+            .with_evidence(format_args!("{pod} has recovered {recovered_partitions} of {all_partitions} logs"));
+        findings.push(finding.with_next(NextCommand::Status));
+    }
+}
+
+/// A recovery that has begun and is not complete. Before and after it, a broker may wait for the quorum for ever.
+pub fn ongoing(snapshot: &Snapshot) -> Option<LogRecovery> {
+    let recovery = snapshot.startup.as_ref()?.recovery?;
+    (1..recovery.all_partitions).contains(&recovery.recovered_partitions).then_some(recovery)
+}

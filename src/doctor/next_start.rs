@@ -1,0 +1,65 @@
+//! Reads the inputs of a checked node, and finds what `init` would refuse in its next pod.
+
+use std::time::SystemTime;
+
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::error_chain::error_chain;
+use crate::health::address;
+use crate::init::certificates::CertificateProvisioner;
+use crate::init::next_start;
+use crate::program::command_error::CommandError;
+use crate::program::inputs;
+use crate::program::inputs::{InputArgs, NodeInputs};
+use crate::reason::Reason;
+use crate::sidecar::local_agent;
+
+pub struct NodeSettings {
+    /// From the mounted settings. If `init` would refuse them, those that the node was started with.
+    pub inputs: NodeInputs,
+    /// Where the node's agent serves its status in the pod. Changed settings do not move it.
+    pub agent_address: String,
+    pub refusals: Vec<DoctorFinding>,
+}
+
+/// Fails if the mounted settings are invalid and `init` has never accepted others here.
+pub fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
+    let accepted = local_agent::accepted_inputs(args);
+    let mounted = inputs::read(args).and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
+    let address_of = |inputs: &NodeInputs| address::local_read_address(&inputs.cluster, &inputs.node);
+    match (mounted, accepted) {
+        (Ok((refusals, inputs)), accepted) => {
+            let agent_address = address_of(accepted.as_ref().unwrap_or(&inputs))?;
+            Ok(NodeSettings { inputs, agent_address, refusals })
+        }
+        (Err(error), Some(inputs)) => {
+            let cause = format!("this pod cannot start again with its present settings: {}", error.message());
+            let refusal = CheckedObject::of_pod(DoctorArea::Files, &inputs.node.pod.to_string(), "settings")
+                .critical(Reason::SettingsRefused, cause)
+                .with_evidence("the other checks use the settings that the pod was started with")
+                .with_next(NextCommand::Explain);
+            Ok(NodeSettings { agent_address: address_of(&inputs)?, inputs, refusals: vec![refusal] })
+        }
+        (Err(error), None) => Err(error),
+    }
+}
+
+/// Fails if a file that the settings name cannot be used. The other checks need these files too.
+fn refusals(mounted: &NodeInputs, accepted: Option<&NodeInputs>) -> Result<Vec<DoctorFinding>, CommandError> {
+    for certificate in mounted.cluster.certificates_of(&mounted.node) {
+        CertificateProvisioner::new(mounted, certificate)?;
+    }
+    let pod = mounted.node.pod.to_string();
+    let storage = CheckedObject::of_pod(DoctorArea::Disk, &pod, "storage");
+    let mut findings = Vec::new();
+    for refusal in next_start::storage_refusals(mounted)? {
+        let cause = format!("this pod cannot start again: {}", error_chain(&refusal));
+        findings.push(storage.critical(refusal.reason(), cause).with_next(NextCommand::Explain));
+    }
+    let started_with = &accepted.unwrap_or(mounted).cluster;
+    let source = CheckedObject::of_pod(DoctorArea::Files, &pod, "mounted certificate");
+    for refusal in next_start::certificate_refusals(mounted, started_with, SystemTime::now()) {
+        let cause = format!("this pod cannot start again with its mounted files: {refusal}");
+        findings.push(source.critical(Reason::MountedCertificateRefused, cause).with_next(NextCommand::Describe));
+    }
+    Ok(findings)
+}

@@ -1,0 +1,67 @@
+//! What `init` would refuse in the next pod of a node that runs now.
+//!
+//! These are the checks of `init` that write nothing and contact no other program. The next pod may have other mounts
+//! than this one. So a file that this pod cannot have is never a refusal: a restart would be blocked for ever.
+
+use std::time::SystemTime;
+
+use crate::cluster::certificate::CertificateConfig;
+use crate::cluster::model::Cluster;
+use crate::cluster::source::ConfiguredSource;
+use crate::error_chain::error_chain;
+use crate::init::certificates::CertificateProvisioner;
+use crate::init::storage;
+use crate::program::command_error::CommandError;
+use crate::program::inputs::NodeInputs;
+use crate::storage::observed::ObservedFile;
+use crate::storage::refusal::StorageRefusal;
+use crate::storage::{metadata_dir, plan};
+
+/// Why a new pod could not install the certificates that are mounted now; empty if it could.
+///
+/// `present` are the mounted settings, and `started_with` those that this pod was created with.
+/// Sources that issue a leaf for each pod are not checked.
+pub fn certificate_refusals(present: &NodeInputs, started_with: &Cluster, now: SystemTime) -> Vec<String> {
+    let mut refusals = Vec::new();
+    for certificate in present.cluster.certificates_of(&present.node) {
+        let is_mounted = matches!(certificate.source, ConfiguredSource::Secret(_) | ConfiguredSource::Mounted(_));
+        let earlier = started_with.certificates.get(&certificate.name);
+        if is_mounted && earlier.is_some_and(|earlier| has_same_files(earlier, certificate)) {
+            let messages = check_certificate(present, certificate, now).unwrap_or_else(|message| vec![message]);
+            refusals.extend(messages.iter().map(|message| format!("certificate {}: {message}", certificate.name)));
+        }
+    }
+    refusals
+}
+
+/// Why `init` would not use the log directories; empty if it would. Also empty if a directory is not formatted, or if
+/// the other controllers decide: only `init` itself has the mounts and the responses for that.
+pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, CommandError> {
+    let wanted = storage::required_storage(present)?;
+    let found = storage::observe(&wanted);
+    let mut contents = found.dirs.iter().map(|dir| dir.contents());
+    let is_formatted = contents.all(|dir| dir.is_some_and(|dir| dir.meta_properties != ObservedFile::Absent));
+    if !is_formatted || metadata_dir::needs_quorum_query(&found, &wanted) {
+        return Ok(Vec::new());
+    }
+    let mut ids = storage::random_ids(&found)?.into_iter();
+    let fresh_id = || ids.next().expect("there is an id for each directory");
+    Ok(plan::plan(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
+}
+
+fn has_same_files(earlier: &CertificateConfig, present: &CertificateConfig) -> bool {
+    earlier.source == present.source
+        && present.trust_anchor_files.iter().all(|file| earlier.trust_anchor_files.contains(file))
+}
+
+/// The run folder of a new pod is empty, so `init` has no installed leaf or trust anchor to fall back on.
+fn check_certificate(
+    inputs: &NodeInputs,
+    certificate: &CertificateConfig,
+    now: SystemTime,
+) -> Result<Vec<String>, String> {
+    let provisioner = CertificateProvisioner::new(inputs, certificate).map_err(|error| error.message())?;
+    let bundle = provisioner.fetch(now).map_err(|error| format!("{} [{}]", error_chain(&error), error.reason()))?;
+    let refusals = provisioner.preflight(&bundle, now).into_iter().filter(|finding| finding.is_refusal);
+    Ok(refusals.map(|refusal| format!("{refusal} [{}]", refusal.reason())).collect())
+}

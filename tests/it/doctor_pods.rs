@@ -1,0 +1,284 @@
+//! Runs `kubectl kraftlet doctor` against a fake API server, and checks its first finding about a pod that fails.
+//!
+//! The logs in `tests/fixtures/kafka-logs` are excerpts from Kafka 4.4.0, with the faults of the case
+//! `kafka/why-ended`. The states of the containers are written here.
+
+use std::fs;
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value as Json, json};
+
+use kraftlet::health::snapshot::Snapshot;
+use kraftlet::quorum::status::{BrokerStatus, LogRecovery};
+use kraftlet::reason::Reason;
+use kraftlet::reporting::condition::HealthCondition;
+use kraftlet::reporting::text::{BoundedText, rfc3339};
+
+use crate::fake_kubectl_proxy::FakeCluster;
+use crate::kubectl;
+use crate::kubectl::{PROXY_SCRIPT, run_plugin, set_agent_status, snapshot_of};
+
+const POD: &str = "/api/v1/namespaces/prod/pods/events-1";
+const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulsets/events";
+const KAFKA_LOG: &str = "kubectl logs events-1 --container kafka --previous --namespace prod";
+const STATUS: &str = "kubectl kraftlet status --namespace prod --cluster events";
+
+fn findings(proxied: &FakeCluster, want_code: i32) -> Vec<Json> {
+    let (code, printed, failed) = run_plugin(proxied, PROXY_SCRIPT, "doctor -o json");
+    assert_eq!(code, want_code, "{printed}{failed}");
+    serde_json::from_str::<Json>(&printed).unwrap()["findings"].as_array().unwrap().clone()
+}
+
+/// Checks the exit code and the first finding, whose cause or evidence must contain `text`. Returns all findings.
+fn check_first(proxied: &FakeCluster, code: i32, reason: &str, text: &str, next: &str) -> Vec<Json> {
+    let all = findings(proxied, code);
+    let first = &all[0];
+    assert_eq!((first["reason"].as_str(), first["next"].as_str()), (Some(reason), Some(next)), "{all:#?}");
+    assert!(format!("{} {}", first["cause"], first["evidence"]).contains(text), "want {text:?} in {first:#}");
+    all
+}
+
+fn terminated(exit_code: i32, reason: &str, minutes_ago: u64) -> Json {
+    let ended_at = rfc3339(SystemTime::now() - Duration::from_secs(60 * minutes_ago));
+    json!({"terminated": {"exitCode": exit_code, "reason": reason, "finishedAt": format!("{ended_at:.0}")}})
+}
+
+fn crash_loop(name: &str, last_state: &Json) -> Json {
+    json!({"name": name, "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": last_state})
+}
+
+fn edit_status(proxied: &FakeCluster, pod: &str, change: impl FnOnce(&mut Snapshot)) {
+    let mut snapshot = snapshot_of(proxied, pod);
+    change(&mut snapshot);
+    set_agent_status(proxied, &snapshot);
+}
+
+/// A healthy cluster whose agents have this release.
+fn cluster() -> FakeCluster {
+    let proxied = kubectl::cluster();
+    for pod in ["events-0", "events-1"] {
+        edit_status(&proxied, pod, |snapshot| snapshot.agent.version = BoundedText::new(env!("CARGO_PKG_VERSION")));
+    }
+    proxied
+}
+
+/// A cluster in which events-1 is not ready, and events-0 reports a consequence.
+fn cluster_with_unready_pod() -> FakeCluster {
+    let proxied = cluster();
+    proxied.objects.edit(POD, |pod| pod["status"]["conditions"][0]["status"] = json!("False"));
+    edit_status(&proxied, "events-1", |snapshot| snapshot.broker.as_mut().unwrap().status = BrokerStatus::Starting);
+    let now = SystemTime::now();
+    let degraded =
+        HealthCondition::new(Reason::QuorumDegraded, "voter 1 is silent", now, now + Duration::from_secs(600));
+    edit_status(&proxied, "events-0", |snapshot| snapshot.conditions.push(degraded));
+    proxied
+}
+
+fn cluster_with_ended_kafka(last_state: &Json, log: &str) -> FakeCluster {
+    let proxied = cluster_with_unready_pod();
+    proxied.objects.edit(POD, |pod| pod["status"]["containerStatuses"][0] = crash_loop("kafka", last_state));
+    set_log(&proxied, "kafka", true, log);
+    proxied
+}
+
+fn set_log(proxied: &FakeCluster, container: &str, is_previous: bool, log: &str) {
+    proxied.objects.put_text(&format!("{POD}/log?container={container}&previous={is_previous}&tailLines=2000"), log);
+}
+
+fn kafka_log(name: &str) -> String {
+    fs::read_to_string(format!("{}/tests/fixtures/kafka-logs/{name}.txt", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+#[test]
+fn last_error_of_kafka_is_the_only_finding() {
+    for (log, reason, text) in [
+        ("out-of-memory", "KafkaOutOfMemory", "out of memory: java.lang.OutOfMemoryError: Java heap space"),
+        ("no-file-descriptors", "KafkaOutOfFileDescriptors", "java.io.IOException: Too many open files"),
+        ("port-in-use", "KafkaPortInUse", ":9093: Address already in use"),
+        ("class-not-found", "KafkaClassNotFound", "Class dev.kraftlet.ssl.FileSslEngineFactory could not be found"),
+        ("keystore-missing", "KafkaStoreUnreadable", "NoSuchFileException: /run/kraftlet/tls/node/none.pem"),
+        ("log-dir-unusable", "KafkaDiskFailed", "00000000000000000000.log: Is a directory"),
+        ("invalid-property", "KafkaConfigurationInvalid", "Invalid value many for configuration num.io.threads"),
+    ] {
+        let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), &kafka_log(log));
+        assert_eq!(check_first(&proxied, 1, reason, text, KAFKA_LOG).len(), 1, "{log}");
+    }
+}
+
+#[test]
+fn kill_is_not_blamed_on_an_earlier_error() {
+    let log = "[2026-01-01 10:00:00,000] ERROR Error while accepting (a.B)\njava.io.IOException: Too many open files";
+    let killed = |reason| cluster_with_ended_kafka(&terminated(137, reason, 2), log);
+    check_first(&killed("OOMKilled"), 1, "KafkaOomKilled", "well above the heap", KAFKA_LOG);
+    check_first(&killed("Error"), 1, "KafkaEnded", "killed with SIGKILL", KAFKA_LOG);
+}
+
+#[test]
+fn unread_log_is_named_with_its_cause() {
+    let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), "");
+    proxied.objects.set_refusal(&format!("{POD}/log"), 403, "forbidden");
+    let all = check_first(&proxied, 1, "KafkaEnded", "no permission to get pods/log", KAFKA_LOG);
+    assert_eq!(all[0]["cause"], "Kafka has ended with exit code 1");
+    let running = cluster_with_unready_pod();
+    running.objects.set_refusal(&format!("{POD}/log"), 403, "forbidden");
+    let describe = "kubectl describe pod events-1 --namespace prod";
+    check_first(&running, 1, "PodNotReady", "was not read: no permission to get pods/log", describe);
+}
+
+#[test]
+fn end_of_a_log_with_long_lines_is_read() {
+    let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), &"x".repeat(3 << 20));
+    let end = format!("{POD}/log?container=kafka&previous=true&tailLines=100");
+    proxied.objects.put_text(&end, &kafka_log("out-of-memory"));
+    check_first(&proxied, 1, "KafkaOutOfMemory", "Java heap space", KAFKA_LOG);
+}
+
+#[test]
+fn log_shows_no_password_and_no_control_character() {
+    let log = "[2026-01-01 10:00:00,000] ERROR Exiting Kafka due to fatal exception \u{1b}[2J (kafka.Kafka$)\n\
+               java.lang.IllegalArgumentException: PlainLoginModule required password=\"hunter2\";";
+    let (_, printed, failed) =
+        run_plugin(&cluster_with_ended_kafka(&terminated(1, "Error", 2), log), PROXY_SCRIPT, "doctor");
+    let output = printed + &failed;
+    assert!(
+        output.contains("password=<redacted>") && !output.contains("hunter2") && !output.contains('\u{1b}'),
+        "{output}"
+    );
+}
+
+#[test]
+fn stop_is_no_crash() {
+    let describe = "kubectl describe pod events-1 --namespace prod";
+    for (exit_code, reason) in [(143, "Error"), (0, "Completed"), (255, "Unknown")] {
+        let proxied = cluster_with_ended_kafka(&terminated(exit_code, reason, 2), &kafka_log("port-in-use"));
+        check_first(&proxied, 1, "PodNotReady", "CrashLoopBackOff", describe);
+    }
+    // The kubelet kills Kafka at the end of the grace period.
+    let proxied = cluster_with_ended_kafka(&terminated(137, "Error", 0), "");
+    proxied.objects.edit(POD, |pod| pod["metadata"]["deletionTimestamp"] = json!("2026-11-23T18:08:54Z"));
+    check_first(&proxied, 1, "PodNotReady", "it is being deleted", describe);
+}
+
+#[test]
+fn crash_of_a_ready_pod_is_a_warning_for_an_hour() {
+    let crashed = |minutes_ago| {
+        let proxied = cluster();
+        let last_state = terminated(137, "OOMKilled", minutes_ago);
+        proxied.objects.edit(POD, |pod| pod["status"]["containerStatuses"][0]["lastState"] = last_state);
+        proxied
+    };
+    check_first(&crashed(50), 0, "KafkaOomKilled", "it runs again", KAFKA_LOG);
+    assert_eq!(findings(&crashed(70), 0), Vec::<Json>::new());
+}
+
+#[test]
+fn error_of_init_explains_the_pod_and_its_agent() {
+    let proxied = cluster_with_unready_pod();
+    let mut last_state = terminated(2, "Error", 2);
+    last_state["terminated"]["message"] = json!("error: the key does not belong to leaf 5f3a91c2 [KeyMismatch]\n");
+    proxied.objects.edit(POD, |pod| {
+        let waiting = |name| json!({"name": name, "state": {"waiting": {"reason": "PodInitializing"}}});
+        pod["status"]["phase"] = json!("Pending");
+        pod["status"]["initContainerStatuses"] = json!([crash_loop("kraftlet-init", &last_state), waiting("kraftlet")]);
+        pod["status"]["containerStatuses"] = json!([waiting("kafka")]);
+    });
+    set_log(&proxied, "kraftlet-init", true, "");
+    let next = "kubectl logs events-1 --container kraftlet-init --previous --namespace prod";
+    let text = "`init` has ended with exit code 2: the key does not belong to leaf 5f3a91c2 [KeyMismatch]";
+    assert_eq!(check_first(&proxied, 1, "InitFailed", text, next).len(), 1);
+}
+
+#[test]
+fn ended_agent_comes_before_the_pod_that_it_leaves_unready() {
+    let proxied = cluster();
+    proxied.objects.edit(POD, |pod| {
+        pod["status"]["conditions"][0]["status"] = json!("False");
+        pod["status"]["initContainerStatuses"][0] = crash_loop("kraftlet", &terminated(137, "OOMKilled", 2));
+    });
+    set_log(&proxied, "kraftlet", true, "");
+    let next = "kubectl logs events-1 --container kraftlet --previous --namespace prod";
+    assert_eq!(check_first(&proxied, 1, "AgentNotRunning", "its memory limit (OOMKilled)", next).len(), 1);
+}
+
+#[test]
+fn no_restart_is_advised_while_a_changed_node_is_down() {
+    let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), &kafka_log("invalid-property"));
+    let now = SystemTime::now();
+    edit_status(&proxied, "events-0", |snapshot| {
+        snapshot.set_changed_keys(Some(vec![BoundedText::new("num.io.threads")]));
+        let deadline = now + Duration::from_secs(3600);
+        snapshot.conditions.push(HealthCondition::new(Reason::RestartNeeded, "Kafka must be restarted", now, deadline));
+    });
+    let text = "after a change of the settings (num.io.threads); do not restart the other nodes";
+    let all = check_first(&proxied, 1, "NodeDownAfterChange", text, KAFKA_LOG);
+    assert!(all[0]["evidence"].to_string().contains("Invalid value many"), "{all:#?}");
+    assert_eq!(Vec::from_iter(all[1..].iter().map(|finding| &finding["reason"])), ["RestartPending", "RestartNeeded"]);
+    for finding in &all[1..] {
+        let is_held = finding["cause"].as_str().unwrap().starts_with("do not restart this pod while events-1 is down");
+        assert!(is_held && finding["next"] == STATUS, "{finding:#}");
+    }
+    // The change cannot be the cause if the node that is down does not have it either.
+    edit_status(&proxied, "events-1", |snapshot| snapshot.set_changed_keys(Some(vec![BoundedText::new("a")])));
+    check_first(&proxied, 1, "KafkaConfigurationInvalid", "num.io.threads", KAFKA_LOG);
+}
+
+#[test]
+fn changed_template_is_a_change_too() {
+    let proxied = cluster_with_ended_kafka(&terminated(137, "OOMKilled", 2), "");
+    proxied.objects.edit(STATEFUL_SET, |set| {
+        set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+        set["status"] = json!({"updateRevision": "new"});
+    });
+    for (pod, revision) in [(POD.replace("events-1", "events-0"), "old"), (POD.to_owned(), "new")] {
+        proxied.objects.edit(&pod, |pod| pod["metadata"]["labels"]["controller-revision-hash"] = json!(revision));
+    }
+    let all = check_first(&proxied, 1, "NodeDownAfterChange", "a change of the pod template", KAFKA_LOG);
+    assert_eq!((&all[1]["reason"], &all[1]["next"]), (&json!("PodTemplateOutdated"), &json!(STATUS)));
+}
+
+#[test]
+fn denied_node_is_named_with_principal_and_acl() {
+    let proxied = cluster_with_unready_pod();
+    set_log(&proxied, "kafka", false, &kafka_log("denied"));
+    let next = "kubectl logs events-1 --container kafka --namespace prod";
+    let all = check_first(&proxied, 1, "NodePrincipalDenied", "the ACL ClusterAction", next);
+    assert!(all[0]["evidence"].to_string().contains("has the principal User:CN="), "{all:#?}");
+}
+
+#[test]
+fn recovering_broker_is_only_a_warning() {
+    let recovering = |recovered_partitions| {
+        let proxied = cluster_with_unready_pod();
+        set_log(&proxied, "kafka", false, "");
+        let recovery = LogRecovery { recovered_partitions, all_partitions: 12 };
+        edit_status(&proxied, "events-1", |snapshot| snapshot.startup.as_mut().unwrap().recovery = Some(recovery));
+        proxied
+    };
+    assert_eq!(check_first(&recovering(3), 0, "LogRecoveryRunning", "recovered 3 of 12 logs", STATUS).len(), 1);
+    for stuck_at in [0, 12] {
+        assert_eq!(findings(&recovering(stuck_at), 1)[0]["reason"], "PodNotReady");
+    }
+}
+
+#[test]
+fn expired_ca_is_named_as_expired() {
+    let proxied = cluster();
+    let ended_at = SystemTime::now() - Duration::from_secs(60);
+    edit_status(&proxied, "events-1", |snapshot| snapshot.certificates[0].trust.anchors[0].not_after = ended_at);
+    check_first(&proxied, 1, "CaExpired", "its CA CN=demo CA has expired at ", STATUS);
+}
+
+#[test]
+fn cluster_is_healthy_only_with_all_observations() {
+    assert_eq!(findings(&cluster(), 0), Vec::<Json>::new());
+    let proxied = cluster();
+    edit_status(&proxied, "events-1", |snapshot| snapshot.quorum = None);
+    check_first(&proxied, 2, "NodeNotObserved", "the quorum has not been observed yet", STATUS);
+    // Kubernetes calls the pod ready until three probes have failed.
+    let proxied = cluster();
+    edit_status(&proxied, "events-1", |snapshot| snapshot.broker.as_mut().unwrap().status = BrokerStatus::Starting);
+    check_first(&proxied, 1, "HealthCheckFailed", "broker: Starting", STATUS);
+    let proxied = cluster();
+    proxied.objects.set_refusal(STATEFUL_SET, 403, "forbidden");
+    assert!(findings(&proxied, 2)[0]["cause"].as_str().unwrap().ends_with("no permission to get StatefulSets"));
+}
