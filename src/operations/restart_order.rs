@@ -100,7 +100,7 @@ pub fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<(), Strin
     }
 }
 
-/// The message of the agent's condition that the current settings are refused. A new pod would not start with them.
+/// The message of the agent's condition that a new pod would not start with the mounted settings or certificates.
 pub fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
     let reasons = [Reason::SettingsRefused, Reason::MountedCertificateRefused];
     let refused = snapshot.conditions.iter().find(|condition| reasons.iter().any(|reason| condition.reason == *reason));

@@ -237,6 +237,17 @@ fn changed_template_is_a_change_too() {
 }
 
 #[test]
+fn pod_with_a_refused_secret_is_not_restarted() {
+    let proxied = cluster();
+    let now = SystemTime::now();
+    let refusal = HealthCondition::new(Reason::MountedCertificateRefused, "the key is of another leaf", now, now);
+    edit_status(&proxied, "events-1", |snapshot| snapshot.conditions.push(refusal));
+    check_first(&proxied, 1, "MountedCertificateRefused", "the key is of another leaf", STATUS);
+    let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1");
+    assert!(code == 2 && failed.contains("events-1 is not restarted: the key is of another leaf"), "{failed}");
+}
+
+#[test]
 fn denied_node_is_named_with_principal_and_acl() {
     let proxied = cluster_with_unready_pod();
     set_log(&proxied, "kafka", false, &kafka_log("denied"));
