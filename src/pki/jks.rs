@@ -1,10 +1,14 @@
-//! The certificates in a Java KeyStore (JKS).
+//! The certificates and the key in a Java KeyStore (JKS).
 //!
-//! JKS encrypts only private keys. So the certificates can be read without the password, but the key cannot be read
-//! at all: it must come from a PEM file next to the store. The format is defined by
-//! `sun.security.provider.JavaKeyStore`.
+//! JKS encrypts only private keys, so the certificates can be read without the password. The format is defined by
+//! `sun.security.provider.JavaKeyStore`, and the encryption by `sun.security.provider.KeyProtector`.
+
+use aws_lc_rs::digest::{Context, Digest, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
+use x509_parser::der_parser::parse_der;
+use zeroize::Zeroizing;
 
 use crate::pki::certificate::Certificate;
+use crate::pki::private_key::PrivateKey;
 use crate::pki::reported_error::ReportedError;
 use crate::reason::Reason;
 
@@ -14,6 +18,8 @@ pub struct JksStore {
     pub chains: Vec<Vec<Certificate>>,
     /// The trust anchors: certificates that are entries of their own.
     pub trusted: Vec<Certificate>,
+    /// The key of the first chain, as an EncryptedPrivateKeyInfo.
+    encrypted_key: Option<Vec<u8>>,
 }
 
 const MAGIC: usize = 0xfeed_feed;
@@ -40,7 +46,8 @@ impl JksStore {
             let _date = reader.take(8)?;
             match kind {
                 KEY => {
-                    let _encrypted_key = reader.block(4)?;
+                    let encrypted_key = reader.block(4)?;
+                    jks.encrypted_key.get_or_insert_with(|| encrypted_key.to_vec());
                     let length = reader.number(4)?;
                     let chain = (0..length).map(|_| reader.certificate(version));
                     jks.chains.push(chain.collect::<Result<_, _>>()?);
@@ -51,6 +58,37 @@ impl JksStore {
         }
         Ok(jks)
     }
+
+    /// Decrypts the key of the first chain.
+    pub fn key(&self, password: &str) -> Result<PrivateKey, ReportedError> {
+        let unreadable = |message| ReportedError::new(Reason::StoreKeyUnreadable, message);
+        let encrypted = self.encrypted_key.as_ref().ok_or_else(|| unreadable("the store has no key"))?;
+        let key =
+            decrypt(encrypted, password).ok_or_else(|| unreadable("the password is wrong, or the key is damaged"))?;
+        PrivateKey::from_pkcs8_der(&key)
+    }
+}
+
+/// The encrypted data is a salt, the key XOR a chain of SHA-1 digests that begins with the salt, and a digest of the key.
+fn decrypt(encrypted_key_info: &[u8], password: &str) -> Option<Zeroizing<Vec<u8>>> {
+    let (_, info) = parse_der(encrypted_key_info).ok()?;
+    let data = info.as_sequence().ok()?.get(1)?.as_slice().ok()?;
+    let (salt, rest) = data.split_first_chunk::<SHA1_OUTPUT_LEN>()?;
+    let (encrypted, check) = rest.split_last_chunk::<SHA1_OUTPUT_LEN>()?;
+    let mut key = Zeroizing::new(encrypted.to_vec());
+    let mut mask = password_digest(password, salt);
+    for block in key.chunks_mut(SHA1_OUTPUT_LEN) {
+        block.iter_mut().zip(mask.as_ref()).for_each(|(byte, mask)| *byte ^= mask);
+        mask = password_digest(password, mask.as_ref());
+    }
+    (password_digest(password, &key).as_ref() == check).then_some(key)
+}
+
+fn password_digest(password: &str, data: &[u8]) -> Digest {
+    let mut context = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
+    password.encode_utf16().for_each(|unit| context.update(&unit.to_be_bytes()));
+    context.update(data);
+    context.finish()
 }
 
 struct JksReader<'a> {
@@ -115,6 +153,15 @@ mod tests {
     }
 
     #[test]
+    fn key_is_read_only_with_its_password() {
+        let jks = JksStore::parse(KEYSTORE).unwrap();
+        assert!(jks.key("changeit").unwrap().matches(&jks.chains[0][0]));
+        assert_eq!(jks.key("other").unwrap_err().to_string(), "the password is wrong, or the key is damaged");
+        let truststore = JksStore::parse(TRUSTSTORE).unwrap();
+        assert_eq!(truststore.key("changeit").unwrap_err().to_string(), "the store has no key");
+    }
+
+    #[test]
     fn truncated_and_other_files_are_errors() {
         let check = |bytes: &[u8], want: &str| assert_eq!(JksStore::parse(bytes).unwrap_err().to_string(), want);
         check(b"", "not a JKS store of version 1 or 2");
@@ -139,7 +186,7 @@ mod tests {
             for (old, byte) in changed.iter_mut().skip(at).zip(bytes) {
                 *old = byte;
             }
-            let _ = JksStore::parse(&changed);
+            let _ = JksStore::parse(&changed).and_then(|jks| jks.key("changeit"));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A certificate in stores that another tool created: key, chain and trust anchors.
 //!
 //! The first bytes of a store determine its format, because Java opens a PKCS12 file whose type is JKS and vice
-//! versa. If the key cannot be read (JKS, old ciphers), `tls.crt` and `tls.key` in the folder of the store are used,
+//! versa. If the key cannot be read (no password, old ciphers), `tls.crt` and `tls.key` in the folder of the store are used,
 //! as cert-manager and KubeDB mount them. They must hold the same leaf.
 
 use std::fmt;
@@ -31,7 +31,7 @@ pub struct AttachedCertificate {
     pub listeners: Vec<ListenerName>,
     /// The stores and the PEM files next to them. Some may be missing.
     pub files: Vec<PathBuf>,
-    /// `None` if only Java can read it.
+    /// `None` if it cannot be read.
     pub key: Option<PrivateKey>,
     /// The leaf first; empty if nothing can be read.
     pub chain: Vec<Certificate>,
@@ -105,12 +105,17 @@ impl StoreReader<'_, '_> {
             Some(StoreContent::Pkcs12(bytes)) => {
                 match self.value_or_finding(open_pkcs12(store, &bytes, stores::read_keystore_pkcs12)) {
                     Some((key, chain)) => (Some(key), chain),
-                    None => self.read_adjacent_keystore(&store.location, None),
+                    None => self.read_adjacent_keystore(&store.location, None, "the store cannot be opened"),
                 }
             }
             Some(StoreContent::Jks(jks)) => {
+                let password = store.key_password.as_ref().or(store.password.as_ref());
+                let key = jks.key(password.map_or("", PropertySecret::expose));
                 let chain = jks.chains.into_iter().next().unwrap_or_default();
-                self.read_adjacent_keystore(&store.location, Some(chain))
+                match key {
+                    Ok(key) => (Some(key), chain),
+                    Err(error) => self.read_adjacent_keystore(&store.location, Some(chain), &error_chain(&error)),
+                }
             }
             None => KeyAndChain::default(),
         }
@@ -121,14 +126,14 @@ impl StoreReader<'_, '_> {
         (self.value_at(location, PrivateKey::from_pem(pem)), chain)
     }
 
-    /// `in_store` is the chain of a store whose key cannot be read, because only Java can read it.
-    fn read_adjacent_keystore(&mut self, store: &Path, in_store: Option<Vec<Certificate>>) -> KeyAndChain {
+    /// `in_store` is the chain of a store whose key cannot be read, and `cause` is why.
+    fn read_adjacent_keystore(&mut self, store: &Path, in_store: Option<Vec<Certificate>>, cause: &str) -> KeyAndChain {
         let [crt, key] = ["tls.crt", "tls.key"].map(|name| store.with_file_name(name));
         let (crt_path, key_path, store_path) = (crt.display(), key.display(), store.display());
         let (Some(crt), Some(key)) = (self.read_optional_file(&crt), self.read_optional_file(&key)) else {
             let message = format!(
-                "the key in {store_path} cannot be read; want tls.crt and tls.key with the same leaf beside it, or \
-                 the store as PEM or PKCS12 with AES"
+                "the key in {store_path} cannot be read: {cause}; want PEM, JKS or PKCS12 with AES and its password \
+                 in the properties, or tls.crt and tls.key with the same leaf beside it"
             );
             self.add_finding(ReportedError::new(Reason::StoreKeyUnreadable, message));
             return (None, in_store.unwrap_or_default());

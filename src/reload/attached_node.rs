@@ -155,7 +155,13 @@ mod tests {
     }
 
     fn check(name: &str, files: &[(&str, &str)], want: &[&str]) {
-        let attached = attached(&fixture(&format!("attach/{name}.properties")), files);
+        check_with(name, "", files, want);
+    }
+
+    /// `lines` are appended to the properties.
+    fn check_with(name: &str, lines: &str, files: &[(&str, &str)], want: &[&str]) {
+        let properties = [fixture(&format!("attach/{name}.properties")), lines.into()].concat();
+        let attached = attached(&properties, files);
         let mut found = vec![format!("node {} {}", attached.node.node_id, attached.node.roles)];
         for channel in &attached.node.channels {
             let method = match &channel.leaf_reload {
@@ -183,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn kubedb_key_comes_from_the_pem_beside_the_jks() {
+    fn jks_key_comes_from_the_store_or_the_pem_beside_it() {
         let channels = [
             "node 0 broker,controller",
             "listener BROKER Yes admin",
@@ -201,14 +207,18 @@ mod tests {
         ];
         let stores_and = |more: &[(&'static str, &'static str)]| [&stores[..], more].concat();
         let certificate = "certificate broker of BROKER LOCAL CONTROLLER: CN=demo-pods.demo.svc, key, 1 anchors";
+        check("kubedb", &stores, &[&channels[..], &[certificate]].concat());
+        let check =
+            |name, files: &[(&str, &str)], want: &[&str]| check_with(name, "ssl.key.password=other", files, want);
         check(
             "kubedb",
             &stores_and(&[("/var/private/ssl/tls.crt", "tls.crt"), ("/var/private/ssl/tls.key", "tls.key")]),
             &[&channels[..], &[certificate]].concat(),
         );
         let no_key = certificate.replace(", key", ", no key");
-        let unreadable = "StoreKeyUnreadable: the key in /var/private/ssl/server.keystore.jks cannot be read; want \
-                          tls.crt and tls.key with the same leaf beside it, or the store as PEM or PKCS12 with AES";
+        let unreadable = "StoreKeyUnreadable: the key in /var/private/ssl/server.keystore.jks cannot be read: the \
+                          password is wrong, or the key is damaged; want PEM, JKS or PKCS12 with AES and its password in \
+                          the properties, or tls.crt and tls.key with the same leaf beside it";
         check("kubedb", &stores, &[&channels[..], &[&no_key, unreadable]].concat());
         let differs = "AdjacentPemMismatch: /var/private/ssl/tls.crt holds leaf <ca>, and \
                        /var/private/ssl/server.keystore.jks holds leaf <leaf>";
@@ -275,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn bitnami_jks_gives_the_leaf_without_the_key() {
+    fn bitnami_jks_key_has_the_password_of_the_store() {
         check(
             "bitnami",
             &[
@@ -292,9 +302,7 @@ mod tests {
                 "controller registration client Yes admin",
                 "replica fetcher Yes admin",
                 "broker-to-broker client Yes admin",
-                "certificate client of CLIENT INTERNAL CONTROLLER: CN=demo-pods.demo.svc, no key, 1 anchors",
-                "StoreKeyUnreadable: the key in /opt/bitnami/kafka/config/certs/kafka.keystore.jks cannot be read; \
-                 want tls.crt and tls.key with the same leaf beside it, or the store as PEM or PKCS12 with AES",
+                "certificate client of CLIENT INTERNAL CONTROLLER: CN=demo-pods.demo.svc, key, 1 anchors",
             ],
         );
     }

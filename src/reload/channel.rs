@@ -97,6 +97,8 @@ pub struct FileStore {
     /// The type in the properties, which may differ from the content.
     pub format: ChannelStoreFormat,
     pub password: Option<PropertySecret>,
+    /// `ssl.key.password`. Without it, the key has the password of the store.
+    pub key_password: Option<PropertySecret>,
 }
 
 /// The format of a store, as in `ssl.keystore.type`.
@@ -213,6 +215,7 @@ impl ChannelStores {
                     ChannelStoreFormat::from_name(&name.to_uppercase()).unwrap_or(ChannelStoreFormat::Other)
                 }),
                 password: value(&format!("ssl.{store}.password")).map(PropertySecret::new),
+                key_password: value("ssl.key.password").filter(|_| store == "keystore").map(PropertySecret::new),
             })),
         };
         let key = value("ssl.keystore.key").unwrap_or_default();
