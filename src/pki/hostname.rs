@@ -22,6 +22,13 @@ pub enum Host {
 }
 
 impl Host {
+    /// A host that the certificate covers; `None` if it has no valid subject alternative name.
+    pub fn first_of(certificate: &Certificate) -> Option<Self> {
+        let names = certificate.dns_names().iter().filter_map(|name| name.replacen('*', "any", 1).parse().ok());
+        let addresses = certificate.ip_addresses().iter().copied().map(Self::Address);
+        names.chain(addresses).find(|host| host.is_covered_by(certificate))
+    }
+
     /// Whether a subject alternative name of the certificate matches this host.
     ///
     /// Names match dNSName entries only. Java falls back to the common name if there are none, but other clients do

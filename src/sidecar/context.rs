@@ -156,7 +156,10 @@ impl SidecarContext {
 
     /// The endpoint of one of this node's listeners, with TLS if the listener has it and `client` is given.
     pub fn endpoint(&self, listener: &NodeListener, client: Option<&TlsClient>) -> Endpoint {
-        let name = listener.tls_name.as_ref().map_or_else(|| listener.host.clone(), Host::to_string);
+        // If the properties do not have the name that peers use, any name of the leaf serves to verify its chain.
+        let name_of_leaf = || Host::first_of(self.installed_bundle(&listener.name).ok()?.leaf());
+        let name = listener.tls_name.clone().or_else(name_of_leaf);
+        let name = name.as_ref().map_or_else(|| listener.host.clone(), Host::to_string);
         let client = client.filter(|_| listener.security_protocol.has_tls());
         Endpoint {
             address: listener.address(),
