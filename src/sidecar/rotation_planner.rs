@@ -13,6 +13,7 @@ use crate::certificates::ca_rotation::{
 use crate::certificates::renewal_task::{RenewalError, RenewalEvent};
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::{Cluster, ClusterNode};
+use crate::error_chain::error_chain;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
 use crate::health::peer_status::PeerCertificate;
@@ -104,12 +105,13 @@ impl RenewalExecutor {
             forgotten_anchors: self.anchors_to_remove(&source, &installed),
         };
         let mut planned = ca_rotation::next_step(&situation, now);
+        let mut failed_query = None;
         let is_regular = |next| ca_rotation::is_regular_renewal(situation.installed_leaf.as_ref(), next);
         let is_regular = situation.fetched_leaf.as_ref().is_none_or(is_regular);
         if matches!(planned, CaRotationStep::RemoveAnchors(_))
             || matches!(planned, CaRotationStep::InstallLeaf) && !is_regular
         {
-            situation.peers = self.observe_peers(&combined).await?;
+            (situation.peers, failed_query) = self.observe_peers(&combined).await?;
             planned = ca_rotation::next_step(&situation, now);
         }
         let is_planned = |one: &&Certificate| match &planned {
@@ -125,7 +127,7 @@ impl RenewalExecutor {
         self.planned_anchors.replace(combined.anchors().iter().filter(is_planned).cloned().collect());
         // A regular renewal is no CA rotation, and must not hide the stage of one that is in progress.
         if !(is_regular && planned == CaRotationStep::InstallLeaf) {
-            self.publish_stage(&planned, now);
+            self.publish_stage(&planned, failed_query.as_deref(), now);
         }
         Ok(planned)
     }
@@ -133,10 +135,14 @@ impl RenewalExecutor {
     /// Observes every node of the settings that uses this certificate, including this one: the reports of their agents,
     /// the leaves that their listeners present, and whether these accept the fetched leaf.
     ///
-    /// `known` is the installed bundle with all trust anchors of the node and of its source.
-    async fn observe_peers(&self, known: &CertificateBundle) -> Result<Vec<CaRotationPeer>, RenewalError> {
+    /// `known` is the installed bundle with all trust anchors of the node and of its source. Also returns the first
+    /// error of a query of an agent.
+    async fn observe_peers(
+        &self,
+        known: &CertificateBundle,
+    ) -> Result<(Vec<CaRotationPeer>, Option<String>), RenewalError> {
         let (context, name) = (&self.context, self.name());
-        let Some(inputs) = &context.inputs else { return Ok(Vec::new()) };
+        let Some(inputs) = &context.inputs else { return Ok((Vec::new(), None)) };
         let fetched = self.fetched.borrow().clone();
         let presented = fetched.as_ref().unwrap_or(known).with_anchors(known.anchors().iter().cloned());
         let client = tls_client(&presented)?;
@@ -153,7 +159,10 @@ impl RenewalExecutor {
             let target = AgentTarget::between_nodes(&inputs.cluster, node, agents.as_ref());
             let (pod, name, known) = (node.pod.to_string(), name.to_owned(), known.clone());
             async move {
-                let status = async { client::fetch_peer_certificates(&target?, deadline).await.ok() };
+                let status = async {
+                    let target = target.ok_or("the settings give its agent no valid address")?;
+                    client::fetch_peer_certificates(&target, deadline).await.map_err(|error| error_chain(&error))
+                };
                 let probes = async {
                     let mut all = Vec::new();
                     for endpoint in &endpoints {
@@ -162,17 +171,19 @@ impl RenewalExecutor {
                     all
                 };
                 let (status, probes) = tokio::join!(status, probes);
-                let report = status.and_then(|status| trust_report(&status, &name));
+                let failure = status.as_ref().err().map(|cause| format!("{pod}: {cause}"));
+                let report = status.ok().and_then(|status| trust_report(&status, &name));
                 // A node without a listener for peers presents only the leaves that its agent reports.
                 let presented_leaves = match (&report, endpoints.is_empty()) {
                     (Some(report), true) => report.leaves.clone(),
                     _ => presented_issuers(&probes, &known),
                 };
                 let accepts_leaf = !probes.is_empty() && probes.iter().all(|one| one.accepts_leaf);
-                CaRotationPeer { name: pod, report, accepts_leaf, presented_leaves }
+                (CaRotationPeer { name: pod, report, accepts_leaf, presented_leaves }, failure)
             }
         });
-        Ok(run_concurrently(nodes.len(), observations).await)
+        let (peers, failures): (Vec<_>, Vec<_>) = run_concurrently(nodes.len(), observations).await.into_iter().unzip();
+        Ok((peers, failures.into_iter().flatten().next()))
     }
 
     /// The trust anchors that an order removes: those that the source did not name when the order was given. The
@@ -188,7 +199,7 @@ impl RenewalExecutor {
     }
 
     /// Publishes the stage, logs a new one, and publishes a condition if a wait takes too long.
-    fn publish_stage(&self, planned: &CaRotationStep, now: SystemTime) {
+    fn publish_stage(&self, planned: &CaRotationStep, failed_query: Option<&str>, now: SystemTime) {
         let (stage, wait) = match planned {
             CaRotationStep::Settled => (Reason::TrustAnchorsCurrent, None),
             CaRotationStep::InstallTrust(_) => (Reason::NewCaInstalling, None),
@@ -209,7 +220,8 @@ impl RenewalExecutor {
             waited = now.duration_since(status.trust.since).unwrap_or_default();
         });
         let state = wait.map_or_else(|| format!("CA rotation: {stage}"), |wait| wait.error().message);
-        let message = format!("certificate {name}: {state}");
+        let cause = wait.and(failed_query).map(|cause| format!("; {cause}")).unwrap_or_default();
+        let message = format!("certificate {name}: {state}{cause}");
         if is_new {
             publisher.publish_info(stage, &message);
         }
