@@ -44,11 +44,13 @@ impl Snapshot {
     /// The causes are empty for a healthy node. One with an expired leaf is unhealthy even if it has no condition.
     pub fn health_and_causes(&self, now: SystemTime) -> (NodeHealth, Vec<String>) {
         let is_expired = |not_after: Option<SystemTime>| not_after.is_some_and(|at| at <= now);
-        let conditions = self.conditions.iter().filter(|one| one.affects_service(now));
+        let due = self.conditions.iter().filter(|one| one.affects_service(now));
+        let (unobservable, conditions): (Vec<_>, Vec<_>) =
+            due.partition(|one| one.reason == Reason::QuorumNotObservable);
         let channels = self.channels.iter().filter(|one| is_expired(one.leaf.and_then(|leaf| leaf.not_after)));
         let installed =
             self.certificates.iter().filter(|one| is_expired(one.installed.as_ref().map(|leaf| leaf.not_after)));
-        let mut causes: Vec<String> = conditions.map(|one| one.reason.to_string()).collect();
+        let mut causes: Vec<String> = conditions.iter().map(|one| one.reason.to_string()).collect();
         causes.extend(channels.map(|one| format!("{} uses an expired leaf", one.name)));
         causes.extend(installed.map(|one| format!("certificate {} has expired", one.name)));
         let ready = probe::readyz(self, now);
@@ -58,7 +60,15 @@ impl Snapshot {
             (NodeHealth::Unhealthy, ready.failures())
         } else if !ready.passes() {
             (NodeHealth::Unknown, ready.failures())
-        } else if self.quorum.as_ref().is_none_or(|quorum| quorum.state == QuorumState::Unknown) {
+        } else if let Some(condition) = unobservable.first() {
+            (NodeHealth::Unknown, vec![format!("{}: {}", condition.reason, condition.message)])
+        } else if self.awaits_pods() {
+            (NodeHealth::Unhealthy, vec!["the quorum has no leader, and awaits other pods".to_owned()])
+        } else if self
+            .quorum
+            .as_ref()
+            .is_none_or(|quorum| matches!(quorum.state, QuorumState::Unknown | QuorumState::Forming))
+        {
             // A broker is ready without a quorum.
             (NodeHealth::Unknown, vec!["the state of the quorum is not known yet".to_owned()])
         } else if self.conditions.is_empty() {

@@ -35,6 +35,7 @@ pub fn is_released(stop: Option<&StopDecision>, before: Option<SystemTime>) -> b
 /// Whether a stop check that is not older than the call of the deprecated hook has found no blocker.
 pub fn is_unblocked(stop: Option<&StopDecision>, called_at: SystemTime) -> bool {
     stop.is_some_and(|stop| stop.blockers.is_empty() && stop.observed_at.is_some_and(|at| called_at <= at))
+        || stop.is_some_and(StopDecision::is_unobservable)
 }
 
 /// Whether the node may be stopped, and a message with everything that still blocks the shutdown.
@@ -45,6 +46,7 @@ pub fn outcome(waited: PrestopWait, stop: Option<&StopDecision>) -> (bool, Strin
         unresolved.push("no stop check has run since the shutdown was announced".to_owned());
     }
     let end = match waited {
+        PrestopWait::Released if stop.is_some_and(StopDecision::is_unobservable) => "waiting does not help".to_owned(),
         PrestopWait::Released => "this node may be stopped".to_owned(),
         PrestopWait::TimedOut(waited) => format!("this node has waited for {} s", waited.as_secs()),
         PrestopWait::AgentShutdown => "the agent is shutting down".to_owned(),

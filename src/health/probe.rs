@@ -5,16 +5,17 @@
 //! | quorum | controller | broker | combined |
 //! |---|---|---|---|
 //! | not observed yet | never ready | unfenced | never ready |
-//! | forming | one listener | unfenced | one listener |
 //! | formed | leader, caught up, or not in the settings | unfenced | both |
-//! | majority lost, leaderless, wedged or unknown | never ready | unfenced | unfenced |
-//! | no leader, and a majority needs pods without a DNS name | one listener | unfenced | one listener |
+//! | forming, majority lost, leaderless, wedged or unknown | never ready | unfenced | unfenced |
+//! | an attached agent cannot observe it | all ports | all ports | all ports |
+//! | no leader, and a majority awaits other pods | controller's port | as above | controller's port |
 //!
-//! In addition, its listeners must present a leaf that is valid now, and the last observation must be recent.
+//! In addition, the last observation must be recent. If the agent can observe the quorum, the listeners must present a
+//! leaf that is valid now.
 //!
-//! - While the quorum forms, a controller must be ready early. With the pod management policy OrderedReady, the other
-//!   pods of its StatefulSet would never start otherwise. The same applies after a complete stop, when the other pods do
-//!   not exist. And without `publishNotReadyAddresses`, the controllers find each other only when they are ready.
+//! - The last row is the only one in which a node is ready and does not serve. With the pod management policy
+//!   OrderedReady, the other pods of its StatefulSet would never start otherwise. And without
+//!   `publishNotReadyAddresses`, the controllers find each other only when they are ready.
 //! - A controller that the settings no longer list is ready as an observer. Otherwise a StatefulSet with OrderedReady
 //!   could not remove two of them: it deletes the last pod first, and waits if that one is not ready and an earlier one
 //!   is not either (`processCondemned` in its controller).
@@ -34,11 +35,11 @@
 //! always included: during an incident they may be the only information at hand.
 
 use std::fmt;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::health::snapshot::{ChannelKind, ChannelSnapshot, Snapshot};
 use crate::network::http_server::io::PROBE_PATHS;
-use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, StopDecision, StopFinding};
+use crate::quorum::status::{BrokerStatus, ControllerStatus, ListenerPort, QuorumState, StopDecision, StopFinding};
 use crate::quorum::stop::MAX_OBSERVATION_AGE;
 use crate::reason::Reason;
 use crate::reload::channel_status::LeafStatus;
@@ -146,32 +147,46 @@ impl ProbeResult {
 }
 
 pub fn readyz(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
-    // Both times are from the agent's clock. `now` may be from another machine.
-    let age = snapshot.observed_at.and_then(|at| snapshot.taken_at.duration_since(at).ok()).unwrap_or_default();
-    if age > MAX_OBSERVATION_AGE {
-        let (seconds, most) = (age.as_secs(), MAX_OBSERVATION_AGE.as_secs());
-        let message = format_args!("the quorum was last observed {seconds} s ago; want at most {most} s");
-        let outdated = ProbeCheck::unknown("observation", Reason::ObservationOutdated, message);
+    if let Some(outdated) = outdated_observation(snapshot) {
         return ProbeResult { probe: "readyz", checks: vec![outdated] };
     }
     let (is_controller, is_broker) = (snapshot.node.roles.is_controller(), snapshot.node.roles.is_broker());
+    let awaits_pods = snapshot.awaits_pods();
     // By the table above: whether the controller and the broker must work; `None` if the node is never ready.
-    let required = match snapshot.quorum.as_ref().map(|quorum| (quorum.state, quorum.awaits_pods)) {
+    let required = match snapshot.quorum.as_ref().map(|quorum| quorum.state) {
+        _ if awaits_pods || snapshot.cannot_observe => Some((false, false)),
         _ if !is_controller => Some((false, true)),
         None => None,
-        Some((QuorumState::Forming, _) | (_, true)) => Some((false, false)),
         // While the leader changes often, each leader still reports the status of this node.
-        Some((QuorumState::Healthy | QuorumState::Degraded | QuorumState::Unstable, _)) => Some((true, is_broker)),
-        Some((QuorumState::Unknown | QuorumState::MajorityLost | QuorumState::Leaderless | QuorumState::Wedged, _)) => {
-            is_broker.then_some((false, true))
-        }
+        Some(QuorumState::Healthy | QuorumState::Degraded | QuorumState::Unstable) => Some((true, is_broker)),
+        Some(
+            QuorumState::Unknown
+            | QuorumState::Forming
+            | QuorumState::MajorityLost
+            | QuorumState::Leaderless
+            | QuorumState::Wedged,
+        ) => is_broker.then_some((false, true)),
     };
-    let is_one_listener_enough = required == Some((false, false));
-    let mut checks = vec![listeners(snapshot, is_one_listener_enough, now), quorum(snapshot, required.is_some())];
+    let mut checks = Vec::new();
+    if snapshot.cannot_observe || !snapshot.ports.is_empty() {
+        checks.push(ports(snapshot, awaits_pods));
+    }
+    // The listeners may reject the handshakes of an agent that the controllers reject.
+    if !snapshot.cannot_observe {
+        checks.push(listeners(snapshot, awaits_pods, now));
+    }
+    checks.push(quorum(snapshot, required.is_some()));
     let (needs_controller, needs_broker) = required.unwrap_or_default();
     checks.extend(needs_controller.then(|| controller(snapshot)));
     checks.extend(needs_broker.then(|| broker(snapshot)));
     ProbeResult { probe: "readyz", checks }
+}
+
+/// The failed check if the agent's last observation of the quorum is not recent. Both times are from the agent's clock.
+pub fn outdated_observation(snapshot: &Snapshot) -> Option<ProbeCheck> {
+    let age = excessive_age(snapshot.observed_at?, snapshot.taken_at)?;
+    let message = format_args!("the quorum was last observed {age}");
+    Some(ProbeCheck::unknown("observation", Reason::ObservationOutdated, message))
 }
 
 pub fn startupz(snapshot: &Snapshot) -> ProbeResult {
@@ -212,16 +227,12 @@ pub fn safe_to_remove(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
 
 fn stop_checks(snapshot: &Snapshot, now: SystemTime, blockers: fn(&StopDecision) -> &[StopFinding]) -> Vec<ProbeCheck> {
     let stop = snapshot.stop.as_ref();
-    // If the clock was set back, the last check seems to be in the future. Then it counts as recent.
-    let age = stop.and_then(|stop| stop.observed_at).map(|at| now.duration_since(at).unwrap_or_default());
-    let mut all = vec![match age {
+    let mut all = vec![match stop.and_then(|stop| stop.observed_at).map(|at| excessive_age(at, now)) {
         None => ProbeCheck::unknown("observation", Reason::StopCheckMissing, "no stop check has run yet"),
-        Some(age) => {
-            let (seconds, most) = (age.as_secs(), MAX_OBSERVATION_AGE.as_secs());
-            let outdated = Reason::StopCheckOutdated
-                .with_message(format_args!("the last stop check was {seconds} s ago; want at most {most} s"));
-            ProbeCheck::new("observation", age <= MAX_OBSERVATION_AGE, outdated)
+        Some(Some(age)) => {
+            ProbeCheck::unknown("observation", Reason::StopCheckOutdated, format_args!("the last stop check was {age}"))
         }
+        Some(None) => ProbeCheck::ok("observation", ""),
     }];
     for StopFinding { reason, message } in stop.into_iter().flat_map(blockers) {
         all.push(ProbeCheck::failed("stop", format!("{reason}: {message}")));
@@ -229,7 +240,36 @@ fn stop_checks(snapshot: &Snapshot, now: SystemTime, blockers: fn(&StopDecision)
     all
 }
 
-/// Checks every listener with a certificate of this agent. While the quorum forms, one working listener is enough,
+/// The age of an observation for a message, if it is not recent. One that is far in the future is from before the clock
+/// was set back. A small difference is accepted, because `now` may be from another machine.
+fn excessive_age(observed_at: SystemTime, now: SystemTime) -> Option<String> {
+    let (distance, direction): (Duration, _) = match now.duration_since(observed_at) {
+        Ok(age) => (age, "ago"),
+        Err(error) => (error.duration(), "in the future"),
+    };
+    let most = MAX_OBSERVATION_AGE.as_secs();
+    (distance > MAX_OBSERVATION_AGE).then(|| format!("{} s {direction}; want at most {most} s", distance.as_secs()))
+}
+
+/// A broker opens its listeners only when it is unfenced (`BrokerServer`), so they do not count while the node awaits
+/// other pods.
+fn ports(snapshot: &Snapshot, awaits_pods: bool) -> ProbeCheck {
+    if snapshot.ports.is_empty() {
+        return ProbeCheck::unknown("ports", Reason::ListenersNotObserved, "no listener has been checked yet");
+    }
+    let failure = |port: &ListenerPort| {
+        Some(Reason::ListenerUnreachable.with_message(format_args!(
+            "listener {}: {}",
+            port.listener,
+            port.error.as_ref()?
+        )))
+    };
+    let needed = snapshot.ports.iter().filter(|port| port.is_for_controllers || !awaits_pods);
+    let failures: Vec<String> = needed.filter_map(failure).collect();
+    ProbeCheck::new("ports", failures.is_empty(), failures.join("; "))
+}
+
+/// Checks every listener with a certificate of this agent. While the node awaits other pods, one working listener is enough,
 /// because a broker opens its listeners only when it is unfenced (`BrokerServer`). None is needed if the controller
 /// listener has no TLS, and so is not checked.
 fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> ProbeCheck {
@@ -293,8 +333,11 @@ fn controller(snapshot: &Snapshot) -> ProbeCheck {
     };
     let ok = match member.status {
         ControllerStatus::Leader | ControllerStatus::CaughtUp | ControllerStatus::Observer => true,
-        ControllerStatus::Unknown
-        | ControllerStatus::Behind
+        ControllerStatus::Unknown => {
+            let message = format!("{}: {}", member.status, member.message);
+            return ProbeCheck { name: "controller", result: CheckResult::Unknown, message };
+        }
+        ControllerStatus::Behind
         | ControllerStatus::Silent
         | ControllerStatus::Wedged
         | ControllerStatus::NotAVoter
@@ -313,9 +356,8 @@ fn broker(snapshot: &Snapshot) -> ProbeCheck {
     match broker.status {
         BrokerStatus::Unfenced => ProbeCheck::ok("broker", ""),
         BrokerStatus::Stale => ProbeCheck::ok("broker", message()),
-        BrokerStatus::Unknown | BrokerStatus::Starting | BrokerStatus::Fenced | BrokerStatus::Frozen => {
-            ProbeCheck::failed("broker", message())
-        }
+        BrokerStatus::Unknown => ProbeCheck { name: "broker", result: CheckResult::Unknown, message: message() },
+        BrokerStatus::Starting | BrokerStatus::Fenced | BrokerStatus::Frozen => ProbeCheck::failed("broker", message()),
     }
 }
 
@@ -365,7 +407,7 @@ mod tests {
             // The quorum, the status of this node; the failed checks on a controller, a broker and a combined node.
             (None, HEALTHY, ["quorum", "", "quorum"]),
             (None, starting, ["quorum", "broker", "quorum"]),
-            (Some(QuorumState::Forming), starting, ["", "broker", ""]),
+            (Some(QuorumState::Forming), starting, ["quorum", "broker", "broker"]),
             (Some(QuorumState::Healthy), HEALTHY, ["", "", ""]),
             (Some(QuorumState::Healthy), leads, ["", "", ""]),
             (Some(QuorumState::Healthy), behind, ["controller", "", "controller"]),
@@ -393,7 +435,7 @@ mod tests {
 
     #[test]
     fn controller_is_ready_if_other_pods_wait_for_it() {
-        for state in [QuorumState::MajorityLost, QuorumState::Leaderless, QuorumState::Unknown] {
+        for state in [QuorumState::Forming, QuorumState::MajorityLost, QuorumState::Leaderless, QuorumState::Unknown] {
             for (roles, want) in ROLES.into_iter().zip(["", "broker", ""]) {
                 let mut snapshot = node(roles, Some(state), (ControllerStatus::Unknown, BrokerStatus::Starting));
                 snapshot.quorum.as_mut().unwrap().awaits_pods = true;
@@ -446,7 +488,7 @@ mod tests {
         let unseen = "ListenerNotVerified: listener CLIENT has presented no leaf since Kafka started";
         check(&two, 60, unseen);
         // A broker opens its listeners only when it is unfenced, which requires a quorum.
-        two.quorum.as_mut().unwrap().state = QuorumState::Forming;
+        two.quorum.as_mut().unwrap().awaits_pods = true;
         check(&two, 60, "");
         two.channels[1].status = LeafStatus::Unknown;
         check(
@@ -526,7 +568,7 @@ mod tests {
             "stop: QuorumMajorityAtRisk: without this node 1 of 3 voters follows; want 2\n"
         );
         snapshot.stop.as_mut().unwrap().blockers.clear();
-        for (seconds, want) in [(60, ""), (89, ""), (90, "observation"), (1, "")] {
+        for (seconds, want) in [(60, ""), (89, ""), (90, "observation"), (29, ""), (28, "observation")] {
             assert_eq!(failed(&safe_to_stop(&snapshot, at(seconds))), want, "{seconds}");
         }
     }

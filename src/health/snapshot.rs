@@ -14,7 +14,9 @@ use crate::health::order::OrderStatus;
 use crate::kafka::node_id::NodeId;
 use crate::named_enum::named_enum;
 use crate::pki::certificate::{Certificate as X509, Fingerprint};
-use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, StartupProgress, StopDecision};
+use crate::quorum::status::{
+    BrokerEvaluation, ControllerEvaluation, ListenerPort, QuorumEvaluation, StartupProgress, StopDecision,
+};
 use crate::reason::Reason;
 use crate::reload::channel::{ChannelName, NodeClient};
 use crate::reload::channel_status::LeafStatus;
@@ -42,6 +44,12 @@ pub struct Snapshot {
     pub startup: Option<StartupProgress>,
     /// Whether this node can be stopped safely now, and whether it is about to stop.
     pub stop: Option<StopDecision>,
+    /// Whether this agent is attached and cannot query the quorum. The state is `Unknown`, and its message has the cause.
+    #[serde(default)]
+    pub cannot_observe: bool,
+    /// The node's listeners; empty unless its readiness depends on whether they accept connections.
+    #[serde(default)]
+    pub ports: Vec<ListenerPort>,
     /// Whether the settings have changed since Kafka was started. As the next field, `None` if that is unknown.
     pub restart_pending: Option<bool>,
     /// Kafka properties that a restart would change. Their values are left out because some are passwords.
@@ -329,6 +337,8 @@ impl Snapshot {
             broker: None,
             startup: None,
             stop: None,
+            cannot_observe: false,
+            ports: Vec::new(),
             restart_pending: None,
             changed_keys: None,
             log_dirs: Vec::new(),
@@ -347,6 +357,11 @@ impl Snapshot {
             |stop: &StopDecision| stop.removal_blockers.iter().any(|one| one.reason == Reason::NodeInSettings);
         let is_known = self.agent.mode != AgentMode::Attached && (self.node.roles.is_broker() || is_dynamic);
         is_known && self.stop.as_ref().is_some_and(|stop| !is_listed(stop))
+    }
+
+    /// Whether this controller counts as ready without a quorum, so that Kubernetes creates or publishes the other pods.
+    pub fn awaits_pods(&self) -> bool {
+        self.node.roles.is_controller() && self.quorum.as_ref().is_some_and(|quorum| quorum.awaits_pods)
     }
 
     pub fn set_changed_keys(&mut self, keys: Option<Vec<BoundedText>>) {

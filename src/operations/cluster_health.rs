@@ -22,10 +22,12 @@ pub fn evaluate<'a>(
     missing: Option<&MissingPods>,
     now: SystemTime,
 ) -> (NodeHealth, Vec<(String, Reason)>) {
-    let mut all: Vec<_> = nodes.map(|(name, status)| evaluate_node(name, status, now)).collect();
+    let nodes: Vec<_> = nodes.collect();
+    let mut all: Vec<_> = nodes.iter().map(|(name, status)| evaluate_node(name, status, now)).collect();
+    let are_controllers = nodes.iter().flat_map(|(_, status)| *status).all(|node| node.node.roles.is_controller());
     match missing {
-        // Missing permission to read StatefulSets does not affect the health.
-        Some(Err(error)) if !error.is_forbidden() => {
+        // Without permission to read StatefulSets, the quorum still shows a missing controller, but no missing broker.
+        Some(Err(error)) if !(error.is_forbidden() && are_controllers) => {
             all.push((NodeHealth::Unknown, missing_pods_unknown(error), error.reason()));
         }
         Some(Ok(missing)) => {

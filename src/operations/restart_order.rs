@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::error_chain::error_chain;
+use crate::health::probe;
 use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::inject::kafka_container::{list, text};
 use crate::kubernetes::error::ApiError;
@@ -108,7 +109,8 @@ pub fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
 }
 
 /// Checks that a new pod has replaced the one with this uid, that it is ready, and that it reports a healthy quorum.
-pub fn check_restarted(found: &ObservedPod, uid: &str) -> Result<(), String> {
+/// With `accepts_unknown`, an agent that cannot observe the quorum need not report one.
+pub fn check_restarted(found: &ObservedPod, uid: &str, accepts_unknown: bool, now: SystemTime) -> Result<(), String> {
     if found.pod.metadata.uid == uid {
         return Err("the old pod is terminating".to_owned());
     }
@@ -117,13 +119,14 @@ pub fn check_restarted(found: &ObservedPod, uid: &str) -> Result<(), String> {
     }
     let status = found.status.as_ref();
     let snapshot = status.map_err(|error| format!("its agent does not report a status: {error}"))?;
-    match (&snapshot.quorum, snapshot.agent.mode) {
-        (Some(quorum), _) if quorum.state == QuorumState::Healthy => Ok(()),
-        (Some(quorum), _) => Err(format!("the quorum is {}: {}", quorum.state, quorum.message)),
-        (None, AgentMode::Managed | AgentMode::Unknown) => Err("its agent has not observed the quorum yet".to_owned()),
-        // An attached agent may be unable to query any controller. Then it is enough that the pod is ready.
-        (None, AgentMode::Attached) => Ok(()),
+    match &snapshot.quorum {
+        None => return Err("its agent has not observed the quorum yet".to_owned()),
+        Some(quorum) if quorum.state == QuorumState::Healthy || (snapshot.cannot_observe && accepts_unknown) => {}
+        Some(quorum) => return Err(format!("the quorum is {}: {}", quorum.state, quorum.message)),
     }
+    // The kubelet reports a pod as ready until several probes have failed.
+    let failures = probe::readyz(snapshot, now).failures();
+    if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
 }
 
 /// The status of each pod of `names`. It is an error if one is missing.
@@ -167,8 +170,9 @@ mod tests {
 
     use super::*;
     use crate::cluster::pool::ProcessRoles;
-    use crate::health::testing::full_snapshot;
+    use crate::health::testing::{at, full_snapshot};
     use crate::operations::pods::tests::{pod, ready};
+    use crate::quorum::status::BrokerStatus;
     use crate::quorum::testing::node;
     use crate::reporting::condition::HealthCondition;
     use crate::reporting::text::ReasonText;
@@ -317,14 +321,17 @@ mod tests {
     #[test]
     fn restart_ends_when_the_new_pod_reports_a_healthy_quorum() {
         let combined = || found("events-0", 0, ProcessRoles::Combined, false);
-        assert_eq!(check_restarted(&combined(), "another"), Ok(()));
-        assert_eq!(check_restarted(&combined(), "uid-of-events-0"), Err("the old pod is terminating".to_owned()));
+        assert_eq!(check_restarted(&combined(), "another", false, at(60)), Ok(()));
+        assert_eq!(
+            check_restarted(&combined(), "uid-of-events-0", false, at(60)),
+            Err("the old pod is terminating".to_owned())
+        );
         let starting = ObservedPod { pod: pod("events-0", json!({"phase": "Pending"})), ..combined() };
-        assert_eq!(check_restarted(&starting, "another"), Err("the pod is Pending".to_owned()));
+        assert_eq!(check_restarted(&starting, "another", false, at(60)), Err("the pod is Pending".to_owned()));
         let change = |change: fn(&mut Snapshot)| {
             let mut found = combined();
             found.status.as_mut().map(change).unwrap();
-            check_restarted(&found, "another")
+            check_restarted(&found, "another", false, at(60))
         };
         let degraded = change(|one| one.quorum.as_mut().unwrap().state = QuorumState::Degraded);
         assert!(degraded.unwrap_err().starts_with("the quorum is Degraded: "));
@@ -334,6 +341,8 @@ mod tests {
             one.quorum = None;
             one.agent.mode = AgentMode::Attached;
         });
-        assert_eq!(attached, Ok(()));
+        assert_eq!(attached, not_observed);
+        let starting = change(|one| one.broker.as_mut().unwrap().status = BrokerStatus::Starting);
+        assert!(starting.unwrap_err().starts_with("broker: Starting: "));
     }
 }

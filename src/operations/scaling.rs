@@ -4,6 +4,7 @@ use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::parse;
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::MembershipMode;
+use crate::health::probe;
 use crate::health::snapshot::Snapshot;
 use crate::inject::admission::check_voters;
 use crate::quorum::status::ControllerStatus;
@@ -74,6 +75,9 @@ fn with_replicas(text: &str, pool: usize, replicas: u32) -> Option<String> {
 
 /// Checks that a broker is not drained any more, and that a controller has its vote. Its pod may be ready before.
 pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
+    if let Some(outdated) = probe::outdated_observation(snapshot) {
+        return Err(outdated.message);
+    }
     if snapshot.stop.is_none() || snapshot.is_being_removed() {
         return Err("its agent does not count it as a member yet; a change needs up to two minutes".to_owned());
     }

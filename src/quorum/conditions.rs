@@ -44,10 +44,14 @@ const MAX_PARTITIONS_AGE: Duration = Duration::from_secs(2 * 60);
 /// Agents observe the quorum at different times, so during an election their reports differ.
 const MAX_REPORT_DIFFERENCE_TIME: Duration = Duration::from_secs(30);
 
+/// An agent is unreachable for a few seconds when its container restarts.
+const MAX_PEER_SILENCE: Duration = Duration::from_secs(60);
+
 /// All conditions, in a fixed order: the quorum, this node's controller, its broker, its partitions, and the rest.
 pub fn conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
     let mut all = Vec::new();
     all.extend(quorum_condition(evaluator));
+    all.extend(broker_not_observable(evaluator));
     all.extend(controller_condition(evaluator));
     all.extend(broker_condition(evaluator));
     all.extend(partition_conditions(evaluator));
@@ -55,7 +59,11 @@ pub fn conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
     all.extend(two_leaders(evaluator));
     all.extend(voters_differ(evaluator));
     all.extend(nodes_disagree(evaluator));
-    all.extend(controller_rejections(evaluator));
+    all.extend(unknown_peer(evaluator));
+    // Otherwise the condition of the quorum has the rejection.
+    if evaluator.quorum_obstacle.is_none() {
+        all.extend(controller_rejections(evaluator));
+    }
     all
 }
 
@@ -67,6 +75,9 @@ fn repair_time(evaluator: &QuorumEvaluator) -> Duration {
 
 fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let (quorum, history) = (evaluator.quorum.as_ref()?, &evaluator.history);
+    if evaluator.quorum_obstacle.is_some() {
+        return Some(condition(Reason::QuorumNotObservable, &quorum.message, quorum.since, Duration::ZERO, DOCTOR));
+    }
     let grace = evaluator.config.election_grace();
     let (after, remedy) = match quorum.state {
         QuorumState::Healthy => return None,
@@ -82,6 +93,22 @@ fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let is_starting = quorum.awaits_pods && quorum.leader.is_none();
     let after = if is_starting { MAX_FORMING_TIME } else { after };
     Some(condition(quorum.state.reason(), &quorum.message, quorum.since, after, remedy))
+}
+
+fn broker_not_observable(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
+    if evaluator.quorum_obstacle.is_some() {
+        return None;
+    }
+    let since = evaluator.history.timeline.observed_at?;
+    Some(condition(Reason::QuorumNotObservable, evaluator.broker_obstacle()?, since, Duration::ZERO, DOCTOR))
+}
+
+/// It blocks the next stop of this node, and does no other harm.
+fn unknown_peer(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
+    let timeline = &evaluator.history.timeline;
+    let (peer, since) = evaluator.unknown_peers().find(|(_, since)| timeline.age(*since) >= MAX_PEER_SILENCE)?;
+    let message = format!("it is unknown whether node {} is about to stop: {}", peer.node_id, peer.cause);
+    Some(condition(Reason::PeerStatusUnknown, message, timeline.timestamp(*since), DAY, STATUS))
 }
 
 fn controller_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {

@@ -46,10 +46,13 @@ impl ControllerReachability {
     /// The state of a quorum of so many voters while no leader responds, with a message.
     pub fn leaderless_state(&self, voters: usize) -> (QuorumState, &'static str) {
         let majority = majority(voters);
-        let [responding, rejecting, unreachable] =
-            [ListenerState::HasMetadata, ListenerState::Open, ListenerState::Unknown].map(|state| self.count(state));
+        let [responding, rejecting] = [ListenerState::HasMetadata, ListenerState::Open].map(|state| self.count(state));
+        let not_queried = voters.saturating_sub(self.total());
+        let unreachable = self.count(ListenerState::Unknown) + not_queried;
         if responding >= majority {
             (QuorumState::Leaderless, "no leader responds, although enough controllers do to elect one")
+        } else if not_queried > 0 && responding + rejecting + unreachable >= majority {
+            (QuorumState::Unknown, "no leader responds; the controllers that this agent cannot query may have one")
         } else if unreachable >= majority {
             let message =
                 "no leader responds; the unreachable controllers are down, or this node is isolated from them";
@@ -59,6 +62,21 @@ impl ControllerReachability {
         } else {
             (QuorumState::MajorityLost, "no leader responds, and too few controllers run to elect one")
         }
+    }
+
+    /// Whether a voter may lead unnoticed, because it rejects this agent or was not queried.
+    pub fn may_hide_leader(&self, voters: usize) -> bool {
+        self.count(ListenerState::Open) > 0 || self.total() < voters
+    }
+
+    /// Whether some voters run and others do not, and those that run are no majority without this node. `own_accepts`: this
+    /// node's controller runs, even if its address leads to it only when the pod is ready.
+    pub fn lacks_voters(&self, own_id: NodeId, own_accepts: bool, voters: usize) -> bool {
+        let own_name = own_id.to_string();
+        let states = [ListenerState::HasMetadata, ListenerState::Open];
+        let running: Vec<&String> = states.iter().filter_map(|state| self.0.get(state)).flatten().collect();
+        let others = running.iter().filter(|name| ***name != own_name).count();
+        (own_accepts || !running.is_empty()) && running.len() < voters && others < majority(voters)
     }
 
     /// Whether a majority needs this node and pods without a DNS name. Kubernetes may create these only when this node is

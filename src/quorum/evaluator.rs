@@ -8,11 +8,12 @@ use crate::quorum::broker_status::BrokerStatusEvaluator;
 use crate::quorum::controller_status::ControllerStatusEvaluator;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::node_config::NodeConfig;
-use crate::quorum::observation::{BrokerObservation, QuorumObservation};
+use crate::quorum::observation::{BrokerObservation, ListenerState, QuorumObservation};
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::quorum_state::evaluate_quorum;
 use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, QuorumState};
 use crate::quorum::timeline::{TimelineMark, ValueSince};
+use crate::quorum::visibility::{AccessObstacles, UnknownPeer};
 use crate::quorum::voters::join_ids;
 
 /// The results of all evaluations. Each is updated after an observation, and is `None` before the first.
@@ -21,6 +22,14 @@ pub struct QuorumEvaluator {
     /// Changes after the settings have changed or the disk was formatted.
     pub config: NodeConfig,
     pub history: QuorumHistory,
+    /// `None` unless the agent is attached.
+    pub access: Option<AccessObstacles>,
+    /// Why an attached agent cannot observe the quorum.
+    pub quorum_obstacle: Option<String>,
+    /// Since when the node's own broker has rejected this agent.
+    broker_rejects_since: Option<TimelineMark>,
+    /// Each with the time of its first failed query in a row.
+    unknown_peers: BTreeMap<NodeId, (UnknownPeer, TimelineMark)>,
     quorum_state: Option<ValueSince<QuorumState>>,
     controller_evaluator: ControllerStatusEvaluator,
     broker_evaluator: BrokerStatusEvaluator,
@@ -45,6 +54,10 @@ impl QuorumEvaluator {
         Self {
             config,
             history: QuorumHistory::default(),
+            access: None,
+            quorum_obstacle: None,
+            broker_rejects_since: None,
+            unknown_peers: BTreeMap::new(),
             quorum_state: None,
             controller_evaluator: ControllerStatusEvaluator::default(),
             broker_evaluator: BrokerStatusEvaluator::default(),
@@ -64,12 +77,27 @@ impl QuorumEvaluator {
             self.broker_listed_at = Some(observation.at);
         }
         self.history.record(observation, &self.config);
-        self.quorum = evaluate_quorum(&mut self.quorum_state, &self.history, &self.config);
+        self.quorum_obstacle = self.access.as_ref().and_then(|access| access.of_quorum(&self.history, &self.config));
+        let obstacle = self.quorum_obstacle.as_deref();
+        self.quorum = evaluate_quorum(&mut self.quorum_state, &self.history, &self.config, obstacle);
         self.controller = self.controller_evaluator.evaluate(&self.history, &self.config);
     }
 
     pub fn record_broker(&mut self, observation: &BrokerObservation) {
         self.broker = Some(self.broker_evaluator.evaluate(observation, &self.history, &self.config));
+        let rejects = observation.own_listener == ListenerState::Open;
+        self.broker_rejects_since =
+            if rejects { self.broker_rejects_since.or(Some(self.history.timeline.now)) } else { None };
+    }
+
+    /// Why an attached agent cannot read the partitions. Its own broker is the only one that it queries.
+    pub fn broker_obstacle(&self) -> Option<String> {
+        let access = self.access.as_ref()?;
+        let is_lasting = |since| self.history.timeline.age(since) >= self.config.election_grace();
+        let rejection = "the inter-broker listener rejects the certificate or the login of this agent";
+        let rejection = self.broker_rejects_since.is_some_and(is_lasting).then_some(rejection);
+        let cause = access.broker.as_deref().or(rejection)?;
+        Some(format!("the partitions cannot be observed: {cause}"))
     }
 
     /// Evaluates the partitions of this node. `isr` must contain all pages.
@@ -78,6 +106,22 @@ impl QuorumEvaluator {
         self.under_min_isr_since = since(self.under_min_isr_since, isr.under_min_isr.count);
         self.sole_in_sync_since = since(self.sole_in_sync_since, isr.sole_in_sync.count);
         self.partitions = Some(isr);
+    }
+
+    /// Replaces the peers whose status is unknown.
+    pub fn record_unknown_peers(&mut self, peers: Vec<UnknownPeer>) {
+        let before = std::mem::take(&mut self.unknown_peers);
+        for peer in peers {
+            let since = before.get(&peer.node_id).map_or(self.history.timeline.now, |(_, since)| *since);
+            self.unknown_peers.insert(peer.node_id, (peer, since));
+        }
+    }
+
+    /// The peers whose status is unknown and whose Kafka runs, each with the time since when. A node that does not fetch
+    /// from the leader is down, which the voters and the in-sync replicas show.
+    pub fn unknown_peers(&self) -> impl Iterator<Item = &(UnknownPeer, TimelineMark)> {
+        let is_running = |id| self.history.current_report().is_some_and(|report| report.running.contains(id));
+        self.unknown_peers.values().filter(move |(peer, _)| is_running(&peer.node_id))
     }
 
     /// Compares the quorum with those that the agents of other nodes report.

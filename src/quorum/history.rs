@@ -26,6 +26,10 @@ pub struct QuorumHistory {
     has_current_report: bool,
     /// Since when no leader that a majority follows has responded.
     pub leaderless_since: Option<TimelineMark>,
+    /// Whether the last check of this node's ports has found that of its controller open.
+    pub own_controller_accepts: bool,
+    /// Since when [`ControllerReachability::lacks_voters`] has been true.
+    pub lacks_voters_since: Option<TimelineMark>,
     /// Since when some voter has not been caught up.
     pub lagging_since: Option<TimelineMark>,
     pub high_watermark: HighWatermarkHistory,
@@ -88,6 +92,9 @@ impl QuorumHistory {
             None => config.controllers.clone(),
         };
         self.reachability = ControllerReachability::of(&observation.controllers, &voters);
+        let lacks_voters = accepted.is_none()
+            && self.reachability.lacks_voters(config.node_id, self.own_controller_accepts, self.voter_count(config));
+        self.lacks_voters_since = if lacks_voters { self.lacks_voters_since.or(Some(now)) } else { None };
         let own_controller = observation.controllers.iter().find(|one| one.node_id == Some(config.node_id));
         // If it was not queried, nothing new is known.
         if let Some(own) = own_controller.filter(|one| one.response != ControllerResponse::NotQueried) {

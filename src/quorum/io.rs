@@ -18,6 +18,7 @@ use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::ApiVersions;
 use crate::network::dial_error::DialError;
+use crate::network::io::connect_tcp;
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
@@ -235,6 +236,29 @@ impl<T: Clone> PersistentConnection<T> {
         }
         result
     }
+}
+
+/// Connects to each controller and sends nothing, for an agent that cannot query them because of `obstacle`. That shows
+/// which of them run. Ends `within` that time.
+pub async fn dial_controllers(
+    addresses: Vec<(Option<NodeId>, String)>,
+    obstacle: &str,
+    within: Duration,
+) -> QuorumObservation {
+    let at = SystemTime::now();
+    let deadline = Instant::now() + within;
+    let mut dials = JoinSet::new();
+    for (node_id, address) in addresses {
+        let accepted = ControllerResponse::Rejected(obstacle.to_owned());
+        dials.spawn(async move {
+            let response = match connect_tcp(&address, deadline).await {
+                Ok(_) => accepted,
+                Err(error) => classify_controller(Err(error.into()), false),
+            };
+            QueriedController { node_id, address, response }
+        });
+    }
+    QuorumObservation { at, controllers: dials.join_all().await }
 }
 
 /// The state of this broker's own listener, and the metadata offset that the broker has applied.

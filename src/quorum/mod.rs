@@ -8,6 +8,7 @@ pub mod voters;
 pub mod controller_reachability;
 pub mod high_watermark;
 pub mod history;
+pub mod visibility;
 pub mod quorum_state;
 pub mod controller_status;
 pub mod broker_status;

@@ -5,6 +5,8 @@
 //! With a leader, the checks are: frequent leader changes, a stalled high watermark, voters that are not caught up. A
 //! healthy quorum becomes degraded only after [`DAMPING`]; it becomes healthy when every voter is caught up.
 
+use std::time::Duration;
+
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::node_config::{DAMPING, NodeConfig};
 use crate::quorum::status::{QuorumEvaluation, QuorumState, QuorumVoter, VoterStatus};
@@ -14,22 +16,36 @@ use crate::quorum::voters::{LeaderReport, count_caught_up, count_fetching, count
 /// A state, since when it counts if it is new, and its message.
 type NewState = (QuorumState, TimelineMark, String);
 
-/// Evaluates the state after an observation; `None` before the first. `held` is the last state.
+/// Pods that were created together find each other within this time: CoreDNS caches for up to 30 s that a name does not
+/// exist, and their JVMs start within seconds of each other. A controller that became ready earlier would remain so for
+/// three more probes after the first election, while its broker does not serve yet.
+const PARALLEL_START_TIME: Duration = Duration::from_secs(45);
+
+/// Evaluates the state after an observation; `None` before the first. `held` is the last state, and `obstacle` is why the
+/// agent cannot observe the quorum.
 pub fn evaluate_quorum(
     held: &mut Option<ValueSince<QuorumState>>,
     history: &QuorumHistory,
     config: &NodeConfig,
+    obstacle: Option<&str>,
 ) -> Option<QuorumEvaluation> {
     let last_state = held.as_ref().map(|held| held.value).unwrap_or_default();
-    let (state, from, mut message) = match history.leaderless_since {
-        Some(since) => state_without_leader(history, config, last_state, since),
-        None => state_with_leader(history, config, last_state)?,
+    let (state, from, mut message) = match (history.leaderless_since, obstacle) {
+        (Some(since), Some(cause)) => (QuorumState::Unknown, since, format!("the quorum cannot be observed: {cause}")),
+        (Some(since), None) => state_without_leader(history, config, last_state, since),
+        (None, _) => state_with_leader(history, config, last_state)?,
     };
-    // During an election, the pod of the former leader may be missing because it restarts.
-    let has_no_leader = |since| history.timeline.age(since) >= config.election_grace();
-    let awaits_pods = history.leaderless_since.is_some_and(has_no_leader)
-        && history.reachability.awaits_pods(config.node_id, history.voter_count(config));
-    if awaits_pods {
+    let may_be_new = state == QuorumState::Forming || obstacle.is_some();
+    let awaits_pods = if may_be_new {
+        history.lacks_voters_since.is_some_and(|since| history.timeline.age(since) >= PARALLEL_START_TIME)
+    } else {
+        // During an election, the pod of the former leader may be missing because it restarts.
+        history.leaderless_since.is_some_and(|since| history.timeline.age(since) >= config.election_grace())
+            && history.reachability.awaits_pods(config.node_id, history.voter_count(config))
+    };
+    if awaits_pods && may_be_new {
+        message += "; the other pods may be created or published only when this one is ready";
+    } else if awaits_pods {
         message += "; the pods without a DNS name were not created yet, or are not published until they are ready";
     }
     let since = update_since(held, state, from);

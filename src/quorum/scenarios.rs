@@ -297,6 +297,41 @@ fn controller_awaits_pods_without_dns_names() {
 }
 
 #[test]
+fn new_controller_awaits_pods_only_after_running_alone() {
+    for (id, before, observation, seconds, awaits_pods) in [
+        // With the policy Parallel, the names of the other pods resolve in time.
+        (1, "cuu", "fuu", 45, false),
+        (1, "fuu", "fff", 99, false),
+        // With OrderedReady they do not, or their Services have no endpoints.
+        (1, "cuu", "fuu", 46, true),
+        (1, "ccc", "fcc", 46, true),
+        (1, "caa", "faa", 46, true),
+        // The second pod finds the first, which does not find it.
+        (2, "fcu", "ffu", 1, true),
+        // Its own Kafka does not run.
+        (1, "cuu", "cuu", 99, false),
+    ] {
+        let unformed = NodeConfig { formed: false, ..node_config(id) };
+        let evaluator = unformed
+            .run_scenario(&[(60, before, Q::Forming, M::Unknown), (seconds, observation, Q::Forming, M::Unknown)]);
+        assert_eq!(evaluator.quorum.unwrap().awaits_pods, awaits_pods, "{id} {observation} {seconds}");
+    }
+}
+
+#[test]
+fn controller_behind_a_service_awaits_pods_by_its_port() {
+    for accepts in [false, true] {
+        let mut evaluator = QuorumEvaluator::new(NodeConfig { formed: false, ..node_config(1) });
+        evaluator.history.own_controller_accepts = accepts;
+        for second in 0..46 {
+            evaluator
+                .record_controllers(&QuorumObservation { at: at(second), controllers: observed_controllers("ccc") });
+        }
+        assert_eq!(evaluator.quorum.unwrap().awaits_pods, accepts);
+    }
+}
+
+#[test]
 fn restart_of_the_leaders_pod_changes_nothing() {
     let restart = [
         (5, "L1e7 lcc", Q::Healthy, M::CaughtUp),

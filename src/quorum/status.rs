@@ -12,7 +12,7 @@ use crate::kafka::uuid::Uuid;
 use crate::named_enum::named_enum;
 use crate::reason::Reason;
 use crate::reporting::open_enum::OpenEnum;
-use crate::reporting::text::ReasonText;
+use crate::reporting::text::{BoundedText, ReasonText};
 use crate::reporting::{json_format, open_enum};
 
 /// The quorum as this node observes it.
@@ -46,7 +46,7 @@ pub struct QuorumEvaluation {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum QuorumState {
-    /// No controller was queried yet, or the responses allow no conclusion.
+    /// No controller was queried yet, none can be queried, or the responses allow no conclusion.
     #[default]
     Unknown,
     /// As far as this agent can tell, the quorum has never had a leader.
@@ -159,6 +159,16 @@ pub enum BrokerStatus {
     Frozen,
 }
 
+/// Whether a listener of this node accepts TCP connections.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ListenerPort {
+    pub listener: BoundedText,
+    pub is_for_controllers: bool,
+    /// `None` if it has accepted the connection.
+    pub error: Option<BoundedText>,
+}
+
 /// How far Kafka has started on this node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -221,6 +231,13 @@ pub struct StopFinding {
 impl StopFinding {
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self { reason: reason.into(), message: message.into() }
+    }
+}
+
+impl StopDecision {
+    /// Whether the only blocker is that this agent cannot observe the cluster. Waiting does not change that.
+    pub fn is_unobservable(&self) -> bool {
+        matches!(self.blockers.as_slice(), [blocker] if blocker.reason == Reason::QuorumNotObservable)
     }
 }
 

@@ -1,12 +1,15 @@
 //! Decides whether this node may stop now.
 //!
-//! A stop waits only for what can improve by waiting:
+//! A stop needs recent observations of the quorum, of the partitions, and of every peer that runs. An attached agent that
+//! cannot get them has the single blocker `QuorumNotObservable` ([`crate::quorum::visibility`]).
+//!
+//! Apart from that, a stop waits only for what can improve by waiting:
 //! * A voter waits until a majority is caught up without it. A quorum of one or two voters never reaches that, so
 //!   there is a note and no wait.
 //! * A broker waits until its partitions can do without it ([`crate::quorum::partitions`]), and one that leaves the
 //!   cluster until it has none.
 //! * During an election both wait. It takes seconds.
-//! * A quorum that never formed, has lost its majority, is wedged, or has had no leader for a minute gets no worse if
+//! * A quorum that lacks a majority of running voters, is wedged, or has had no leader for a minute gets no worse if
 //!   a controller stops, and a restart of the controllers may repair it (it does after all their certificates have
 //!   expired). So nothing blocks a dedicated controller then. A serving broker waits: without a leader no other
 //!   broker can take over its partitions, and it could not register again after a restart.
@@ -29,6 +32,7 @@ use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
 use crate::quorum::removal;
 use crate::quorum::status::{BrokerStatus, QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
 use crate::quorum::timeline::format_seconds;
+use crate::quorum::visibility::MAX_ELECTION_TIME;
 use crate::quorum::voters::{count_caught_up, majority};
 use crate::reason::Reason;
 
@@ -67,20 +71,16 @@ pub const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(30);
 /// How long an announcement takes to reach every peer. Agents query each other every second, within a second.
 const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(3);
 
-/// A quorum that has elected no leader within a minute, in about ten elections, does not elect one by waiting.
-const MAX_ELECTION_TIME: Duration = Duration::from_secs(60);
-
 impl StopInputs<'_> {
     /// The blockers are sorted: the quorum, its partitions, its peers. The caller adds when the node was released.
     pub fn evaluate(&self) -> StopDecision {
         let partitions = self.evaluator.partitions.as_ref().filter(|_| self.is_serving());
         let observed_at = self.evaluator.history.timeline.observed_at;
-        let blockers = self.quorum_blocker().into_iter().chain(self.broker_blockers()).chain(self.peer_blocker());
         let mut removal_blockers = removal::blockers(self.evaluator, |at| self.is_fresh(at));
         // A voter of a static quorum keeps its vote until after its removal.
         removal_blockers.extend(self.quorum_blocker().filter(|_| removal_blockers.is_empty()));
         StopDecision {
-            blockers: blockers.collect(),
+            blockers: self.blockers(),
             notes: self.quorum_note().into_iter().chain(partitions.iter().flat_map(|isr| isr.notes())).collect(),
             removal_blockers,
             may_stop_with: partitions.iter().flat_map(|isr| &isr.may_stop_with).copied().collect(),
@@ -90,12 +90,35 @@ impl StopInputs<'_> {
         }
     }
 
+    fn blockers(&self) -> Vec<StopFinding> {
+        let not_observable = |message| vec![StopFinding::new(Reason::QuorumNotObservable, message)];
+        if let Some(cause) = &self.evaluator.quorum_obstacle {
+            return not_observable(format!("the quorum cannot be observed: {cause}"));
+        }
+        let blockers = self.quorum_blocker().into_iter().chain(self.broker_blockers()).chain(self.peer_blocker());
+        let blockers: Vec<StopFinding> = blockers.collect();
+        match (blockers.as_slice(), self.evaluator.broker_obstacle()) {
+            ([only], Some(message)) if only.reason == Reason::IsrNotObserved => not_observable(message),
+            _ => blockers,
+        }
+    }
+
     /// The state of the quorum now. During an election, the evaluation still has the state before it. A quorum that has
-    /// had no leader for longer than an election may take counts as one without a majority.
+    /// had no leader for longer than an election may take counts as one without a majority. `Forming` only means that this
+    /// agent has observed no leader, so the responses of the controllers decide.
     fn quorum_state(&self) -> QuorumState {
         let is_observed = self.evaluator.history.timeline.observed_at.is_some_and(|at| self.is_fresh(at));
         let Some(quorum) = self.evaluator.quorum.as_ref().filter(|_| is_observed) else { return QuorumState::Unknown };
-        match quorum.state {
+        let reachability = &self.evaluator.history.reachability;
+        let voters = self.evaluator.history.voter_count(&self.evaluator.config);
+        let state = match quorum.state {
+            // Bootstrap servers need not be all voters.
+            QuorumState::Forming if self.evaluator.config.controllers.is_empty() => QuorumState::Unknown,
+            QuorumState::Forming => reachability.leaderless_state(voters).0,
+            state => state,
+        };
+        match state {
+            QuorumState::Leaderless if reachability.may_hide_leader(voters) => QuorumState::Unknown,
             QuorumState::Healthy | QuorumState::Degraded if quorum.spare_voters.is_none() => QuorumState::Leaderless,
             QuorumState::Leaderless if self.age(quorum.since) >= MAX_ELECTION_TIME => QuorumState::MajorityLost,
             state => state,
@@ -113,7 +136,14 @@ impl StopInputs<'_> {
             QuorumState::Unknown if self.evaluator.history.timeline.observed_at.is_none() => {
                 StopFinding::new(Reason::QuorumNotObserved, "the quorum has not been observed yet")
             }
-            QuorumState::Unknown => {
+            QuorumState::Unknown
+                if !self.evaluator.history.timeline.observed_at.is_some_and(|at| self.is_fresh(at)) =>
+            {
+                let message =
+                    format!("the quorum was not observed in the last {}", format_seconds(MAX_OBSERVATION_AGE));
+                StopFinding::new(Reason::QuorumUnknown, message)
+            }
+            QuorumState::Unknown | QuorumState::Forming => {
                 let message = self.evaluator.quorum.as_ref().map_or("", |quorum| quorum.message.as_str());
                 StopFinding::new(Reason::QuorumUnknown, format!("the state of the quorum is unknown: {message}"))
             }
@@ -124,8 +154,7 @@ impl StopInputs<'_> {
                 StopFinding::new(Reason::QuorumUnstable, "the leader of the quorum changes again and again")
             }
             QuorumState::Healthy | QuorumState::Degraded if votes => return self.needed_by_quorum(),
-            QuorumState::Forming
-            | QuorumState::Healthy
+            QuorumState::Healthy
             | QuorumState::Degraded
             | QuorumState::MajorityLost
             | QuorumState::Unstable
@@ -169,7 +198,7 @@ impl StopInputs<'_> {
             None | Some(BrokerStatus::Unknown | BrokerStatus::Unfenced | BrokerStatus::Stale) => true,
             Some(BrokerStatus::Starting | BrokerStatus::Fenced | BrokerStatus::Frozen) => false,
         };
-        self.evaluator.config.roles.is_broker() && may_serve && self.quorum_state() != QuorumState::Forming
+        self.evaluator.config.roles.is_broker() && may_serve
     }
 
     fn broker_blockers(&self) -> Vec<StopFinding> {
@@ -197,8 +226,7 @@ impl StopInputs<'_> {
 
     fn peer_blocker(&self) -> Option<StopFinding> {
         let own_id = self.evaluator.config.node_id;
-        let is_broken = self.has_broken_quorum() || self.quorum_state() == QuorumState::Forming;
-        let votes = self.evaluator.config.roles.is_controller() && !is_broken;
+        let votes = self.evaluator.config.roles.is_controller() && !self.has_broken_quorum();
         if !votes && !self.is_serving() {
             return None;
         }
@@ -213,19 +241,32 @@ impl StopInputs<'_> {
             let message = format!("node {} is about to stop and goes first", peer.node_id);
             return Some(StopFinding::new(Reason::PeerStopAnnounced, message));
         }
-        let settled_at = self.announced_at?.checked_add(ANNOUNCEMENT_DELAY)?;
-        let peer = peers.iter().find(|peer| peer.queried_at < settled_at)?;
+        let has_report = |node_id| peers.iter().any(|peer| peer.node_id == node_id);
+        let mut unknown = self.evaluator.unknown_peers().map(|(peer, _)| peer);
+        if let Some(peer) = unknown.find(|peer| self.is_related(peer.node_id, peer.roles) && !has_report(peer.node_id))
+        {
+            let message = format!("it is unknown whether node {} is about to stop: {}", peer.node_id, peer.cause);
+            return Some(StopFinding::new(Reason::PeerStatusUnknown, message));
+        }
+        let settled_at = self.announced_at.and_then(|at| at.checked_add(ANNOUNCEMENT_DELAY));
+        let is_early = |peer: &PeerShutdown| settled_at.is_some_and(|at| peer.queried_at < at);
+        let peer = peers.iter().find(|peer| is_early(peer) || !self.is_fresh(peer.queried_at))?;
         let message = format!("node {} has not been queried yet whether it is about to stop too", peer.node_id);
         Some(StopFinding::new(Reason::PeerNotQueried, message))
     }
 
-    /// Whether the peer's report is recent, and one of the two nodes may need the other.
+    /// Whether the peer's report is not known to be old, and its node matters.
     fn is_relevant(&self, peer: &PeerShutdown) -> bool {
-        let (own, other) = (self.evaluator.config.roles, peer.roles);
-        let is_independent = self.evaluator.partitions.iter().any(|isr| isr.may_stop_with.contains(&peer.node_id));
+        self.is_related(peer.node_id, peer.roles) && self.age(peer.queried_at) <= MAX_OBSERVATION_AGE
+    }
+
+    /// Whether one of the two nodes may need the other.
+    fn is_related(&self, node_id: NodeId, other: ProcessRoles) -> bool {
+        let own = self.evaluator.config.roles;
+        let is_independent = self.evaluator.partitions.iter().any(|isr| isr.may_stop_with.contains(&node_id));
         let are_brokers = own.is_broker() && other.is_broker();
         let is_related = (own.is_controller() && other.is_controller()) || (are_brokers && !is_independent);
-        peer.node_id != self.evaluator.config.node_id && is_related && self.is_fresh(peer.queried_at)
+        node_id != self.evaluator.config.node_id && is_related
     }
 
     /// An effect of the stop of a voter that waiting does not avoid.
@@ -250,8 +291,9 @@ impl StopInputs<'_> {
         self.now.duration_since(at).unwrap_or_default()
     }
 
+    /// An observation from the future is from before the clock was set back, so its age is unknown.
     fn is_fresh(&self, at: SystemTime) -> bool {
-        self.age(at) <= MAX_OBSERVATION_AGE
+        self.now.duration_since(at).is_ok_and(|age| age <= MAX_OBSERVATION_AGE)
     }
 }
 
@@ -260,10 +302,13 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::quorum::controller_reachability::ControllerReachability;
     use crate::quorum::node_config::NodeConfig;
     use crate::quorum::partitions::BrokerPartitions;
     use crate::quorum::status::{BrokerEvaluation, QuorumEvaluation};
-    use crate::quorum::testing::{at, broker_partitions, directory, info, node, node_config, partition};
+    use crate::quorum::testing::{
+        at, broker_partitions, directory, info, node, node_config, observed_controllers, partition,
+    };
     use crate::quorum::voters::{LeaderReport, count_spare};
 
     const NOW: u64 = 1_000;
@@ -311,6 +356,8 @@ mod tests {
     fn observed(config: NodeConfig, quorum: &QuorumEvaluation) -> QuorumEvaluator {
         let mut evaluator = QuorumEvaluator::new(config);
         evaluator.history.timeline.advance(at(NOW - 1));
+        let responses = observed_controllers(if quorum.state == QuorumState::Forming { "fcc" } else { "fff" });
+        evaluator.history.reachability = ControllerReachability::of(&responses, &evaluator.config.controllers);
         evaluator.quorum = Some(quorum.clone());
         evaluator
     }
@@ -392,7 +439,8 @@ mod tests {
             (&lost, Unfenced, None, vec!["LeaderElectionUnavailable"]),
             (&lost, Unfenced, Some(&nothing), vec![]),
             (&lost, Frozen, Some(&all), vec![]),
-            (&forming, Unknown, None, vec![]),
+            (&forming, Starting, None, vec![]),
+            (&forming, Unknown, None, vec!["LeaderElectionUnavailable"]),
             (&unknown, Unfenced, Some(&some), vec!["QuorumUnknown", "PartitionsAtMinIsr"]),
         ] {
             let mut evaluator = observed(node_config(101), quorum);
@@ -427,7 +475,7 @@ mod tests {
         let old: Vec<_> = stop_at(NOW + 31).blockers.into_iter().map(|blocker| blocker.reason.to_string()).collect();
         assert_eq!(old, ["QuorumUnknown", "IsrNotObserved"]);
         // The clock was set back.
-        assert_eq!(stop_at(0).blockers, []);
+        assert_eq!(stop_at(NOW - 3).blockers, stop_at(NOW + 31).blockers);
     }
 
     /// Why node `id`, announced so many seconds ago, must wait for a peer. `peers` are (node id, announced, released,
@@ -505,7 +553,7 @@ mod tests {
             queried_at: at(NOW),
         }];
         for (state, roles, want) in [
-            (QuorumState::Forming, ProcessRoles::Combined, vec![]),
+            (QuorumState::Forming, ProcessRoles::Controller, vec![]),
             (QuorumState::MajorityLost, ProcessRoles::Controller, vec![]),
             (QuorumState::MajorityLost, ProcessRoles::Combined, vec!["LeaderElectionUnavailable", "PeerStopping"]),
         ] {

@@ -3,6 +3,7 @@
 //! Timestamps in the response are by the leader's clock. The leader's own row has the time of the response, so only
 //! differences are used.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
@@ -24,6 +25,8 @@ pub struct LeaderReport {
     pub own_observer: Option<QuorumVoter>,
     /// The end of this node's log, whether it is a voter or an observer.
     pub own_log_end_offset: Option<i64>,
+    /// The voters and observers that have fetched within the session timeout, and the leader.
+    pub running: BTreeSet<NodeId>,
 }
 
 impl LeaderReport {
@@ -52,7 +55,11 @@ impl LeaderReport {
             voters: Vec::new(),
             own_observer: None,
             own_log_end_offset: own_row.and_then(|(row, _)| row.log_end_offset),
+            running: BTreeSet::new(),
         };
+        let replicas = rows().map(|row| report.evaluate_replica(row, now_ms, config.session_timeout));
+        let running = replicas.filter(|replica| replica.status != VoterStatus::Silent);
+        report.running = running.map(|replica| replica.node_id).collect();
         report.own_observer = observer.map(|(row, _)| report.evaluate_replica(row, now_ms, config.fetch_timeout));
         report.voters =
             info.voters.iter().map(|row| report.evaluate_replica(row, now_ms, config.fetch_timeout)).collect();

@@ -1,4 +1,4 @@
-//! The endpoints of the cluster, and the slow queries: the partitions of all topics, and the agents of other nodes.
+//! The endpoints of the cluster, and the query of the partitions of all topics.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -8,24 +8,19 @@ use rustls::server::WebPkiClientVerifier;
 use tokio::time::Instant;
 
 use crate::certificates::bundle::CertificateBundle;
-use crate::health::client::agent_target::AgentTarget;
-use crate::health::client::io as agent_client;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::topics::TopicPage;
 use crate::pki::io as pki_io;
-use crate::program::run_concurrently;
 use crate::quorum::io::ControllerEndpoint;
 use crate::quorum::partitions::BrokerPartitions;
-use crate::quorum::status::QuorumEvaluation;
-use crate::quorum::stop::PeerShutdown;
 use crate::reload::listener::ListenerPurpose;
 use crate::reload::node_properties::ListenerName;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::controllers::QuorumClientConfig;
-use crate::sidecar::reload::{agent_tls_client, tls_client};
+use crate::sidecar::reload::tls_client;
 
 #[derive(Default)]
 pub struct ClusterEndpoints {
@@ -49,9 +44,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Enough for a million partitions, the most that KRaft is designed for.
 const MAX_PAGES: usize = 1_000;
-
-/// For all agents, which are queried concurrently.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ClusterEndpoints {
     /// Uses the present nodes, and the certificates that are installed now. Open connections are kept.
@@ -165,22 +157,4 @@ async fn read_isr_from(broker: NodeId, endpoint: &Endpoint, deadline: Instant) -
         }
     }
     None
-}
-
-/// Queries the agents of all other nodes. Agents that do not respond are left out.
-pub async fn query_peer_agents(context: Rc<SidecarContext>) -> Vec<(PeerShutdown, Option<QuorumEvaluation>)> {
-    let Some(inputs) = &context.inputs else { return Vec::new() };
-    let Ok(agents) = agent_tls_client(&context) else { return Vec::new() };
-    let (queried_at, deadline) = (SystemTime::now(), Instant::now() + QUERY_TIMEOUT);
-    let mut nodes = context.controllers().nodes.clone();
-    nodes.retain(|node| node.node_id != context.channels.node_id);
-    let queries = nodes.iter().map(|node| {
-        let (node_id, roles) = (node.node_id, node.pool.roles);
-        let target = AgentTarget::between_nodes(&inputs.cluster, node, agents.as_ref());
-        async move {
-            let status = agent_client::fetch_peer_status(&target?, deadline).await.ok()?;
-            Some((PeerShutdown { node_id, roles, phase: status.shutdown, queried_at }, status.quorum))
-        }
-    });
-    run_concurrently(nodes.len(), queries).await.into_iter().flatten().collect()
 }

@@ -166,6 +166,11 @@ impl QuorumClientConfig {
         self.addresses.iter().filter_map(controller).collect()
     }
 
+    /// The `host:port` of each controller, with its node id if that is known.
+    pub fn controller_addresses(&self) -> Vec<(Option<NodeId>, String)> {
+        self.addresses.iter().map(|address| (address.node_id, host_port(&address.host, address.port))).collect()
+    }
+
     /// The controllers that the agents make the voters, if the leader reports a dynamic quorum; empty if they leave the
     /// voters alone. The node may have started while the quorum was static.
     pub fn wanted_voters(&self) -> Vec<WantedController> {

@@ -190,7 +190,7 @@ async fn query_features(
 }
 
 /// The levels to finalize, and the present state. There are none while some nodes run an older release than others.
-fn evaluate(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, OrderResult) {
+pub fn evaluate(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, OrderResult) {
     let newest = nodes.iter().map(|(_, features)| supported_version(features)).max();
     let newest = newest.unwrap_or(MetadataVersion::from_level(0));
     let present = format!("metadata.version is {}", MetadataVersion::from_level(finalized(nodes, "metadata.version")));

@@ -22,6 +22,8 @@ pub mod channel_loop;
 pub mod background_task;
 pub mod voter_changes;
 pub mod upgrade_check;
+pub mod port_checks;
+pub mod peer_queries;
 pub mod quorum_loop;
 pub mod replication_throttle;
 pub mod cordon;

@@ -18,21 +18,23 @@ use crate::kafka::uuid::Uuid;
 use crate::membership::removed_controllers;
 use crate::quorum::conditions::conditions;
 use crate::quorum::evaluator::QuorumEvaluator;
-use crate::quorum::io::{BrokerPoller, ControllerEndpoint, QuorumPoller};
+use crate::quorum::io::{BrokerPoller, QuorumPoller, dial_controllers};
 use crate::quorum::node_config::NodeConfig;
-use crate::quorum::observation::ListenerState;
+use crate::quorum::observation::{ListenerState, QuorumObservation};
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::shutdown::{DualClockTime, ShutdownPhase};
 use crate::quorum::startup::tracker::OwnListenerObservation;
-use crate::quorum::status::{BrokerStatus, QuorumEvaluation, QuorumState, StopDecision, StopFinding};
+use crate::quorum::status::{BrokerStatus, ListenerPort, QuorumEvaluation, QuorumState, StopDecision, StopFinding};
 use crate::quorum::stop::{PeerShutdown, StopInputs};
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
 use crate::reporting::text::ReasonText;
 use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::cluster_queries::{ClusterEndpoints, query_peer_agents, read_isr};
+use crate::sidecar::cluster_queries::{ClusterEndpoints, read_isr};
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::controllers::QuorumClientConfig;
+use crate::sidecar::peer_queries::{PeerReports, query_peer_agents, unknown_peers};
+use crate::sidecar::port_checks::{access_obstacles, check_ports};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::sidecar::upgrade_check::UpgradeCheck;
 use crate::sidecar::voter_changes::VoterChanges;
@@ -58,6 +60,13 @@ const REFRESH_ROUNDS: usize = 15;
 /// The interval for observing partitions and other agents, while no shutdown depends on the result.
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 
+/// The interval for other agents after a failed query, so that several more fail before the last report is outdated.
+const PEER_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The interval of an agent that cannot observe the quorum, while its listeners accept connections. Each round opens new
+/// ones. It is shorter than the period of the readiness probe.
+const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(3);
+
 /// A round takes a few seconds at most.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -71,12 +80,13 @@ struct QuorumLoop {
     /// The directory id of the metadata log, and whether it has records.
     disk_task: BackgroundTask<(Option<Uuid>, bool)>,
     partitions_task: BackgroundTask<Option<BrokerPartitions>>,
-    peer_agents_task: BackgroundTask<Vec<(PeerShutdown, Option<QuorumEvaluation>)>>,
+    peer_agents_task: BackgroundTask<PeerReports>,
     peer_stops: BTreeMap<NodeId, PeerShutdown>,
     voter_changes: VoterChanges,
     upgrade: UpgradeCheck,
     shutdown: ShutdownPhase,
     kafka: ListenerState,
+    ports: Vec<ListenerPort>,
     round: usize,
 }
 
@@ -87,7 +97,9 @@ impl LoggedConditions {
     /// The conditions whose deadline has passed and that are not logged yet. One that ends and returns is logged again.
     fn add_due<'a>(&mut self, conditions: &'a [HealthCondition], now: SystemTime) -> Vec<&'a HealthCondition> {
         self.0.retain(|reason| conditions.iter().any(|one| one.reason == *reason));
-        conditions.iter().filter(|one| one.deadline <= now && self.0.insert(one.reason.clone())).collect()
+        // An unknown peer does no harm yet, but would block the next stop.
+        let is_due = |one: &HealthCondition| one.deadline <= now || one.reason == Reason::PeerStatusUnknown;
+        conditions.iter().filter(|one| is_due(one) && self.0.insert(one.reason.clone())).collect()
     }
 }
 
@@ -95,7 +107,6 @@ impl LoggedConditions {
 pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
     let heartbeat = context.state.watchdog.watch_loop("quorum", HEARTBEAT_TIMEOUT, Instant::now());
     let offset = OFFSET_STEP * (context.channels.node_id.get().unsigned_abs() % OFFSETS);
-    let interval = OBSERVE_INTERVAL + offset;
     let mut logged = LoggedConditions::default();
     let controllers = context.controllers();
     let mut state = QuorumLoop {
@@ -116,17 +127,20 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
         upgrade: UpgradeCheck::default(),
         shutdown: ShutdownPhase::default(),
         kafka: ListenerState::Unknown,
+        ports: Vec::new(),
         round: 0,
     };
+    state.evaluator.record_unknown_peers(unknown_peers(&context, "its agent has not been queried yet"));
     loop {
         heartbeat.record(Instant::now());
         state.refresh_config(&context).await;
         state.observe(&context).await;
+        state.observe_ports(&context).await;
         state.run_background_tasks(&context).await;
         let stop = state.evaluate_stop(&context);
         state.publish(&context.publisher, stop, &mut logged);
         state.round = state.round.wrapping_add(1);
-        let next = Instant::now() + interval;
+        let next = Instant::now() + state.interval() + offset;
         if timeout_at(next.into(), prestop_calls.notified()).await.is_ok() {
             let previous = state.shutdown;
             state.enter_phase(&context.publisher, previous.announce(now()), &[]);
@@ -145,8 +159,8 @@ impl QuorumLoop {
         if let Some((directory_id, has_records)) = self.disk_task.take_result().await {
             let config = &mut self.evaluator.config;
             config.directory_id = directory_id.or(config.directory_id);
-            // An attached agent may be unable to query any controller, for example without a login. Its node has to
-            // become ready all the same, so only a leader that it has observed ends the forming.
+            // For an attached agent only a leader ends the forming. After a complete stop its node must be able to await
+            // other pods as at the first start, because their addresses need not be names of a headless Service.
             config.formed = self.controllers.node_config.formed || (has_records && context.inputs.is_some());
         }
         if self.disk_task.is_due(IDLE_INTERVAL) {
@@ -163,6 +177,7 @@ impl QuorumLoop {
             // It identifies the controllers by their order.
             self.controller_observer = QuorumPoller::default();
             self.controllers = controllers;
+            self.peer_agents_task = BackgroundTask::default();
         }
         self.evaluator.config.is_optional = self.controllers.node_config.is_optional;
         self.evaluator.config.is_draining = self.controllers.is_draining();
@@ -170,17 +185,57 @@ impl QuorumLoop {
         if is_incomplete || self.round.is_multiple_of(REFRESH_ROUNDS) {
             self.endpoints.refresh(context);
         }
+        self.evaluator.access = access_obstacles(context, &self.endpoints);
     }
 
-    async fn observe(&mut self, context: &Rc<SidecarContext>) {
-        let (node_id, roles) = (self.evaluator.config.node_id, self.evaluator.config.roles);
-        let is_own = |one: &ControllerEndpoint| roles.is_controller() && one.node_id == Some(node_id);
-        let own_index = self.endpoints.controllers.iter().position(is_own);
+    fn interval(&self) -> Duration {
+        let is_open = self.ports.iter().all(|port| port.error.is_none());
+        if self.evaluator.quorum_obstacle.is_some() && is_open { PORT_CHECK_INTERVAL } else { OBSERVE_INTERVAL }
+    }
+
+    /// Also returns the index of this node's own controller in the observation.
+    async fn observe_controllers(&mut self) -> (QuorumObservation, Option<usize>) {
+        let config = &self.evaluator.config;
+        let is_own = |node_id| config.roles.is_controller() && node_id == Some(config.node_id);
+        if let Some(obstacle) = self.evaluator.access.as_ref().and_then(|access| access.controllers.as_ref()) {
+            let observation = dial_controllers(self.controllers.controller_addresses(), obstacle, QUERY_TIMEOUT).await;
+            let own_index = observation.controllers.iter().position(|controller| is_own(controller.node_id));
+            return (observation, own_index);
+        }
+        let own_index = self.endpoints.controllers.iter().position(|controller| is_own(controller.node_id));
         let mut observation =
             self.controller_observer.observe(&self.endpoints.controllers, own_index, QUERY_TIMEOUT).await;
         if let Some(broker) = self.endpoints.peer_brokers(self.round).first() {
             self.controller_observer.query_broker(&mut observation, broker, QUERY_TIMEOUT).await;
         }
+        (observation, own_index)
+    }
+
+    /// Connects to the node's own listeners, if no response of Kafka shows whether it runs.
+    async fn observe_ports(&mut self, context: &SidecarContext) {
+        let evaluator = &self.evaluator;
+        let may_await_pods = evaluator.config.roles.is_controller()
+            && evaluator
+                .quorum
+                .as_ref()
+                .is_some_and(|quorum| quorum.awaits_pods || quorum.state == QuorumState::Forming);
+        let has_obstacle = evaluator.quorum_obstacle.is_some() || evaluator.broker_obstacle().is_some();
+        // An attached agent cannot tell which of the bootstrap servers is its own controller.
+        let is_unknown = evaluator.access.is_some() && self.kafka == ListenerState::Unknown;
+        let needs_state = is_unknown && self.shutdown != ShutdownPhase::NotAnnounced;
+        if !may_await_pods && !has_obstacle && !needs_state {
+            return self.ports.clear();
+        }
+        self.ports = check_ports(&context.channels.listeners, QUERY_TIMEOUT).await;
+        if needs_state {
+            let is_open = self.ports.iter().any(|port| port.error.is_none());
+            self.kafka = if is_open { ListenerState::Open } else { ListenerState::Closed };
+        }
+    }
+
+    async fn observe(&mut self, context: &Rc<SidecarContext>) {
+        let (node_id, roles) = (self.evaluator.config.node_id, self.evaluator.config.roles);
+        let (observation, own_index) = self.observe_controllers().await;
         let own_listener = OwnListenerObservation::of_controller(&observation, own_index);
         if roles.is_controller() {
             self.kafka = own_listener.state;
@@ -188,6 +243,8 @@ impl QuorumLoop {
         if !roles.is_broker() {
             context.state.own_listener.send_replace(Some(own_listener));
         }
+        self.evaluator.history.own_controller_accepts =
+            self.ports.iter().any(|port| port.is_for_controllers && port.error.is_none());
         self.evaluator.record_controllers(&observation);
         if let Some(info) = observation.controllers.iter().find_map(|one| one.response.leader_info()) {
             context.state.running_observers.send_replace(removed_controllers::fetching(info).collect());
@@ -221,9 +278,11 @@ impl QuorumLoop {
             self.evaluator.record_partitions(isr);
         }
         if let Some(reports) = self.peer_agents_task.take_result().await {
-            self.peer_stops.extend(reports.iter().map(|(stop, _)| (stop.node_id, *stop)));
-            let quorums = reports.into_iter().filter_map(|(stop, quorum)| Some((stop.node_id, quorum?)));
-            self.evaluator.record_peers(&quorums.collect::<Vec<_>>());
+            // A report from before the clock was set back would never become outdated.
+            self.peer_stops.retain(|_, stop| stop.queried_at <= SystemTime::now());
+            self.peer_stops.extend(reports.stops.iter().map(|stop| (stop.node_id, *stop)));
+            self.evaluator.record_peers(&reports.quorums);
+            self.evaluator.record_unknown_peers(reports.unknown);
         }
         let is_shutting_down = self.shutdown != ShutdownPhase::NotAnnounced;
         let node_config = &self.evaluator.config;
@@ -234,7 +293,9 @@ impl QuorumLoop {
             self.partitions_task.start(spawn_local(read_isr(node_config.node_id, brokers)));
         }
         let is_needed = is_shutting_down || self.evaluator.disagreement.is_some();
-        if self.peer_agents_task.is_due(task_interval(is_needed)) {
+        let has_failed = self.evaluator.unknown_peers().next().is_some();
+        let interval = if has_failed && !is_needed { PEER_RETRY_INTERVAL } else { task_interval(is_needed) };
+        if self.peer_agents_task.is_due(interval) {
             self.peer_agents_task.start(spawn_local(query_peer_agents(Rc::clone(context))));
         }
     }
@@ -246,7 +307,7 @@ impl QuorumLoop {
         let announced_at = self.shutdown.announced_at();
         let stop = StopInputs { evaluator: &self.evaluator, peers: &peers, announced_at, now: now.system }.evaluate();
         let is_observed = announced_at.is_some_and(|at| stop.observed_at.is_some_and(|observed_at| at < observed_at));
-        let may_stop = is_observed && stop.blockers.is_empty();
+        let may_stop = (is_observed && stop.blockers.is_empty()) || stop.is_unobservable();
         let phase = self.shutdown.after_observation(may_stop, self.kafka, context.shutdown_timeouts, now);
         self.enter_phase(&context.publisher, phase, &stop.blockers);
         StopDecision { announced_at: self.shutdown.announced_at(), released_at: self.shutdown.released_at(), ..stop }
@@ -265,7 +326,7 @@ impl QuorumLoop {
             }
             (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) => {
                 let reasons = blockers.iter().map(|one| one.message.as_str()).collect::<Vec<_>>().join("; ");
-                let message = format!("this node shuts down although the cluster still needs it: {reasons}");
+                let message = format!("this node shuts down although the cluster may still need it: {reasons}");
                 publisher.publish_warning(Reason::StopForced, &message);
             }
             (ShutdownPhase::Released { .. }, ShutdownPhase::NotAnnounced) => {
@@ -287,6 +348,8 @@ impl QuorumLoop {
             snapshot.broker = evaluator.broker.clone();
             snapshot.controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
             snapshot.stop = Some(stop);
+            snapshot.cannot_observe = evaluator.quorum_obstacle.is_some();
+            snapshot.ports.clone_from(&self.ports);
             snapshot.unfinished.removed_controllers.clone_from(&self.upgrade.state.removed_controllers);
             snapshot.unfinished.feature_upgrade = self.upgrade.state.is_unfinalized;
             snapshot.observed_at = Some(SystemTime::now());

@@ -22,7 +22,7 @@ use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::private_key::PrivateKey;
 use kraftlet::pki::sign::CertificateAuthority;
 use kraftlet::pki::stores::{StorePassword, certificate_pem, read_keystore_pkcs12, read_truststore_pkcs12};
-use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
+use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, ListenerPort, QuorumState, StopFinding};
 use kraftlet::reason::Reason;
 use kraftlet::reporting::condition::HealthCondition;
 use kraftlet::reporting::text::BoundedText;
@@ -553,6 +553,31 @@ fn rebalance_repeats_its_order_until_the_end() {
         }
         let (found, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, &format!("rebalance {flag}"));
         assert_eq!((found, printed.as_str()), (code, want), "{failed}");
+    }
+}
+
+#[test]
+fn restart_of_blind_agents_needs_accept_unknown() {
+    let proxied = cluster();
+    for (pod, blocker) in [("events-0", Reason::QuorumMajorityAtRisk), ("events-1", Reason::QuorumNotObservable)] {
+        let mut snapshot = snapshot_of(&proxied, pod);
+        snapshot.cannot_observe = true;
+        snapshot.ports = vec![ListenerPort { listener: BoundedText::new("C"), is_for_controllers: true, error: None }];
+        snapshot.quorum.as_mut().unwrap().state = QuorumState::Unknown;
+        snapshot.stop.as_mut().unwrap().blockers = vec![StopFinding::new(blocker, "no login")];
+        set_agent_status(&proxied, &snapshot);
+        let refusal = (503, json!({"safe": false, "message": blocker.name()}));
+        proxied.agents.lock().unwrap().get_mut(pod).unwrap().insert("/v1/safe-to-stop", refusal);
+    }
+    for (line, code, want, uids) in [
+        ("restart events-1", 2, "add --accept-unknown [QuorumNotObservable]", ["uid-0", "uid-1"]),
+        ("restart events-0 --accept-unknown --timeout 1s", 1, "QuorumMajorityAtRisk", ["uid-0", "uid-1"]),
+        ("restart events-1 --accept-unknown", 0, "events-1: ready again", ["uid-0", "another"]),
+    ] {
+        let (found, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
+        assert!(found == code && format!("{printed}{failed}").contains(want), "{line}: {printed}{failed}");
+        let uid = |pod| proxied.objects.get(&format!("{PODS}/{pod}")).unwrap()["metadata"]["uid"].take();
+        assert_eq!(["events-0", "events-1"].map(uid), uids, "{line}");
     }
 }
 

@@ -48,6 +48,8 @@ mod reference;
 #[cfg(test)]
 mod attach;
 #[cfg(test)]
+mod unknown;
+#[cfg(test)]
 mod page;
 #[cfg(test)]
 mod monitoring;

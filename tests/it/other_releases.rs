@@ -152,8 +152,8 @@ fn unknown_values_are_read_and_permit_nothing() {
         ("/channels/2/kind", NodeHealth::Unknown),
         ("/quorum/state", NodeHealth::Unknown),
         ("/channels/0/status", NodeHealth::Unhealthy),
-        ("/controller/status", NodeHealth::Unhealthy),
-        ("/broker/status", NodeHealth::Unhealthy),
+        ("/controller/status", NodeHealth::Unknown),
+        ("/broker/status", NodeHealth::Unknown),
     ] {
         assert_eq!(with_newer(pointer).health(now), want, "{pointer}");
     }

@@ -1,13 +1,13 @@
 //! `kraftlet sidecar --attach` with a Kafka that is configured by other means, and with stores that other tools create.
 //!
 //! There are three combined nodes: one with PEM stores, one with PKCS12 stores and a SASL login, and one with JKS
-//! stores and the PEM files that cert-manager and KubeDB write beside them. The fourth node is a broker with PEM text
+//! stores. The fourth node is a broker with PEM text
 //! in its properties. The sidecar must reload Kafka only if the new stores are valid, and must not write to the folders
 //! of the stores.
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -67,6 +67,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     test.expect_raft_needs_restart()?;
     test.reject_invalid_stores()?;
     test.start_sidecar_with_expired_leaf()?;
+    test.start_sidecars_with_other_properties()?;
     for id in [0, 3] {
         // Only for the log. The exit code is 1 if a condition affects the service.
         let status = run_command(test.kraftlet_status(id).arg("--output").arg("text"));
@@ -250,11 +251,7 @@ impl AttachTest<'_> {
                 replace_file(&folder.join("keystore.pem"), text)?;
             }
             TestStoreType::Pkcs12 => copy("p12", "keystore.p12")?,
-            TestStoreType::Jks => {
-                copy("jks", "server.keystore.jks")?;
-                copy("crt", "tls.crt")?;
-                copy("key", "tls.key")?;
-            }
+            TestStoreType::Jks => copy("jks", "server.keystore.jks")?,
             TestStoreType::Inline => {}
         }
         Ok(())
@@ -270,8 +267,12 @@ impl AttachTest<'_> {
     }
 
     fn start_sidecar(&mut self, id: u32) -> Result<()> {
+        self.start_sidecar_with(id, &self.folder(id).join("server.properties"))
+    }
+
+    fn start_sidecar_with(&mut self, id: u32, properties: &Path) -> Result<()> {
         let mut command = self.cluster.programs.command(&["sidecar", "--attach"]);
-        command.arg(self.folder(id).join("server.properties"));
+        command.arg(properties);
         command.args(["--bind", &self.cluster.addresses.of_node(id), "--kafka-version", RELEASE]);
         if store_type(id) == TestStoreType::Pkcs12 {
             command.args(["--sasl-mechanism", "PLAIN", "--sasl-username", "kraftlet", "--sasl-password-file"]);
@@ -432,12 +433,14 @@ impl AttachTest<'_> {
         let store = self.context.folder.join("other.p12");
         self.pki.write_pkcs12("1-good-2", "other", &store)?;
         replace_file(&self.keystore(1), fs::read(store)?)?;
-        self.install_leaf(2, "good-2")?;
-        replace_file(&self.folder(2).join("tls.key"), fs::read(&other)?)?;
+        let mut damaged = fs::read(self.pki.file("2-good-2.jks"))?;
+        // This byte is in the encrypted key.
+        *damaged.get_mut(200).context("the JKS store is too short")? ^= 1;
+        replace_file(&self.keystore(2), damaged)?;
         self.record_folders()?;
         self.expect_fault(0, "KeyMismatch", "a key that does not match the leaf", "good-2")?;
         self.expect_fault(1, "StoreNotOpened", "a keystore with another password", "good-2")?;
-        self.expect_fault(2, "KeyMismatch", "a key that does not match the leaf", "good-2")?;
+        self.expect_fault(2, "StoreKeyUnreadable", "a damaged key", "good-2")?;
         self.expect_restored("good-2")
     }
 
@@ -457,6 +460,34 @@ impl AttachTest<'_> {
         let fault = "a sidecar that starts with an expired leaf in the keystore";
         self.expect_fault(0, "CertificateExpired", fault, "good-3")?;
         self.expect_restored("good-3")
+    }
+
+    /// Only the sidecar of the JKS node gets these lines, so its Kafka continues to serve.
+    fn start_sidecars_with_other_properties(&mut self) -> Result<()> {
+        let original = fs::read_to_string(self.folder(2).join("server.properties"))?;
+        let properties = self.context.folder.join("other.properties");
+        let plaintext = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,INTERNAL:SSL,CLIENT:SSL";
+        let broker_plaintext = "listener.security.protocol.map=CONTROLLER:SSL,INTERNAL:PLAINTEXT,CLIENT:SSL";
+        for (fault, line, stop_status, stop_text) in [
+            ("no usable key", "ssl.key.password=wrong", 503, "the agent has no usable key"),
+            ("rejected requests", plaintext, 503, "QuorumNotObservable: the quorum cannot be observed: controller"),
+            ("rejected by the broker", broker_plaintext, 503, "QuorumNotObservable: the partitions cannot be observed"),
+            ("no fault", "", 200, "\"safe\": true"),
+        ] {
+            fs::write(&properties, format!("{original}{line}\n"))?;
+            self.cluster.node_mut("demo-2")?.sidecar.stop()?;
+            self.start_sidecar_with(2, &properties)?;
+            let agent = self.cluster.node("demo-2")?.agent()?;
+            self.context.eventually(
+                &format!("{fault}: the node is ready, and safe-to-stop is {stop_status}"),
+                || {
+                    let (ready, stop) = (agent.get("/readyz")?, agent.get("/v1/safe-to-stop")?);
+                    ensure!(ready.status == 200, "not ready: {}", ready.body);
+                    wait::holds(stop.status == stop_status && stop.body.contains(stop_text), || stop.body)
+                },
+            )?;
+        }
+        Ok(())
     }
 }
 

@@ -32,6 +32,7 @@ use crate::operations::pods::ClusterPod;
 use crate::operations::restart_order;
 use crate::operations::restart_order::ObservedPod;
 use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::quorum::status::StopDecision;
 use crate::reason::Reason;
 use crate::reporting::text::pluralize;
 
@@ -69,6 +70,9 @@ pub struct KubectlRestartArgs {
     /// At the end, do not make the brokers the leaders of the partitions whose preferred leaders they are
     #[arg(long)]
     no_elections: bool,
+    /// Also restart attached pods whose agents cannot observe the cluster. Then only the readiness of the other pods is checked
+    #[arg(long)]
+    accept_unknown: bool,
     /// Only print the order of the pods, and whether each can stop now
     #[arg(long)]
     dry_run: bool,
@@ -101,6 +105,13 @@ struct RollingRestart<'a> {
     args: &'a KubectlRestartArgs,
     progress: CommandProgress,
     resume_command: &'a mut Option<String>,
+}
+
+/// Why a pod is not evicted, with the message of its agent.
+enum StopRefusal {
+    NotYet(String),
+    /// Waiting does not help.
+    Unobservable(String),
 }
 
 impl RollingRestart<'_> {
@@ -222,7 +233,8 @@ impl RollingRestart<'_> {
                 let result = match (refused, self.check_may_stop(pod).await) {
                     (Some(message), _) => format!("must not stop: {message}"),
                     (None, Ok(())) => "can stop now".to_owned(),
-                    (None, Err(message)) => format!("cannot stop now: {message}"),
+                    (None, Err(StopRefusal::NotYet(message))) => format!("cannot stop now: {message}"),
+                    (None, Err(StopRefusal::Unobservable(message))) => format!("needs --accept-unknown: {message}"),
                 };
                 let first = next.first().map(ClusterPod::name).filter(|first| *first != pod.name());
                 let together = first.map(|first| format!(" (together with {first})")).unwrap_or_default();
@@ -241,11 +253,12 @@ impl RollingRestart<'_> {
         if !self.args.selection.with(&self.args.pods_flag).is_empty() {
             command.extend(remaining.iter().map(|pod| format!(" {pod}")));
         }
-        let KubectlRestartArgs { only_pending, parallel_racks, no_elections, .. } = *self.args;
+        let KubectlRestartArgs { only_pending, parallel_racks, no_elections, accept_unknown, .. } = *self.args;
         let flags = [
             (only_pending, " --only-pending"),
             (parallel_racks, " --parallel-racks"),
             (no_elections, " --no-elections"),
+            (accept_unknown, " --accept-unknown"),
         ];
         command.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
         command += &self.args.orders.flag();
@@ -282,7 +295,11 @@ impl RollingRestart<'_> {
                 }
                 restart_order::check_other_pods(together, &self.session.pods, &pods)?;
                 self.check_settings(pod).await?;
-                self.check_may_stop(pod).await?;
+                match self.check_may_stop(pod).await {
+                    Err(StopRefusal::Unobservable(cause)) => return Err(StepError::Failed(unobservable(name, &cause))),
+                    Err(StopRefusal::NotYet(cause)) => return Err(cause.into()),
+                    Ok(()) => {}
+                }
                 if let Err(error) = self.session.api.create::<Json>(&path, &eviction).await {
                     sleep(EVICTION_RETRY_DELAY).await;
                     return Err(error.into());
@@ -302,7 +319,13 @@ impl RollingRestart<'_> {
                     return Err(format!("no new pod was created yet; `{events}` may show why").into());
                 };
                 let status = self.session.fetch_status(&current).await;
-                Ok(restart_order::check_restarted(&ObservedPod { pod: current, status }, &pod.metadata.uid)?)
+                let found = ObservedPod { pod: current, status };
+                Ok(restart_order::check_restarted(
+                    &found,
+                    &pod.metadata.uid,
+                    self.args.accept_unknown,
+                    SystemTime::now(),
+                )?)
             })
             .await
     }
@@ -316,10 +339,18 @@ impl RollingRestart<'_> {
     }
 
     /// Queries the pod's agent, which observes the quorum, the partitions and the other agents.
-    async fn check_may_stop(&self, pod: &ClusterPod) -> Result<(), String> {
+    async fn check_may_stop(&self, pod: &ClusterPod) -> Result<(), StopRefusal> {
         let address = self.session.status_port(pod).address;
         let answer = client::check_safe_to_stop(&address, Instant::now() + RESPONSE_TIMEOUT).await;
-        answer.map_err(|error| error_chain(&error))?.map_err(|message| message.to_string())
+        let Err(message) = answer.map_err(|error| StopRefusal::NotYet(error_chain(&error)))? else { return Ok(()) };
+        let snapshot = self.session.fetch_status(pod).await.map_err(StopRefusal::NotYet)?;
+        if !snapshot.stop.as_ref().is_some_and(StopDecision::is_unobservable) {
+            Err(StopRefusal::NotYet(message.to_string()))
+        } else if self.args.accept_unknown {
+            Ok(())
+        } else {
+            Err(StopRefusal::Unobservable(message.to_string()))
+        }
     }
 
     async fn observe_pods(&self) -> Result<Vec<ObservedPod>, ApiError> {
@@ -328,4 +359,10 @@ impl RollingRestart<'_> {
         let statuses = responses.map(|(_, status)| status.map_err(|error| error_chain(&error)));
         Ok(pods.into_iter().zip(statuses).map(|(pod, status)| ObservedPod { pod, status }).collect())
     }
+}
+
+fn unobservable(pod: &str, cause: &str) -> CommandError {
+    let message =
+        format!("{pod} is not restarted: {cause}; to rely on the readiness of the pods, add --accept-unknown");
+    CommandError::new(Exit::ActionRequired, Reason::QuorumNotObservable, message)
 }

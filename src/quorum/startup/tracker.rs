@@ -65,6 +65,10 @@ pub struct OngoingRecovery {
 /// Kafka cannot restart and lock its directories in this time: the container, the JVM and the controller start first.
 const MIN_RESTART_TIME: Duration = Duration::from_millis(1500);
 
+/// The listener may be queried a moment after the log directories. A response that seems to be much later is from before
+/// the clock was set back.
+const MAX_RESPONSE_LEAD: Duration = Duration::from_secs(30);
+
 impl OwnListenerObservation {
     /// `index` is this node's own among the controllers of the observation.
     pub fn of_controller(observation: &QuorumObservation, index: Option<usize>) -> Self {
@@ -77,6 +81,7 @@ impl OwnListenerObservation {
 impl StartupTracker {
     /// Adds an observation of all log directories, and the last one of the listener.
     pub fn record(&mut self, log_dirs: Vec<LogDir>, response: Option<OwnListenerObservation>, now: SystemTime) {
+        let response = response.filter(|response| response.at <= now + MAX_RESPONSE_LEAD);
         self.listener = response;
         let was_observed = |listener, since: Option<SystemTime>| {
             since.zip(response).is_some_and(|(since, response)| response.state == listener && response.at > since)

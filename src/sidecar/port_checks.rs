@@ -1,0 +1,59 @@
+//! What an agent can observe without a certificate or a login: which ports accept connections.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::cluster::settings::SecurityProtocol;
+use crate::error_chain::error_chain;
+use crate::network::io::connect_tcp;
+use crate::program::run_concurrently;
+use crate::quorum::status::ListenerPort;
+use crate::quorum::visibility::AccessObstacles;
+use crate::reload::listener::{ListenerPurpose, NodeListener};
+use crate::reload::node_properties::ListenerName;
+use crate::reporting::text::BoundedText;
+use crate::sidecar::cluster_queries::ClusterEndpoints;
+use crate::sidecar::context::SidecarContext;
+
+/// Why the agent cannot query the controllers or its broker at `endpoints`; `None` unless it is attached.
+pub fn access_obstacles(context: &SidecarContext, endpoints: &ClusterEndpoints) -> Option<AccessObstacles> {
+    if context.inputs.is_some() {
+        return None;
+    }
+    let config = context.controllers();
+    let obstacle = |name: &ListenerName, protocol: SecurityProtocol, has_endpoint: bool| {
+        if protocol.has_sasl() && config.login.is_none() {
+            Some(format!("listener {name} needs a SASL login, and the agent has none; want kraftlet.dev/login-secret"))
+        } else if has_endpoint {
+            None
+        } else {
+            Some(format!("listener {name} uses TLS, and the agent has no usable key, leaf and trust anchors for it"))
+        }
+    };
+    let controllers = match &context.channels.controller_listener {
+        Some((name, protocol)) if !config.controller_addresses().is_empty() => {
+            obstacle(name, *protocol, !endpoints.controllers.is_empty())
+        }
+        _ => Some("the properties name no controller listener, or no address of a controller".to_owned()),
+    };
+    let listener = context.channels.listeners.iter().find(|listener| listener.purpose == ListenerPurpose::Brokers);
+    let has_endpoint = endpoints.own_broker.is_some();
+    let broker = listener.and_then(|listener| obstacle(&listener.name, listener.security_protocol, has_endpoint));
+    Some(AccessObstacles { controllers, broker })
+}
+
+/// Connects to each listener of this node, and sends nothing. Ends `within` that time.
+pub async fn check_ports(listeners: &[NodeListener], within: Duration) -> Vec<ListenerPort> {
+    let deadline = Instant::now() + within;
+    let checks = listeners.iter().map(|listener| {
+        let name = BoundedText::new(&listener.name);
+        let is_for_controllers = listener.purpose == ListenerPurpose::Controllers;
+        let address = listener.address();
+        async move {
+            let error = connect_tcp(&address, deadline).await.err().map(|error| BoundedText::new(error_chain(&error)));
+            ListenerPort { listener: name, is_for_controllers, error }
+        }
+    });
+    run_concurrently(listeners.len(), checks).await
+}

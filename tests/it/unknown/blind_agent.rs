@@ -1,0 +1,154 @@
+//! Runs `kraftlet sidecar --attach` where it cannot query Kafka. Open ports stand in for Kafka's listeners.
+
+use std::fs;
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::{Child, Command};
+
+use kraftlet::pki::private_key::PrivateKey;
+use kraftlet::pki::{chain, io as pki_io};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rustls::server::WebPkiClientVerifier;
+use tempfile::TempDir;
+use tokio_rustls::TlsAcceptor;
+
+use crate::fake_kafka;
+use crate::fake_kafka::FakeListener;
+use crate::health::{ORDER_HEADER, request, send_raw};
+use crate::signer::wait_for;
+
+/// Killed when it is dropped.
+struct AttachedAgent {
+    process: Child,
+    folder: TempDir,
+    host: String,
+}
+
+const SASL: &str = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,INTERNAL:SASL_PLAINTEXT\n";
+const TLS: &str = "listener.security.protocol.map=CONTROLLER:SSL,INTERNAL:SSL\nssl.keystore.password=wrong\n\
+                   ssl.keystore.location=STORES/keystore.jks\nssl.truststore.location=STORES/truststore.jks\n";
+const PLAINTEXT: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT\n";
+const COMBINED: &str = "process.roles=broker,controller\nlisteners=INTERNAL://HOST:9091,CONTROLLER://HOST:9093\n";
+const BROKER: &str = "process.roles=broker\nlisteners=INTERNAL://HOST:9091\n";
+const CONTROLLERS: &str = "controller.quorum.bootstrap.servers=HOST:9093\n";
+
+impl AttachedAgent {
+    /// Each `number` has a loopback address of its own in this process.
+    fn start(number: u8, lines: &[&str]) -> Self {
+        let [.., high, low] = std::process::id().to_be_bytes();
+        let host = format!("127.{high}.{low}.{}", 200 + number);
+        let folder = tempfile::tempdir().unwrap();
+        for store in ["keystore.jks", "truststore.jks"] {
+            let fixture = format!("{}/tests/fixtures/stores/{store}", env!("CARGO_MANIFEST_DIR"));
+            fs::copy(fixture, folder.path().join(store)).unwrap();
+        }
+        let common = "node.id=0\ncontroller.listener.names=CONTROLLER\ninter.broker.listener.name=INTERNAL\n";
+        let properties = format!("{common}{}", lines.concat()).replace("HOST", &host);
+        let file = folder.path().join("server.properties");
+        fs::write(&file, properties.replace("STORES", folder.path().to_str().unwrap())).unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
+        command.env_clear().args(["sidecar", "--bind", &host, "--attach"]).arg(file);
+        let process = command.stderr(fs::File::create(folder.path().join("log")).unwrap()).spawn().unwrap();
+        let agent = Self { process, folder, host };
+        wait_for("the agent's port", || TcpStream::connect(agent.address(9640)).ok());
+        agent
+    }
+
+    fn address(&self, port: u16) -> SocketAddr {
+        format!("{}:{port}", self.host).parse().unwrap()
+    }
+
+    /// Waits until the response has this status and this text.
+    fn expect(&self, path: &str, status: u16, text: &str) {
+        wait_for(&format!("{status} with {text:?} from {path} of {}", self.host), || {
+            let response = send_raw(self.address(9640), &request("GET", path, "", ""));
+            (response.starts_with(&format!("HTTP/1.1 {status}")) && response.contains(text)).then_some(())
+        });
+    }
+}
+
+impl Drop for AttachedAgent {
+    fn drop(&mut self) {
+        let _ = self.process.kill().and_then(|()| self.process.wait());
+    }
+}
+
+#[test]
+fn blind_agent_is_ready_by_its_ports_and_never_safe() {
+    let no_key = "listener CONTROLLER uses TLS, and the agent has no usable key";
+    for (number, (lines, ports, cause)) in (0..).zip([
+        ([COMBINED, CONTROLLERS, TLS], &[9093, 9091][..], no_key),
+        ([BROKER, CONTROLLERS, TLS], &[9091], no_key),
+        ([COMBINED, CONTROLLERS, SASL], &[9093, 9091], "listener CONTROLLER needs a SASL login"),
+        ([BROKER, "", PLAINTEXT], &[9091], "no address of a controller"),
+    ]) {
+        let agent = AttachedAgent::start(number, &lines);
+        let mut listeners = Vec::new();
+        for port in ports {
+            agent.expect("/readyz", 503, &format!("cannot connect to {}", agent.address(*port)));
+            agent.expect("/v1/safe-to-stop", 503, "QuorumNotObservable");
+            listeners.push(TcpListener::bind(agent.address(*port)).unwrap());
+        }
+        agent.expect("/readyz?verbose", 200, "[+]ports ok");
+        agent.expect("/v1/safe-to-stop", 503, cause);
+        agent.expect("/v1/safe-to-remove", 503, "");
+        for text in ["\"cannotObserve\": true", "\"state\": \"Unknown\"", cause] {
+            agent.expect("/v1/status", 200, text);
+        }
+        // The read of this response ends long before the default grace period.
+        let prestop = send_raw(agent.address(9641), &request("POST", "/v1/prestop", ORDER_HEADER, ""));
+        assert!(prestop.contains("\"safe\": false") && prestop.contains(cause), "{prestop}");
+        let log = fs::read_to_string(agent.folder.path().join("log")).unwrap();
+        assert!(log.lines().any(|line| line.contains("QuorumNotObservable") && line.contains(cause)), "{log}");
+        listeners.clear();
+        agent.expect("/readyz", 503, "ListenerUnreachable");
+    }
+}
+
+#[test]
+fn attached_agent_without_kafka_permits_nothing() {
+    let agent = AttachedAgent::start(9, &[COMBINED, CONTROLLERS, PLAINTEXT]);
+    agent.expect("/v1/status", 200, "\"state\": \"Forming\"");
+    agent.expect("/v1/status", 200, "\"cannotObserve\": false");
+    agent.expect("/readyz", 503, "its listeners are not open yet");
+    agent.expect("/v1/safe-to-stop", 503, "QuorumUnknown");
+    // There is nothing to wait for, because Kafka is down.
+    let prestop = send_raw(agent.address(9641), &request("POST", "/v1/prestop", ORDER_HEADER, ""));
+    assert!(prestop.contains("\"safe\": false"), "{prestop}");
+}
+
+#[test]
+fn listener_without_a_name_is_verified_by_its_leaf() {
+    let mut ca = CertificateParams::new(Vec::new()).unwrap();
+    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    ca.distinguished_name.push(DnType::CommonName, "ca");
+    let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate().unwrap()).unwrap();
+    let key_pair = KeyPair::generate().unwrap();
+    let leaf = CertificateParams::new(["*.kafka.svc".to_owned()]).unwrap().signed_by(&key_pair, &ca).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("keystore.pem"), key_pair.serialize_pem() + &leaf.pem()).unwrap();
+    fs::write(folder.path().join("ca.crt"), ca.pem()).unwrap();
+    let stores = format!("ssl.keystore.type=PEM\nssl.keystore.location={}/keystore.pem\n", folder.path().display());
+    let key = PrivateKey::from_pkcs8_der(&key_pair.serialize_der()).unwrap();
+    let chain = chain::parse_pem(leaf.pem().as_bytes()).unwrap();
+    let acceptor = TlsAcceptor::from(pki_io::tls_server(&key, &chain, WebPkiClientVerifier::no_client_auth()).unwrap());
+    fake_kafka::run(async {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let handshake = acceptor.accept(stream);
+                tokio::spawn(async { fake_kafka::serve(handshake.await?, FakeListener::Controller(0)).await });
+            }
+        });
+        let check = move || {
+            let node = format!("process.roles=controller\nlisteners=CONTROLLER://:{port}\n");
+            let agent = AttachedAgent::start(
+                10,
+                &[&node, CONTROLLERS, "listener.security.protocol.map=CONTROLLER:SSL\n", &stores],
+            );
+            agent.expect("/v1/status", 200, "\"status\": \"served\"");
+            agent.expect("/readyz?verbose", 503, "[+]listeners ok\n");
+        };
+        tokio::task::spawn_blocking(check).await.unwrap();
+    });
+}
