@@ -11,5 +11,6 @@ pub mod sources;
 pub mod requirements;
 pub mod truststore_check;
 pub mod preflight;
+pub mod node_trust;
 pub mod install;
 pub mod ca_rotation;

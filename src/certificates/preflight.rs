@@ -104,7 +104,8 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
             let message = format!("principal {principal} is not a super user; super.users has {super_users}");
             findings.push(PreflightFinding::refusal(Reason::PrincipalNotSuperUser, message));
         }
-        PrincipalAuthorization::MappedBy(key) => {
+        PrincipalAuthorization::MappedExcept(_, super_users) if super_users.contains(&principal) => {}
+        PrincipalAuthorization::MappedBy(key) | PrincipalAuthorization::MappedExcept(key, _) => {
             let name = fingerprint_and_subject(leaf);
             let message =
                 format!("{key} maps leaf {name} to another principal; kraftlet does not check that it is a super user");

@@ -46,6 +46,8 @@ pub enum PrincipalAuthorization {
     SuperUsers(BTreeSet<String>),
     /// This property maps the subject to another principal, so the check gives only a warning.
     MappedBy(String),
+    /// This property maps subjects to other principals, except for those of these super users.
+    MappedExcept(String, BTreeSet<String>),
     /// No authorizer is configured, or no principal is derived from the subject of this leaf.
     NotChecked,
 }

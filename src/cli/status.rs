@@ -166,6 +166,8 @@ impl StatusView {
             for condition in &snapshot.conditions {
                 let (style, time) = if condition.affects_service(self.now) {
                     (RED, format!("since {}", date(condition.since)))
+                } else if !condition.has_deadline() {
+                    (YELLOW, format!("since {}", date(condition.since)))
                 } else {
                     (YELLOW, format!("deadline {}", date(condition.deadline)))
                 };

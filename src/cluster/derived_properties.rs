@@ -12,8 +12,8 @@ use crate::cluster::model::{Cluster, ClusterNode, QuorumVoters};
 use crate::cluster::pool::Pool;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::{Authorizer, ClientAuth, ReloadSetting, StoreType};
-use crate::cluster::ssl_engine;
 use crate::cluster::template::TemplateError;
+use crate::cluster::{principal_mapping, ssl_engine};
 use crate::pki::stores::StorePassword;
 
 /// The inputs for the lines of one node, in addition to the cluster.
@@ -146,7 +146,7 @@ fn security_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Vec<Propert
 
 /// The super users: the principals of the nodes' certificates, and those in the settings.
 pub fn super_users(cluster: &Cluster) -> Vec<String> {
-    let listeners = cluster.listeners.iter().filter(|one| one.is_for_controllers() || one.is_for_brokers());
+    let listeners = cluster.listeners.iter().filter(|listener| listener.is_between_nodes());
     let nodes = listeners.filter_map(|one| cluster.certificate(one)).map(CertificateConfig::principal);
     let mut unique = BTreeSet::new();
     let principals = nodes.chain(cluster.super_users.iter().cloned());
@@ -154,7 +154,7 @@ pub fn super_users(cluster: &Cluster) -> Vec<String> {
 }
 
 /// The lines for the stores of a certificate. `prefix` is that of a listener, or empty.
-fn store_lines(context: &RenderContext<'_>, certificate: &CertificateConfig, prefix: &str) -> Vec<PropertyLine> {
+pub fn store_lines(context: &RenderContext<'_>, certificate: &CertificateConfig, prefix: &str) -> Vec<PropertyLine> {
     let (store_type, suffix) = match certificate.store_type {
         StoreType::Pem => ("PEM", "pem"),
         StoreType::Pkcs12 => ("PKCS12", "p12"),
@@ -199,10 +199,12 @@ fn replication_lines(cluster: &Cluster, node: &ClusterNode) -> Vec<PropertyLine>
 /// without the brokers' certificates), or the address of every broker may be unknown here.
 ///
 /// If the listener has SASL, users must add their login: everybody in the pod can read this file.
-pub fn client_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Vec<PropertyLine>, TemplateError> {
-    let listener = cluster.listeners.iter().find(|one| one.is_for_clients());
-    let listener = listener.or_else(|| cluster.listeners.iter().find(|one| one.is_for_brokers()));
-    let Some(listener) = listener else { return Ok(Vec::new()) };
+pub fn client_lines(
+    cluster: &Cluster,
+    context: &RenderContext<'_>,
+    server_lines: &[PropertyLine],
+) -> Result<Vec<PropertyLine>, TemplateError> {
+    let Some(listener) = listener_of_tools(cluster, server_lines) else { return Ok(Vec::new()) };
     let mut own = cluster.listeners_of(context.node).chain(cluster.controller_listener());
     if listener.certificate.is_some() && !own.any(|one| one.certificate == listener.certificate) {
         return Ok(Vec::new());
@@ -232,6 +234,17 @@ pub fn client_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Ve
         lines.extend(store_lines(context, certificate, ""));
     }
     Ok(lines)
+}
+
+/// The first listener for clients. If the node's certificate may not be a super user there, that for brokers.
+fn listener_of_tools<'a>(cluster: &'a Cluster, server_lines: &[PropertyLine]) -> Option<&'a Listener> {
+    let for_brokers = cluster.listeners.iter().find(|listener| listener.is_for_brokers())?;
+    let Some(for_clients) = cluster.listeners.iter().find(|listener| listener.is_for_clients()) else {
+        return Some(for_brokers);
+    };
+    let is_mapped = !for_clients.allows_super_users || principal_mapping::has_rules(server_lines, for_clients);
+    let needs_login = for_brokers.security_protocol.has_sasl();
+    Some(if is_mapped && !needs_login { for_brokers } else { for_clients })
 }
 
 fn derived_line(key: impl Into<String>, value: impl Into<String>) -> PropertyLine {

@@ -22,6 +22,8 @@ pub struct Listener {
     pub sasl_mechanisms: Vec<SaslMechanism>,
     /// The name of its certificate, if it has TLS.
     pub certificate: Option<String>,
+    /// If not, it is for clients alone, and requires their certificates on SSL.
+    pub allows_super_users: bool,
     pub advertised_host: Template,
     pub advertised_port: Template,
     serves: Vec<ListenerPeer>,
@@ -70,6 +72,10 @@ impl Listener {
         }
         // ChannelBuilders.create disables client certificates on SASL_SSL unless they are configured.
         let default_auth = if protocol == SecurityProtocol::Ssl { ClientAuth::Required } else { ClientAuth::None };
+        let client_auth = listener.client_auth.unwrap_or(default_auth);
+        if !listener.allow_super_users {
+            findings.check("allowSuperUsers", check_without_super_users(&name, listener, client_auth));
+        }
         let advertised_host = match &listener.advertised_host {
             Some(text) => findings.check("advertisedHost", text.parse()),
             None => host.cloned(),
@@ -81,9 +87,10 @@ impl Listener {
                 name,
                 port: listener.port,
                 security_protocol: protocol,
-                client_auth: listener.client_auth.unwrap_or(default_auth),
+                client_auth,
                 sasl_mechanisms: mechanisms.clone(),
                 certificate: protocol.has_tls().then(|| listener.certificate.clone()),
+                allows_super_users: listener.allow_super_users,
                 advertised_host,
                 advertised_port,
                 serves: listener.serves.clone(),
@@ -100,6 +107,10 @@ impl Listener {
         self.serves.contains(&ListenerPeer::Brokers)
     }
 
+    pub fn is_between_nodes(&self) -> bool {
+        self.is_for_controllers() || self.is_for_brokers()
+    }
+
     pub fn is_for_clients(&self) -> bool {
         self.serves.contains(&ListenerPeer::Clients)
     }
@@ -108,6 +119,18 @@ impl Listener {
     pub fn property_key(&self, key: &str) -> String {
         format!("listener.name.{}.{key}", self.name.to_lowercase())
     }
+}
+
+fn check_without_super_users(name: &str, listener: &ListenerSettings, client_auth: ClientAuth) -> Result<(), String> {
+    let protocol = listener.security_protocol;
+    if listener.serves.iter().any(|peer| *peer != ListenerPeer::Clients) {
+        return Err(format!("listener {name} is for nodes, which are super users; want one for [clients] alone"));
+    }
+    if protocol != SecurityProtocol::Ssl || client_auth != ClientAuth::Required {
+        let want = "want SSL with clientAuth: required, because only subjects of certificates can be excluded";
+        return Err(format!("listener {name} is {protocol} with clientAuth: {client_auth}; {want}"));
+    }
+    Ok(())
 }
 
 impl SecurityProtocol {

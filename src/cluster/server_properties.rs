@@ -7,6 +7,7 @@ use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::PropertiesByRole;
+use crate::kafka::configs::MIN_INSYNC_REPLICAS;
 use crate::kafka::properties;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,11 +26,19 @@ const PROVIDER: &str = "kraftlet";
 
 /// The properties in the settings for a node with these roles: first `all`, then those of the role.
 pub fn from_settings(properties: &PropertiesByRole, roles: ProcessRoles) -> Vec<PropertyLine> {
-    let applied = properties.by_name().into_iter().filter(|(name, _)| ["all", roles.short_name()].contains(name));
-    let lines = applied.flat_map(|(name, properties)| {
-        properties.iter().map(move |(key, value)| PropertyLine::new(key, value, PropertyOrigin::Settings(name)))
-    });
-    lines.collect()
+    let mut lines = Vec::new();
+    for (name, properties) in properties.by_name() {
+        let applied = properties.iter().filter(|(key, _)| applies(name, key, roles));
+        lines.extend(applied.map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Settings(name))));
+    }
+    lines
+}
+
+/// Whether a key of the group `all`, or of that of a role, is for a node with these roles.
+fn applies(group: &str, key: &str, roles: ProcessRoles) -> bool {
+    // Since 4.1 the active controller stores its own value for all brokers, at the first start (KIP-966).
+    let is_for_brokers = roles == ProcessRoles::Controller && group == "broker" && key == MIN_INSYNC_REPLICAS;
+    group == "all" || group == roles.short_name() || is_for_brokers
 }
 
 /// The properties in `all.properties` and `<role>.properties`, or the findings in any file. `files` are sorted by name.
@@ -56,7 +65,7 @@ pub fn from_files<'a>(
         });
         for (key, value) in pairs {
             findings.extend(property_keys::rejection(&key).map(|message| format!("{file}: {message}")));
-            if ["all", roles.short_name()].contains(&role) {
+            if applies(role, &key, roles) {
                 lines.push(PropertyLine::new(key, value, PropertyOrigin::File(file.clone())));
             }
         }

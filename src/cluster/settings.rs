@@ -319,6 +319,10 @@ pub struct ListenerSettings {
     /// The certificate of the listener, a name from `certificates`.
     #[serde(default = "default_certificate")]
     pub certificate: String,
+    /// Whether a client's certificate can be a super user here. Set it to false if the listener trusts more CAs than
+    /// the nodes do. Only for a listener with SSL that is for clients alone, and requires their certificates.
+    #[serde(default = "default_allow_super_users")]
+    pub allow_super_users: bool,
 }
 
 /// The peers that use a listener.
@@ -536,6 +540,7 @@ fn default_listeners() -> Vec<ListenerSettings> {
         advertised_host: None,
         advertised_port: None,
         certificate: default_certificate(),
+        allow_super_users: default_allow_super_users(),
     };
     vec![
         listener("CONTROLLER", 9093, ListenerPeer::Controllers),
@@ -564,6 +569,10 @@ pub fn default_run_folder() -> String {
 
 fn default_certificate() -> String {
     "node".to_owned()
+}
+
+fn default_allow_super_users() -> bool {
+    true
 }
 
 /// The minimum of ScramMechanism, and Kafka's default.

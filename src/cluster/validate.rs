@@ -155,7 +155,11 @@ impl SettingsValidator<'_> {
         for (index, settings) in self.settings.listeners.iter().enumerate() {
             let index = index.to_string();
             let Some(listener) = self.entry("listeners", &index, Listener::new(settings, host)) else { continue };
+            let has_authorizer = self.settings.authorizer != Authorizer::None;
             let mut add = |key, message: String| self.add_finding(&["listeners", &index, key], message);
+            if !listener.allows_super_users && !has_authorizer {
+                add("allowSuperUsers", "every client may do everything; want authorizer: standard".to_owned());
+            }
             for other in &listeners {
                 let (a, b) = (&other.name, &listener.name);
                 if a == b {

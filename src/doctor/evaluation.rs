@@ -48,8 +48,9 @@ impl ClusterObservation<'_> {
 
     fn check_files(&self, local: &NodeFiles<'_>, now: SystemTime, report: &mut DoctorReport) {
         let pod = local.pod.as_str();
+        let agent = self.agents.iter().find(|agent| agent.pod == pod).and_then(|agent| agent.status.as_ref().ok());
         for file in &local.properties_files {
-            report.add_check(properties::evaluate(pod, file));
+            report.add_check(properties::evaluate(pod, file, agent));
         }
         for stores in &local.stores {
             report.add_check(stores::evaluate(pod, stores, now));

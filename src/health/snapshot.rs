@@ -54,6 +54,9 @@ pub struct Snapshot {
     pub restart_pending: Option<bool>,
     /// Kafka properties that a restart would change. Their values are left out because some are passwords.
     pub changed_keys: Option<Vec<BoundedText>>,
+    /// The keys for which Kafka uses a dynamic config. A restart does not apply a change to them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overridden_keys: Vec<BoundedText>,
     /// Those that the agent sees. An older agent reports none.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
@@ -341,6 +344,7 @@ impl Snapshot {
             ports: Vec::new(),
             restart_pending: None,
             changed_keys: None,
+            overridden_keys: Vec::new(),
             log_dirs: Vec::new(),
             unfinished: UnfinishedChanges::default(),
             conditions: Vec::new(),
@@ -367,6 +371,10 @@ impl Snapshot {
     pub fn set_changed_keys(&mut self, keys: Option<Vec<BoundedText>>) {
         self.restart_pending = keys.as_ref().map(|keys| !keys.is_empty());
         self.changed_keys = keys;
+    }
+
+    pub fn is_overridden(&self, key: &str) -> bool {
+        self.overridden_keys.iter().any(|overridden| overridden.as_str() == key)
     }
 
     pub fn is_restart_pending(&self) -> bool {

@@ -1,5 +1,6 @@
 //! The certificate part of `init`: fetches certificates, checks them, and plans the steps that install them.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -21,7 +22,7 @@ use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::listener::Listener;
 use crate::cluster::settings::{Authorizer, SecurityProtocol, StoreType};
 use crate::cluster::source::{ConfiguredSource, mounted_folder};
-use crate::cluster::{certificate_names, derived_properties, io as cluster_io};
+use crate::cluster::{certificate_names, derived_properties, io as cluster_io, principal_mapping};
 use crate::disk::step::{DiskStep, FileContent};
 use crate::pki::certificate::Certificate as PkiCertificate;
 use crate::pki::handshake::TlsClient;
@@ -252,8 +253,7 @@ pub fn tls_client(bundle: &CertificateBundle) -> Result<TlsClient, CommandError>
 
 fn requirements(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<CertificateRequirements, CommandError> {
     let listeners = inputs.cluster.listeners.iter().filter(|one| one.certificate.as_ref() == Some(&certificate.name));
-    let peer_listeners: Vec<&Listener> =
-        listeners.filter(|one| one.is_for_controllers() || one.is_for_brokers()).collect();
+    let peer_listeners: Vec<&Listener> = listeners.filter(|listener| listener.is_between_nodes()).collect();
     Ok(CertificateRequirements {
         hosts: certificate_names::advertised(&inputs.cluster, &inputs.node, certificate)?,
         audience: if peer_listeners.is_empty() { LeafAudience::Clients } else { LeafAudience::Peers },
@@ -265,18 +265,22 @@ fn requirements(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<
 /// How Kafka authorizes a peer that presents the certificate on one of these listeners.
 fn authorization(inputs: &NodeInputs, peer_listeners: &[&Listener]) -> PrincipalAuthorization {
     // With SASL, Kafka takes the principal from the login and not from the leaf (DefaultKafkaPrincipalBuilder).
-    let mut tls_only = peer_listeners.iter().filter(|one| one.security_protocol == SecurityProtocol::Ssl).peekable();
-    if inputs.cluster.authorizer == Authorizer::None || tls_only.peek().is_none() {
+    let tls_only = || peer_listeners.iter().filter(|listener| listener.security_protocol == SecurityProtocol::Ssl);
+    let NodeInputs { cluster, server_properties, .. } = inputs;
+    if cluster.authorizer == Authorizer::None || tls_only().next().is_none() {
         return PrincipalAuthorization::NotChecked;
     }
-    let keys = tls_only.flat_map(|one| PRINCIPAL_KEYS.map(|key| [one.property_key(key), key.to_owned()]));
-    let mapping = keys.flatten().find(|key| inputs.server_properties.lines.iter().any(|line| line.key == *key));
-    let super_users = || derived_properties::super_users(&inputs.cluster).into_iter().collect();
-    mapping.map_or_else(|| PrincipalAuthorization::SuperUsers(super_users()), PrincipalAuthorization::MappedBy)
+    if tls_only().any(|listener| principal_mapping::has_own_builder(&server_properties.lines, listener)) {
+        return PrincipalAuthorization::MappedBy(principal_mapping::BUILDER_KEY.to_owned());
+    }
+    let mut super_users: BTreeSet<String> = derived_properties::super_users(cluster).into_iter().collect();
+    let Some(mapped) = tls_only().find(|listener| principal_mapping::has_rules(&server_properties.lines, listener))
+    else {
+        return PrincipalAuthorization::SuperUsers(super_users);
+    };
+    super_users.retain(|name| principal_mapping::is_node_subject(cluster, mapped, name.trim_start_matches("User:")));
+    PrincipalAuthorization::MappedExcept(principal_mapping::RULES_KEY.to_owned(), super_users)
 }
-
-/// Properties that change the principal from the default, `User:` and the subject (BrokerSecurityConfigs).
-const PRINCIPAL_KEYS: [&str; 2] = ["principal.builder.class", "ssl.principal.mapping.rules"];
 
 /// A day before the expiry, a source is late: cert-manager and KubeDB renew after two thirds of a lifetime of weeks.
 const WARN_WITHIN: Duration = Duration::from_secs(24 * 60 * 60);

@@ -15,6 +15,7 @@ use std::time::Instant;
 use clap::Args;
 use nix::fcntl::Flock;
 
+use crate::certificates::node_trust;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::SECRETS_FILE;
 use crate::cluster::{kafka_rules, server_properties};
@@ -194,6 +195,9 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
         lines.push(format!("certificate {name}: {action} leaf {short} of {subject}, valid until {end:.0}"));
         lines.extend(checked.warnings.iter().map(|warning| format!("warning: {warning}")));
     }
+    let bundles = prepared.certificates.iter().map(|checked| (checked.name.as_str(), &checked.bundle)).collect();
+    let of_trust = node_trust::warnings(cluster, &bundles);
+    lines.extend(of_trust.iter().map(|warning| format!("warning: {warning} [{}]", warning.reason())));
     lines.extend(prepared.storage.directories.iter().map(ToString::to_string));
     lines.extend(inputs.ineffective_variables.iter().map(|names| format!("warning: {names}")));
     lines.extend(prepared.storage.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));

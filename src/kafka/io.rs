@@ -23,6 +23,7 @@ use crate::kafka::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_d
 use crate::kafka::elect_leaders::{decode_elect_leaders, encode_elect_leaders};
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::metadata_records::InitialVoter;
+use crate::kafka::node_configs::{NodeConfig, decode_node_configs, encode_node_configs};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
 use crate::kafka::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
@@ -170,6 +171,11 @@ impl KafkaConnection {
             values.append(&mut self.send_request(KafkaApi::DESCRIBE_CONFIGS, request, decode).await?);
         }
         Ok(values)
+    }
+
+    /// Returns these keys of a node with the source of each value, or all if none is named. Only that node answers.
+    pub async fn node_configs(&mut self, node_id: NodeId, keys: &[&str]) -> Result<Vec<NodeConfig>, ConnectionError> {
+        self.send_request(KafkaApi::DESCRIBE_CONFIGS, encode_node_configs(node_id, keys), decode_node_configs).await
     }
 
     /// Returns the dynamic value of a broker's `key` as it was set. Only that broker answers.

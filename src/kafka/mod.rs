@@ -20,6 +20,7 @@ pub mod raft_voters;
 pub mod update_features;
 pub mod describe_cluster;
 pub mod configs;
+pub mod node_configs;
 pub mod topics;
 pub mod dry_runs;
 pub mod reassignments;

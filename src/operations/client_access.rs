@@ -108,6 +108,9 @@ pub fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &
         let needs = "needs a login too, which determines the principal";
         return format!("Listener {} {needs}: add sasl.mechanism and sasl.jaas.config.", listener.name);
     }
+    if !listener.allows_super_users && super_users(cluster).contains(&principal) {
+        return format!("Listener {} has no super users: the principal is User:unprivileged:CN={name}.", listener.name);
+    }
     if cluster.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
         return format!("The principal {principal} may do everything.");
     }

@@ -11,7 +11,10 @@ use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::{SECRETS_FILE, ServerProperties};
 use crate::cluster::settings::StoreType;
-use crate::cluster::{derived_properties, io as cluster_io, kafka_rules, parse, server_properties, settings_tree};
+use crate::cluster::{
+    derived_properties, io as cluster_io, kafka_rules, parse, plugin_clients, principal_mapping, server_properties,
+    settings_tree,
+};
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::{annotations, entry_point, manifests};
 use crate::kafka::sasl::SaslLogin;
@@ -99,7 +102,7 @@ pub fn with_written_properties(
         store_passwords.insert(certificate.name.clone(), written.map_or_else(|| read_store_password(file), Ok)?);
     }
     let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
-    let client_lines = derived_properties::client_lines(&cluster, &context)?;
+    let client_lines = derived_properties::client_lines(&cluster, &context, &server_properties.lines)?;
     Ok(NodeInputs {
         client_properties: server_properties::merge(&run_folder, client_lines, Vec::new()),
         ineffective_variables: None,
@@ -140,7 +143,7 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
     let folder = Path::new(&cluster.properties_folder);
     let server_properties = server_properties(&cluster, &node, &pod, &store_passwords, Some(folder))?;
     let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
-    let client_lines = derived_properties::client_lines(&cluster, &context)?;
+    let client_lines = derived_properties::client_lines(&cluster, &context, &server_properties.lines)?;
     Ok(NodeInputs {
         client_properties: server_properties::merge(&run_folder, client_lines, Vec::new()),
         ineffective_variables: entry_point::without_effect(&pod.environment, pod.image_profile),
@@ -177,11 +180,15 @@ pub fn server_properties(
     folder: Option<&Path>,
 ) -> Result<ServerProperties, CommandError> {
     let run_folder = PathBuf::from(cluster.render(&cluster.templates.run_folder, node)?);
-    let lines = derived_properties::lines(cluster, &RenderContext { node, run_folder: &run_folder, store_passwords })?;
+    let context = RenderContext { node, run_folder: &run_folder, store_passwords };
+    let mut lines = derived_properties::lines(cluster, &context)?;
     let added = user_lines(cluster, node, pod, folder)?;
+    lines.extend(principal_mapping::lines(cluster, node, &derived_properties::super_users(cluster), &added));
+    lines.extend(plugin_clients::tiered_storage_lines(cluster, &context, &added));
     let server = server_properties::merge(&run_folder, lines, added);
     let (version, strict) = (cluster.kafka_version, cluster.strict_properties);
     let mut violations = kafka_rules::violations(&server.lines, node.pool.roles, version);
+    violations.extend(principal_mapping::violations(cluster, node, &server.lines));
     violations.extend(kafka_rules::rejected(&server.lines, version, strict));
     let violations = violations.into_iter().map(|message| (message, Reason::PropertiesInvalid)).collect();
     match CommandError::from_messages(Exit::Usage, violations) {

@@ -1,6 +1,6 @@
 //! A condition of a node, of a certificate or of the quorum.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
@@ -23,10 +23,22 @@ pub struct HealthCondition {
     pub remedy: Option<BoundedText>,
 }
 
+/// 9999-01-01, since the Unix epoch. Agents of 0.1.0 refuse a condition without the key `deadline`.
+const NO_DEADLINE: Duration = Duration::from_secs(253_370_764_800);
+
 impl HealthCondition {
     /// A condition without a remedy.
     pub fn new(reason: Reason, message: &str, since: SystemTime, deadline: SystemTime) -> Self {
         Self { reason: reason.into(), message: BoundedText::new(message), since, deadline, remedy: None }
+    }
+
+    /// A condition that remains a warning.
+    pub fn without_deadline(reason: Reason, message: &str, since: SystemTime) -> Self {
+        Self::new(reason, message, since, SystemTime::UNIX_EPOCH + NO_DEADLINE)
+    }
+
+    pub fn has_deadline(&self) -> bool {
+        self.deadline < SystemTime::UNIX_EPOCH + NO_DEADLINE
     }
 
     pub fn affects_service(&self, now: SystemTime) -> bool {

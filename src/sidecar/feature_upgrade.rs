@@ -21,7 +21,9 @@ use crate::kafka::version::{KafkaVersion, MetadataVersion};
 use crate::program::run_concurrently;
 use crate::reason::Reason;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
+use crate::sidecar::config_loop::config_tool;
 use crate::sidecar::context::SidecarContext;
+use crate::sidecar::min_isr_check::{min_isr_change, query_min_isr};
 use crate::sidecar::removed_nodes::release_controllers;
 
 /// For the requests of one step. Kafka responds within tens of milliseconds.
@@ -39,6 +41,9 @@ const DYNAMIC_QUORUM_SINCE: MetadataVersion = MetadataVersion::from_level(26);
 
 /// `KRaftVersion.KRAFT_VERSION_1` depends on 3.9-IV0.
 const KRAFT_VERSION_SINCE: MetadataVersion = MetadataVersion::from_level(21);
+
+/// When it is raised, Kafka makes `min.insync.replicas` a dynamic config of the cluster (KIP-966).
+const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 
 /// Executes the order, and reports its result.
 pub async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> OrderResult {
@@ -82,6 +87,11 @@ async fn upgrade(
     let release = context.inputs.as_ref().map(|inputs| inputs.cluster.kafka_version);
     if let Some(refusal) = release.and_then(|release| check_settings(release, &levels)) {
         return Ok(refusal);
+    }
+    if levels.iter().any(|(name, _)| *name == ELR_FEATURE)
+        && let Some(message) = min_isr_change(&query_min_isr(context, nodes).await?, &config_tool(context))
+    {
+        return Ok(blocked(message));
     }
     let mut connection = KafkaConnection::open(leader, Instant::now() + TIMEOUT).await?;
     let response = raise_levels(&mut connection, &levels, finalize).await;

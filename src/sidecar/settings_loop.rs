@@ -83,6 +83,7 @@ pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
             }
             let present = present.map(|cluster| with_present_size(&context, cluster, &mut pool_size));
             let comparison = update_nodes(&context, inputs, present).and(changed_keys);
+            let comparison = comparison.map(|keys| keys.map(|keys| without_overridden(&context, keys)));
             if published.as_ref() != Some(&comparison) {
                 publish(&context, comparison.clone());
                 published = Some(comparison);
@@ -124,6 +125,13 @@ fn check_storage(present: &NodeInputs, started_with: &Cluster) -> Result<(), Str
     let refusals = next_start::storage_refusals(present).map_err(|error| error.message())?;
     let messages: Vec<String> = refusals.iter().map(|refusal| error_chain(refusal)).collect();
     if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }
+}
+
+/// The config loop reports the keys for which Kafka uses a dynamic config.
+fn without_overridden(context: &SidecarContext, mut keys: Vec<BoundedText>) -> Vec<BoundedText> {
+    let snapshot = context.publisher.latest();
+    keys.retain(|key| !snapshot.is_overridden(key.as_str()));
+    keys
 }
 
 /// The cluster with the optional brokers that are members now.

@@ -77,3 +77,87 @@ fn every_release_uses_all_keys_that_kraftlet_writes() {
         }
     }
 }
+
+const RULE: &str = "RULE:^CN=(.*?)$/$1/,DEFAULT";
+
+/// A cluster with dedicated controllers, and these further settings.
+fn with_settings(more: &str) -> LocalCluster {
+    let cluster = LocalCluster::new(&["--mode", "dedicated"]);
+    cluster.edit("kind: KafkaCluster", &format!("kind: KafkaCluster\n{more}"));
+    cluster
+}
+
+/// The lines of `server.properties` whose key contains `part`.
+fn lines_with(cluster: &LocalCluster, pod: &str, part: &str) -> Vec<String> {
+    let explained = cluster.run(&["explain", "--pod-name", pod], &[]);
+    assert_exit(&explained, 0, &[]);
+    let printed = text(&explained.stdout);
+    let lines = printed.lines().filter_map(|line| line.rsplit("  ").next());
+    lines.filter(|line| line.split_once('=').is_some_and(|(key, _)| key.contains(part))).map(str::to_owned).collect()
+}
+
+#[test]
+fn controllers_get_the_min_isr_of_the_brokers() {
+    for (properties, want) in [
+        ("all: {min.insync.replicas: '1'}, broker: {min.insync.replicas: '3'}", "min.insync.replicas=3"),
+        ("broker: {min.insync.replicas: '3'}, controller: {min.insync.replicas: '1'}", "min.insync.replicas=1"),
+    ] {
+        let cluster = with_settings(&format!("properties: {{{properties}}}"));
+        assert_eq!(lines_with(&cluster, "demo-controller-0", "min.insync"), [want]);
+    }
+}
+
+#[test]
+fn mapping_rules_keep_the_subjects_of_nodes() {
+    let super_users = "superUsers: ['User:CN=demo-node,O=acme', 'User:CN=admin', 'User:demo-node']";
+    let cluster =
+        with_settings(&format!("{super_users}\nproperties: {{all: {{ssl.principal.mapping.rules: '{RULE}'}}}}"));
+    for (pod, listener) in [("demo-controller-0", "controller"), ("demo-broker-0", "internal")] {
+        let kept = "RULE:^(CN=demo-node)$/$1/,RULE:^(CN=demo-node,O=acme)$/$1/";
+        let of_listener = format!("listener.name.{listener}.ssl.principal.mapping.rules={kept},{RULE}");
+        assert_eq!(lines_with(&cluster, pod, "mapping"), [of_listener, format!("ssl.principal.mapping.rules={RULE}")]);
+    }
+    let output = cluster.run(&["init", "--pod-name", "demo-broker-0"], &[]);
+    assert_exit(&output, 0, &[]);
+    assert!(!text(&output.stdout).contains("warning"), "{}", text(&output.stdout));
+    let client = fs::read_to_string(cluster.path("pods/demo-broker-0/run/client.properties")).unwrap();
+    assert!(client.contains(":9091") && !client.contains(":9092"), "{client}");
+}
+
+#[test]
+fn super_users_are_only_excluded_where_that_works() {
+    let listeners = |internal: &str, client: &str| {
+        format!(
+            "listeners: [{{name: A, port: 1, for: [controllers]}}, {{name: B, port: 2, for: [brokers]{internal}}}, \
+             {{name: C, port: 3, for: [clients]{client}}}]"
+        )
+    };
+    let excluded = ", allowSuperUsers: false";
+    let with_login = format!("{excluded}, securityProtocol: SASL_SSL, saslMechanisms: [PLAIN]");
+    for (settings, want) in [
+        (listeners(excluded, ""), "listener B is for nodes, which are super users"),
+        (listeners("", &with_login), "listener C is SASL_SSL with clientAuth: none; want SSL"),
+        (listeners("", &format!("{excluded}, clientAuth: requested")), "want SSL with clientAuth: required"),
+        (listeners("", excluded) + "\nauthorizer: none", "want authorizer: standard"),
+        (listeners("", excluded) + "\nproperties: {all: {principal.builder.class: a.B}}", "want no principal.builder"),
+        (listeners("", ", allowSuperusers: false"), "allowSuperUsers"),
+    ] {
+        assert_exit(&with_settings(&settings).run(&["explain", "--pod-name", "demo-broker-0"], &[]), 64, &[want]);
+    }
+}
+
+#[test]
+fn clients_of_tiered_storage_get_stores_and_engine() {
+    let prefix = "rlmm.config.remote.log.metadata.common.client.";
+    let check = |more: &str, want: &[&str]| {
+        let enabled = "remote.log.storage.system.enable: 'true', remote.log.metadata.manager.listener.name: INTERNAL";
+        let cluster = with_settings(&format!("properties: {{all: {{{enabled}{more}}}}}"));
+        let lines = lines_with(&cluster, "demo-broker-0", prefix);
+        let keys = lines.iter().filter_map(|line| Some(line.strip_prefix(prefix)?.split_once('=')?.0));
+        assert_eq!(Vec::from_iter(keys), want, "{more}");
+    };
+    let stores = ["ssl.keystore.location", "ssl.keystore.type", "ssl.truststore.location", "ssl.truststore.type"];
+    check("", &[&["ssl.engine.factory.class"][..], &stores].concat());
+    check(&format!(", {prefix}ssl.keystore.location: /own"), &["ssl.keystore.location"]);
+    check(", remote.log.metadata.manager.class.name: a.B", &[]);
+}

@@ -74,8 +74,12 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), Comma
                 return Err(CommandError::new(Exit::ActionRequired, Reason::UpgradeNotConfirmed, message));
             }
         }
-        // Every agent can execute the order.
-        let agent = session.pods.first().map(|pod| session.orders_port(pod, args.orders.port));
+        // Only the agent of a broker can query the brokers.
+        let statuses = session.fetch_statuses(&session.pods).await;
+        let mut brokers =
+            statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(|found| found.node.roles.is_broker()));
+        let broker = brokers.find_map(|(agent, _)| session.pods.iter().find(|pod| pod.name() == agent.name));
+        let agent = broker.or(session.pods.first()).map(|pod| session.orders_port(pod, args.orders.port));
         let order = OrderKind::UpgradeFeatures(upgrade);
         orders::send_to_each(agent.as_slice(), &order, Some(TIMEOUT), false).await
     })

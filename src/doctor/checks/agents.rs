@@ -184,6 +184,8 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
     let report = format!("reported by the agent of {pod} since {:.0}", rfc3339(*since));
     let found = if condition.affects_service(now) {
         checked.critical(reason.clone(), message).with_evidence(report)
+    } else if !condition.has_deadline() {
+        checked.warning(reason.clone(), message).with_evidence(report)
     } else {
         let evidence = format!("{report}; the deadline is {:.0}", rfc3339(*deadline));
         checked.warning(reason.clone(), message).with_evidence(evidence)

@@ -7,6 +7,7 @@ use crate::cluster::property_line;
 use crate::cluster::property_line::PropertyDifference;
 use crate::disk::step::FileContent;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::health::snapshot::Snapshot;
 use crate::kafka::properties;
 use crate::reason::Reason;
 
@@ -40,7 +41,8 @@ const IDENTITY_KEYS: [&str; 6] = [
 /// The suffix of the key that configures a listener's engine (KIP-519).
 const ENGINE_KEY: &str = ".ssl.engine.factory.class";
 
-pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
+/// `agent` is the status of the pod's agent, which has the keys that a restart would not change.
+pub fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> Vec<DoctorFinding> {
     let checked = CheckedObject::of_pod(DoctorArea::Files, pod, file.path.display());
     let (content, mode) = match &file.found {
         CheckedFile::Missing => {
@@ -62,7 +64,8 @@ pub fn evaluate(pod: &str, file: &PropertiesFile) -> Vec<DoctorFinding> {
             return findings;
         }
     };
-    let differences = property_line::differences(&current, &file.wanted);
+    let mut differences = property_line::differences(&current, &file.wanted);
+    differences.retain(|difference| agent.is_none_or(|snapshot| !snapshot.is_overridden(&difference.key)));
     if differences.is_empty() {
         return findings;
     }
@@ -111,7 +114,7 @@ mod tests {
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
         let path = PathBuf::from("/run/kraftlet/server.properties");
         let file = PropertiesFile { path, wanted: wanted.to_vec(), found: found.clone(), holds_passwords };
-        let findings = evaluate("demo-0", &file);
+        let findings = evaluate("demo-0", &file, None);
         let got: Vec<(&str, Vec<&str>)> = findings
             .iter()
             .map(|one| (one.reason.as_str(), one.evidence.iter().map(|line| line.as_str()).collect()))

@@ -28,7 +28,7 @@ pub fn conditions(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
         let is_due = condition.affects_service(now);
         page.raw(if is_due { "<article class=bad><h3>" } else { "<article class=warn><h3>" });
         page.text(&condition.reason).raw("</h3><p>").text(&condition.message).raw("</p><p class=note>");
-        if is_due {
+        if is_due || !condition.has_deadline() {
             page.duration_since(condition.since, now);
         } else {
             page.raw("affects the service ").ago(condition.deadline, now).raw(", at ").date(condition.deadline);

@@ -16,6 +16,8 @@ const RECORDS: u32 = 600;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let example = with_setting(&example_with_one_controller(kafka)?, "metadataVersion: \"4.3\"");
+    // The default for two brokers is 1, and Kafka would keep the 2 of its first start.
+    let example = with_setting(&example, "properties: {all: {min.insync.replicas: \"2\"}}");
     let settings = document(&example, "ConfigMap")?;
     kafka.apply(&example)?;
     kafka.expect_healthy()?;

@@ -1,0 +1,139 @@
+//! Finds trust anchors under which another CA than the nodes' issuer can issue a super user.
+//!
+//! Kafka accepts every certificate below a trust anchor, and takes the principal from its subject alone. A super user
+//! is one on every listener.
+
+use std::collections::BTreeMap;
+
+use crate::certificates::bundle::CertificateBundle;
+use crate::certificates::requirements::PreflightFinding;
+use crate::certificates::truststore_check::subject_or_fingerprint;
+use crate::cluster::certificate::CertificateConfig;
+use crate::cluster::listener::Listener;
+use crate::cluster::model::Cluster;
+use crate::cluster::settings::{Authorizer, ClientAuth, SecurityProtocol};
+use crate::pki::certificate::Certificate;
+use crate::reason::Reason;
+
+/// `bundles` has the certificates of this node by their names.
+pub fn warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<PreflightFinding> {
+    let between_nodes = cluster.listeners.iter().filter(|listener| listener.is_between_nodes());
+    let of_nodes: Vec<&CertificateConfig> =
+        between_nodes.filter_map(|listener| cluster.certificate(listener)).collect();
+    let node_bundles = of_nodes.iter().filter_map(|certificate| bundles.get(certificate.name.as_str()));
+    let node_anchors: Vec<&Certificate> = node_bundles.flat_map(|bundle| bundle.anchors()).collect();
+    let mut warnings = Vec::new();
+    for listener in cluster.listeners.iter().filter(|listener| takes_super_users_by_subject(listener)) {
+        let Some(certificate) = cluster.certificate(listener) else { continue };
+        let Some(bundle) = bundles.get(certificate.name.as_str()) else { continue };
+        // The installed anchors of two such certificates differ only during a CA rotation.
+        let has_trust_of_nodes = of_nodes.iter().any(|of_node| {
+            of_node.source == certificate.source && of_node.trust_anchor_files == certificate.trust_anchor_files
+        });
+        let warning = if has_trust_of_nodes {
+            anchor_warning(&certificate.name, bundle)
+        } else if cluster.authorizer == Authorizer::Standard {
+            let foreign = bundle.anchors().iter().find(|anchor| !node_anchors.contains(anchor));
+            foreign.map(|anchor| listener_warning(listener, anchor))
+        } else {
+            None
+        };
+        warnings.extend(warning.filter(|warning| !warnings.contains(warning)));
+    }
+    warnings
+}
+
+fn takes_super_users_by_subject(listener: &Listener) -> bool {
+    listener.security_protocol == SecurityProtocol::Ssl
+        && listener.client_auth != ClientAuth::None
+        && listener.allows_super_users
+}
+
+fn anchor_warning(name: &str, bundle: &CertificateBundle) -> Option<PreflightFinding> {
+    let anchor = subject_or_fingerprint(anchor_above_issuer(bundle)?);
+    let issuer = bundle.leaf().issuer().replace(char::is_control, " ");
+    let message = format!(
+        "certificate {name}: trust anchor {anchor} is above the nodes' issuer {issuer}, so every CA below it can issue \
+         a node; want only the issuer as a trust anchor"
+    );
+    Some(PreflightFinding::warning(Reason::TrustAnchorAboveIssuer, message))
+}
+
+fn listener_warning(listener: &Listener, anchor: &Certificate) -> PreflightFinding {
+    let message = format!(
+        "listener {} trusts {}, which the nodes do not trust, so that CA can issue a super user; want allowSuperUsers: \
+         false on the listener",
+        listener.name,
+        subject_or_fingerprint(anchor)
+    );
+    PreflightFinding::warning(Reason::SuperUsersFromOtherCa, message)
+}
+
+/// Follows the issuer names upwards. The CAs may be in the chain or among the anchors.
+fn anchor_above_issuer(bundle: &CertificateBundle) -> Option<&Certificate> {
+    let all = || bundle.intermediates().iter().chain(bundle.anchors());
+    let mut current = bundle.leaf();
+    // Each certificate is used at most once.
+    for _ in all() {
+        current = all().find(|ca| current.names_as_issuer(ca) && !ca.is_self_issued())?;
+        if let Some(anchor) = bundle.anchors().iter().find(|anchor| current.names_as_issuer(anchor)) {
+            return Some(anchor);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::parse;
+    use crate::pki::testing;
+    use crate::pki::testing::TestCertificate;
+
+    fn bundle(chain: &[&TestCertificate], anchors: &[&TestCertificate]) -> CertificateBundle {
+        let list = |all: &[&TestCertificate]| Vec::from_iter(all.iter().map(|ca| ca.certificate.clone()));
+        CertificateBundle::from_chain(chain[0].private_key(), list(chain), list(anchors)).unwrap()
+    }
+
+    #[test]
+    fn anchor_above_the_issuer_is_found() {
+        let root = testing::root("root");
+        let middle = root.sign(testing::ca_params("middle"));
+        let issuer = middle.sign(testing::ca_params("issuer"));
+        let leaf = issuer.sign(testing::leaf_params("node", &["a"]));
+        let check = |chain: &[&TestCertificate], anchors: &[&TestCertificate], want: Option<&str>| {
+            assert_eq!(anchor_above_issuer(&bundle(chain, anchors)).map(Certificate::subject), want);
+        };
+        check(&[&leaf, &issuer, &middle, &root], &[&issuer, &testing::root("next")], None);
+        check(&[&root.sign(testing::leaf_params("node", &["a"])), &root], &[&root], None);
+        check(&[&leaf, &issuer], &[&middle], Some("CN=middle"));
+        check(&[&leaf, &issuer, &middle], &[&issuer, &root], Some("CN=root"));
+        check(&[&leaf], &[&issuer, &middle], Some("CN=middle"));
+    }
+
+    #[test]
+    fn only_listeners_that_give_super_users_get_a_warning() {
+        let root = testing::root("root");
+        let issuer = root.sign(testing::ca_params("issuer"));
+        let leaf = issuer.sign(testing::leaf_params("node", &["a"]));
+        let narrow = bundle(&[&leaf, &issuer], &[&issuer]);
+        let wide = bundle(&[&leaf, &issuer], &[&issuer, &root]);
+        for (node, clients, listener, want) in [
+            (&wide, &wide, "certificate: node", &[Reason::TrustAnchorAboveIssuer][..]),
+            (&narrow, &wide, "certificate: clients", &[Reason::SuperUsersFromOtherCa]),
+            (&narrow, &narrow, "certificate: clients", &[]),
+            (&narrow, &wide, "certificate: clients, allowSuperUsers: false", &[]),
+            (&narrow, &wide, "certificate: clients, clientAuth: none", &[]),
+        ] {
+            let settings = format!(
+                "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: a\nkafkaVersion: 4.4.0\n\
+                 clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\npools: [{{statefulSet: a, roles: [broker, controller], replicas: 1}}]\n\
+                 certificates: {{clients: {{}}}}\nlisteners: [{{name: A, port: 1, for: [controllers]}}, \
+                 {{name: B, port: 2, for: [brokers]}}, {{name: C, port: 3, for: [clients], {listener}}}]\n"
+            );
+            let cluster = parse::parse("cluster.yaml", settings.as_bytes()).unwrap();
+            let found = warnings(&cluster, &BTreeMap::from([("node", node), ("clients", clients)]));
+            assert_eq!(Vec::from_iter(found.iter().map(PreflightFinding::reason)), want, "{listener}");
+        }
+    }
+}

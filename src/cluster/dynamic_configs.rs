@@ -1,0 +1,281 @@
+//! Dynamic configs that override lines of `server.properties`, and the commands that end this (KIP-226).
+//!
+//! They are records of the metadata log, so a restart does not remove them. kraftlet only reports them: a person may
+//! have set one on purpose, and a new `min.insync.replicas` clears the eligible leader replicas of all partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cluster::pool::ProcessRoles;
+use crate::cluster::property_line::PropertyLine;
+use crate::kafka::configs::MIN_INSYNC_REPLICAS;
+use crate::kafka::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
+use crate::kafka::node_id::NodeId;
+use crate::reason::Reason;
+use crate::reporting::text::BoundedText;
+
+/// What a node reports, and the lines that it should use.
+pub struct ConfigComparison<'a> {
+    pub node_id: NodeId,
+    pub roles: ProcessRoles,
+    pub configs: &'a [NodeConfig],
+    /// The lines of the present settings. Without them, the file that Kafka was started with counts.
+    pub wanted: Option<&'a [PropertyLine]>,
+    pub tool: &'a ConfigTool,
+}
+
+/// The options with which `kafka-configs.sh` connects from this pod.
+pub struct ConfigTool {
+    pub to_brokers: String,
+    /// The tool reaches a dedicated controller only on its own listener (KIP-919).
+    pub to_own_node: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConfigOverride {
+    pub reason: Reason,
+    /// It ends with the command.
+    pub message: String,
+    /// Whether records have fewer copies than wanted, or a listener has stores that kraftlet does not renew.
+    pub is_harmful: bool,
+}
+
+/// kraftlet sets these while it moves replicas, and removes them afterwards.
+const TEMPORARY_KEYS: [&str; 3] =
+    ["cordoned.log.dirs", "follower.replication.throttled.rate", "leader.replication.throttled.rate"];
+
+/// The beginnings of the keys of a listener's stores.
+const STORE_KEYS: [&str; 3] = ["ssl.keystore.", "ssl.truststore.", "ssl.key.password"];
+
+/// Enough for a path.
+const MAX_VALUE_CHARS: usize = 80;
+
+/// The keys whose line in the file has no effect, whatever its value. A restart does not apply a change to them.
+pub fn overridden_keys(configs: &[NodeConfig]) -> impl Iterator<Item = &str> {
+    configs.iter().filter(|config| dynamic_value(config).is_some()).map(|config| config.key.as_str())
+}
+
+impl ConfigComparison<'_> {
+    /// The dynamic configs with another value than their line, the harmful ones first.
+    pub fn overrides(&self) -> Vec<ConfigOverride> {
+        let mut by_command = BTreeMap::new();
+        for config in self.configs {
+            let Some(dynamic) = dynamic_value(config) else { continue };
+            let Some(line) = self.line_of(config) else { continue };
+            if has_same_value(dynamic, &line) {
+                continue;
+            }
+            if let Some((command, found)) = self.describe(dynamic, &line) {
+                by_command.entry(command).or_insert(found);
+            }
+        }
+        let mut overrides: Vec<ConfigOverride> = by_command.into_values().collect();
+        overrides.sort_by_key(|found| !found.is_harmful);
+        overrides
+    }
+
+    /// The line that would apply without the dynamic value.
+    fn line_of(&self, config: &NodeConfig) -> Option<ConfigSynonym> {
+        let general_key = without_listener(&config.key).map(|(_, key)| key);
+        let keys = [Some(config.key.as_str()), general_key];
+        let started_with = |key: &str| {
+            config.synonyms.iter().find(|synonym| synonym.source == ConfigSource::File && synonym.key == key)
+        };
+        let Some(wanted) = self.wanted else { return keys.into_iter().flatten().find_map(started_with).cloned() };
+        let line = keys.into_iter().flatten().find_map(|key| wanted.iter().find(|line| line.key == key))?;
+        // Only Kafka can resolve the reference to a config provider.
+        let value = if line.value.contains("${") {
+            started_with(&line.key).and_then(|synonym| synonym.value.clone())
+        } else {
+            Some(line.value.trim().to_owned())
+        };
+        Some(ConfigSynonym { key: line.key.clone(), value, source: ConfigSource::File })
+    }
+
+    /// The command and the report; `None` if the difference has no effect on this node.
+    fn describe(&self, dynamic: &ConfigSynonym, line: &ConfigSynonym) -> Option<(String, ConfigOverride)> {
+        let scope = if dynamic.source == ConfigSource::Cluster { "the cluster" } else { "this node" };
+        let found = match (&dynamic.value, &line.value) {
+            (Some(value), Some(wanted)) => {
+                let [value, wanted] = [value, wanted].map(|text| format!("{text:.MAX_VALUE_CHARS$}"));
+                format!("the dynamic config {}={value} of {scope} overrides {}={wanted}", dynamic.key, line.key)
+            }
+            _ => format!("the dynamic config {} of {scope}, whose value is hidden, overrides its line", dynamic.key),
+        };
+        let (reason, command, is_harmful) = if dynamic.key == MIN_INSYNC_REPLICAS {
+            if !self.roles.is_broker() {
+                return None;
+            }
+            let wanted = number(line)?;
+            // With eligible leader replicas, Kafka does not remove the value of the cluster (KIP-966).
+            let command = if dynamic.source == ConfigSource::Cluster {
+                self.tool.set_min_insync_replicas(wanted)
+            } else {
+                self.delete(dynamic.source, &dynamic.key)
+            };
+            (Reason::MinIsrOverridden, command, number(dynamic).is_none_or(|value| value < wanted))
+        } else if let Some(listener) = store_listener(&dynamic.key) {
+            (Reason::StoreOverridden, self.delete(dynamic.source, &self.store_keys(listener)), true)
+        } else {
+            (Reason::PropertyOverridden, self.delete(dynamic.source, &dynamic.key), false)
+        };
+        let advice = format!("; a restart does not change that. Run in Kafka's folder bin: {command}");
+        // A message that is too long must not lose the end of its command.
+        let length = BoundedText::MAX_CHARS.saturating_sub(advice.chars().count() + 1);
+        Some((command, ConfigOverride { reason, message: format!("{found:.length$}{advice}"), is_harmful }))
+    }
+
+    /// All dynamic keys of a listener's stores. Kafka rejects a location that does not fit the type and the password.
+    fn store_keys(&self, listener: &str) -> String {
+        let keys = self.configs.iter().filter_map(dynamic_value).map(|dynamic| dynamic.key.as_str());
+        let keys: BTreeSet<&str> = keys.filter(|key| store_listener(key) == Some(listener)).collect();
+        Vec::from_iter(keys).join(",")
+    }
+
+    fn delete(&self, source: ConfigSource, keys: &str) -> String {
+        let change = format!("--delete-config {keys}");
+        if source == ConfigSource::Cluster {
+            command(&self.tool.to_brokers, "--entity-default", &change)
+        } else {
+            command(&self.tool.to_own_node, &format!("--entity-name {}", self.node_id), &change)
+        }
+    }
+}
+
+impl ConfigTool {
+    /// The command that sets the value of the cluster.
+    pub fn set_min_insync_replicas(&self, value: u64) -> String {
+        command(&self.to_brokers, "--entity-default", &format!("--add-config {MIN_INSYNC_REPLICAS}={value}"))
+    }
+}
+
+pub fn number(synonym: &ConfigSynonym) -> Option<u64> {
+    synonym.value.as_ref()?.trim().parse().ok()
+}
+
+fn command(connection: &str, entity: &str, change: &str) -> String {
+    format!("./kafka-configs.sh {connection} --alter --entity-type brokers {entity} {change}")
+}
+
+/// The dynamic value that Kafka uses for this key.
+fn dynamic_value(config: &NodeConfig) -> Option<&ConfigSynonym> {
+    // Kafka also lists the dynamic value of the general key first, but a listener's own line overrides it.
+    let applies = |synonym: &&ConfigSynonym| without_listener(&config.key).is_none() || synonym.key == config.key;
+    let first = config.synonyms.iter().find(applies)?;
+    let is_dynamic = matches!(first.source, ConfigSource::Node | ConfigSource::Cluster);
+    // The key becomes a part of a shell command. Kafka reads no key with other characters.
+    let is_plain = first.key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
+    (is_dynamic && is_plain && !TEMPORARY_KEYS.contains(&first.key.as_str())).then_some(first)
+}
+
+fn has_same_value(dynamic: &ConfigSynonym, line: &ConfigSynonym) -> bool {
+    let (Some(value), Some(wanted)) = (&dynamic.value, &line.value) else { return false };
+    let in_common_unit = |synonym: &ConfigSynonym| match synonym.key.rsplit('.').next() {
+        Some("hours") => number(synonym)?.checked_mul(3_600_000),
+        Some("minutes") => number(synonym)?.checked_mul(60_000),
+        _ => number(synonym),
+    };
+    match in_common_unit(dynamic).zip(in_common_unit(line)) {
+        Some((value, wanted)) => value == wanted,
+        None => value.split(',').map(str::trim).eq(wanted.split(',').map(str::trim)),
+    }
+}
+
+/// The listener, if this is a key of its keystore or truststore.
+fn store_listener(key: &str) -> Option<&str> {
+    let (listener, key) = without_listener(key)?;
+    STORE_KEYS.iter().any(|start| key.starts_with(start)).then_some(listener)
+}
+
+/// The listener and the rest of a key with a listener's prefix.
+fn without_listener(key: &str) -> Option<(&str, &str)> {
+    key.strip_prefix("listener.name.")?.split_once('.')
+}
+
+#[cfg(test)]
+mod tests {
+    use ConfigSource::{Cluster, File, Node};
+
+    use super::*;
+    use crate::cluster::property_line::PropertyOrigin;
+    use crate::kafka::node_configs::tests::config;
+
+    const LOCATION: &str = "listener.name.a.ssl.keystore.location";
+
+    fn overrides(roles: ProcessRoles, configs: &[NodeConfig], lines: Option<&str>) -> Vec<ConfigOverride> {
+        let line = |(key, value)| PropertyLine::new(key, value, PropertyOrigin::Default);
+        let wanted =
+            lines.map(|text| Vec::from_iter(text.split(' ').filter_map(|pair| pair.split_once('=')).map(line)));
+        let tool = &ConfigTool { to_brokers: "BROKERS".to_owned(), to_own_node: "NODE".to_owned() };
+        ConfigComparison { node_id: 7.try_into().unwrap(), roles, configs, wanted: wanted.as_deref(), tool }.overrides()
+    }
+
+    /// `want` has the reason, `!` if it is harmful, and the end of the command.
+    fn check(configs: &[NodeConfig], lines: Option<&str>, want: &[&str]) {
+        let found = overrides(ProcessRoles::Broker, configs, lines).into_iter().map(|found| {
+            let change = found.message.split_once("--entity-type brokers ").unwrap().1;
+            format!("{}{} {change}", found.reason, if found.is_harmful { "!" } else { "" })
+        });
+        assert_eq!(Vec::from_iter(found), want, "{configs:?} {lines:?}");
+    }
+
+    #[test]
+    fn min_isr_of_the_cluster_is_set_and_not_deleted() {
+        let configs = [config(MIN_INSYNC_REPLICAS, &[(Cluster, "=2"), (File, "=1")])];
+        let set = "--entity-default --add-config min.insync.replicas";
+        check(&configs, Some("min.insync.replicas=2"), &[]);
+        check(&configs, Some("min.insync.replicas=3"), &[&format!("MinIsrOverridden! {set}=3")]);
+        check(&configs, None, &[&format!("MinIsrOverridden {set}=1")]);
+        assert_eq!(overrides(ProcessRoles::Controller, &configs, None), []);
+        let of_node = [config(MIN_INSYNC_REPLICAS, &[(Node, "=1"), (Cluster, "=2"), (File, "=2")])];
+        check(&of_node, None, &["MinIsrOverridden! --entity-name 7 --delete-config min.insync.replicas"]);
+    }
+
+    #[test]
+    fn only_another_value_than_that_of_a_line_is_reported() {
+        let threads = [config("threads", &[(Node, "= 4")])];
+        check(&threads, None, &[]);
+        check(&threads, Some("other=1"), &[]);
+        check(&threads, Some("threads=4"), &[]);
+        check(&threads, Some("threads=5"), &["PropertyOverridden --entity-name 7 --delete-config threads"]);
+        check(&[config("list", &[(Cluster, "=a, b"), (File, "=a,b")])], Some("list=${file:/a:b}"), &[]);
+        let hours = [config("roll.hours", &[(Cluster, "roll.ms=7200000")])];
+        check(&hours, Some("roll.hours=2"), &[]);
+        check(&hours, Some("roll.hours=3"), &["PropertyOverridden --entity-default --delete-config roll.ms"]);
+        let password = [config("password", &[(Node, ""), (File, "")])];
+        check(&password, None, &["PropertyOverridden --entity-name 7 --delete-config password"]);
+    }
+
+    #[test]
+    fn some_dynamic_values_override_nothing() {
+        let configs = [
+            config("cordoned.log.dirs", &[(Node, "=* "), (File, "=/a")]),
+            config("listener.name.a.max.connections", &[(Cluster, "max.connections=1"), (File, "=2")]),
+            config("listener.name.$(id).threads", &[(Node, "=1"), (File, "threads=2")]),
+            config("threads", &[(File, "=2")]),
+        ];
+        check(&configs, None, &[]);
+        assert_eq!(overridden_keys(&configs).count(), 0);
+    }
+
+    #[test]
+    fn keys_of_a_listeners_stores_are_deleted_together() {
+        let configs = [
+            config("threads", &[(Cluster, "=1"), (File, "=2")]),
+            config(LOCATION, &[(Node, "=/other"), (File, "ssl.keystore.location=/run")]),
+            config("listener.name.a.ssl.keystore.type", &[(Node, "=JKS"), (File, "=PEM")]),
+            config("listener.name.a.ssl.key.password", &[(Node, "")]),
+            config("listener.name.b.ssl.keystore.location", &[(Node, "=/run"), (File, "=/run")]),
+        ];
+        let keys = format!("listener.name.a.ssl.key.password,{LOCATION},listener.name.a.ssl.keystore.type");
+        let stores = format!("StoreOverridden! --entity-name 7 --delete-config {keys}");
+        check(&configs, None, &[&stores, "PropertyOverridden --entity-default --delete-config threads"]);
+        assert_eq!(overridden_keys(&configs).count(), configs.len());
+    }
+
+    #[test]
+    fn long_message_keeps_its_command() {
+        let key = "k".repeat(200);
+        let found = overrides(ProcessRoles::Broker, &[config(&key, &[(Node, "=1"), (File, "=2")])], None);
+        assert!(BoundedText::new(&found[0].message).as_str().ends_with(&format!("--delete-config {key}")));
+    }
+}

@@ -1,0 +1,108 @@
+//! The rules that kraftlet puts before the users' `ssl.principal.mapping.rules` (KIP-371).
+//!
+//! `super.users` applies to all listeners, and only the principal of a subject can differ between them. Kafka takes the
+//! first rule that matches (SslPrincipalMapper). So the users' rules still apply to all other subjects.
+
+use crate::cluster::listener::Listener;
+use crate::cluster::model::{Cluster, ClusterNode};
+use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
+use crate::cluster::settings::{Authorizer, SecurityProtocol};
+
+pub const RULES_KEY: &str = "ssl.principal.mapping.rules";
+
+pub const BUILDER_KEY: &str = "principal.builder.class";
+
+const DEFAULT_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+
+/// The rules of each listener that needs any. `user_lines` have increasing precedence.
+pub fn lines(
+    cluster: &Cluster,
+    node: &ClusterNode,
+    super_users: &[String],
+    user_lines: &[PropertyLine],
+) -> Vec<PropertyLine> {
+    if cluster.authorizer == Authorizer::None {
+        return Vec::new();
+    }
+    let names: Vec<&str> = super_users.iter().filter_map(|principal| principal.strip_prefix("User:")).collect();
+    let mut lines = Vec::new();
+    // With SASL, Kafka takes the principal from the login.
+    for listener in cluster.listeners_of(node).filter(|listener| listener.security_protocol == SecurityProtocol::Ssl) {
+        let user_rules = listener_value(user_lines, listener, RULES_KEY);
+        let mut rules: Vec<String> = if !listener.allows_super_users {
+            names.iter().map(|name| demoting_rule(name)).collect()
+        } else if listener.is_between_nodes() && user_rules.is_some() {
+            names
+                .iter()
+                .filter(|name| is_node_subject(cluster, listener, name))
+                .map(|name| keeping_rule(name))
+                .collect()
+        } else {
+            continue;
+        };
+        rules.push(user_rules.unwrap_or("DEFAULT").to_owned());
+        lines.push(PropertyLine::new(listener.property_key(RULES_KEY), rules.join(","), PropertyOrigin::Derived));
+    }
+    lines
+}
+
+/// A message for each listener without super users whose rules a class of the user could ignore.
+pub fn violations(cluster: &Cluster, node: &ClusterNode, lines: &[PropertyLine]) -> Vec<String> {
+    let listeners = cluster.listeners_of(node).filter(|listener| !listener.allows_super_users);
+    let with_builder = listeners.filter(|listener| has_own_builder(lines, listener));
+    let want = format!("want no {BUILDER_KEY} on it, because only Kafka's own class applies {RULES_KEY}");
+    with_builder.map(|listener| format!("listener {} has allowSuperUsers: false; {want}", listener.name)).collect()
+}
+
+pub fn has_own_builder(lines: &[PropertyLine], listener: &Listener) -> bool {
+    listener_value(lines, listener, BUILDER_KEY).is_some_and(|class| class != DEFAULT_BUILDER)
+}
+
+/// Whether rules may give a subject another principal on this listener.
+pub fn has_rules(lines: &[PropertyLine], listener: &Listener) -> bool {
+    listener.security_protocol == SecurityProtocol::Ssl && listener_value(lines, listener, RULES_KEY).is_some()
+}
+
+/// Whether a subject has the common name of the listener's certificate. A mounted one may have further attributes.
+pub fn is_node_subject(cluster: &Cluster, listener: &Listener, subject: &str) -> bool {
+    let Some(certificate) = cluster.certificate(listener) else { return false };
+    subject.split(',').any(|attribute| attribute.strip_prefix("CN=") == Some(&certificate.common_name))
+}
+
+/// The listener's own value, or else the general one. Of several lines, the last counts.
+fn listener_value<'a>(lines: &'a [PropertyLine], listener: &Listener, key: &str) -> Option<&'a str> {
+    let value = |key: &str| lines.iter().rfind(|line| line.key == key).map(|line| line.value.trim());
+    value(&listener.property_key(key)).or_else(|| value(key))
+}
+
+fn keeping_rule(subject: &str) -> String {
+    format!("RULE:^({})$/$1/", escaped(subject))
+}
+
+/// Matches every subject that has the name as its common name or as a part, in any case. The usual rules of users,
+/// which follow, would shorten such a subject to the name.
+fn demoting_rule(name: &str) -> String {
+    format!("RULE:(?is)^((.*[,+])?(CN=)?{}([,+].*)?)$/unprivileged:$1/", escaped(name))
+}
+
+/// A pattern that matches this text. A slash would end the pattern of a rule.
+fn escaped(text: &str) -> String {
+    let mut pattern = String::new();
+    for character in text.chars() {
+        if r"\/.^$*+?()[]{}|".contains(character) {
+            pattern.push('\\');
+        }
+        pattern.push(character);
+    }
+    pattern
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_is_matched_as_plain_text() {
+        assert_eq!(keeping_rule(r"CN=a.b,O=A\, B/C (x)"), r"RULE:^(CN=a\.b,O=A\\, B\/C \(x\))$/$1/");
+    }
+}

@@ -1,0 +1,278 @@
+//! The loop that compares what Kafka really uses with the settings: dynamic configs that override the file, trust
+//! anchors under which other CAs can issue super users, and clients of plug-ins that do not reload their stores.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, SystemTime};
+
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use crate::certificates::node_trust;
+use crate::certificates::renewal_task::RenewalError;
+use crate::cluster::derived_properties::host_port;
+use crate::cluster::dynamic_configs::{ConfigComparison, ConfigTool};
+use crate::cluster::plugin_clients::UnreloadedClient;
+use crate::cluster::property_line::PropertyLine;
+use crate::cluster::{dynamic_configs, plugin_clients};
+use crate::error_chain::error_chain;
+use crate::health::probe;
+use crate::kafka::connection_error::ConnectionError;
+use crate::kafka::endpoint::Endpoint;
+use crate::kafka::io::KafkaConnection;
+use crate::kafka::node_configs::NodeConfig;
+use crate::kafka::node_id::NodeId;
+use crate::program::inputs;
+use crate::program::inputs::InputArgs;
+use crate::reason::Reason;
+use crate::reload::listener::{ListenerPurpose, NodeListener};
+use crate::reload::start_note::{KafkaStart, StartNote};
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::BoundedText;
+use crate::sidecar::background_task::BackgroundTask;
+use crate::sidecar::context::SidecarContext;
+use crate::sidecar::reload::tls_client;
+
+/// The state of the loop between two iterations.
+#[derive(Default)]
+struct ConfigWatch {
+    /// The last response. Dynamic configs outlast a restart of Kafka, so it is kept while reads fail.
+    configs: Vec<NodeConfig>,
+    read_at: Option<Instant>,
+    /// Whether the last read has failed while the node was ready. Otherwise its other conditions have the cause.
+    has_failed: bool,
+    /// The cause of a second such failure in a row. At the first, Kafka may just have stopped.
+    failure: Option<String>,
+    /// The lines of the last valid settings; `None` in attach mode.
+    wanted: Option<Vec<PropertyLine>>,
+    settings_task: BackgroundTask<Option<Vec<PropertyLine>>>,
+    published: Vec<HealthCondition>,
+}
+
+/// A response has all keys of the node, 32 kB with Kafka 4.4. Dynamic configs change seldom.
+const READ_INTERVAL: Duration = Duration::from_secs(60);
+
+/// As often as the settings loop compares the settings. A Kafka that does not respond is asked again after this time.
+const LOOP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// For each listener. Kafka responds from memory.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A harmful override is a warning for this long, so that a planned change of the settings raises no alert.
+const REPAIR_TIME: Duration = Duration::from_hours(1);
+
+/// The status has a limited size. Further overrides are reported when these are removed.
+const MAX_OVERRIDES: usize = 16;
+const MAX_OVERRIDDEN_KEYS: usize = 128;
+
+/// Never returns.
+pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
+    let mut watch = ConfigWatch::default();
+    loop {
+        if context.inputs.is_some() && watch.settings_task.is_due(Duration::ZERO) {
+            let args = args.clone();
+            // The settings loop reports why settings are refused.
+            let read = move || inputs::read(&args).ok().map(|inputs| inputs.server_properties.lines);
+            watch.settings_task.start(spawn_blocking(read));
+        }
+        if watch.read_at.is_none_or(|at| at.elapsed() >= READ_INTERVAL) {
+            watch.read(&context).await;
+        }
+        sleep(LOOP_INTERVAL).await;
+        if let Some(wanted) = watch.settings_task.take_result().await.flatten() {
+            watch.wanted = Some(wanted);
+        }
+        watch.publish(&context, SystemTime::now());
+    }
+}
+
+/// The options of `kafka-configs.sh` in this pod. Those that the agent does not know are in capitals.
+pub fn config_tool(context: &SidecarContext) -> ConfigTool {
+    let client = context.inputs.as_ref().and_then(|inputs| {
+        let servers = inputs.client_properties.lines.iter().find(|line| line.key == "bootstrap.servers")?;
+        Some((servers.value.split(',').next()?, inputs.run_folder.join("client.properties").display().to_string()))
+    });
+    let (server, file) = client.unwrap_or(("HOST:PORT", "CLIENT_PROPERTIES".to_owned()));
+    let to_brokers = format!("--bootstrap-server {server} --command-config {file}");
+    let controller = context.channels.listeners.first().filter(|_| !context.channels.roles.is_broker());
+    let to_own_node = controller.map_or(to_brokers.clone(), |listener| {
+        let host = listener.tls_name.as_ref().map_or_else(|| listener.host.clone(), ToString::to_string);
+        let address = host_port(&host, listener.port);
+        // The tool rejects a configuration with both kinds of bootstrap addresses.
+        format!("--bootstrap-controller {address} --command-config <(grep -v ^bootstrap {file})")
+    });
+    ConfigTool { to_brokers, to_own_node }
+}
+
+/// Without `keys`, all are read.
+pub async fn read_configs(
+    endpoint: &Endpoint,
+    node_id: NodeId,
+    keys: &[&str],
+) -> Result<Vec<NodeConfig>, ConnectionError> {
+    let mut connection = KafkaConnection::open(endpoint, Instant::now() + READ_TIMEOUT).await?;
+    let response = connection.node_configs(node_id, keys).await;
+    connection.close().await;
+    response
+}
+
+impl ConfigWatch {
+    /// Tries each listener, because a dynamic keystore may keep the agent from connecting to one.
+    async fn read(&mut self, context: &SidecarContext) {
+        let mut listeners: Vec<&NodeListener> = context.channels.listeners.iter().collect();
+        listeners.sort_by_key(|listener| listener.purpose == ListenerPurpose::Clients);
+        let mut causes = Vec::new();
+        for listener in listeners {
+            match read_from(context, listener).await {
+                Ok(configs) => {
+                    let keys = dynamic_configs::overridden_keys(&configs).take(MAX_OVERRIDDEN_KEYS);
+                    let keys = keys.map(BoundedText::new).collect();
+                    context.publisher.update(|snapshot| snapshot.overridden_keys = keys);
+                    self.configs = configs;
+                    self.read_at = Some(Instant::now());
+                    self.has_failed = false;
+                    self.failure = None;
+                    return;
+                }
+                Err(error) => causes.push(format!("listener {}: {}", listener.name, error.message)),
+            }
+        }
+        let is_ready = probe::readyz(&context.publisher.latest(), SystemTime::now()).passes();
+        self.record_failure(causes.join("; "), is_ready);
+    }
+
+    fn record_failure(&mut self, cause: String, is_ready: bool) {
+        self.failure = (self.has_failed && is_ready).then_some(cause);
+        self.has_failed = is_ready;
+        if self.failure.is_some() {
+            // Kafka logs each request that it denies.
+            self.read_at = Some(Instant::now());
+        }
+    }
+
+    fn publish(&mut self, context: &SidecarContext, now: SystemTime) {
+        let mut conditions = self.override_conditions(context, now);
+        if let Some(cause) = &self.failure {
+            let message = format!("it is unknown whether dynamic configs override the properties: {cause}");
+            conditions.push(HealthCondition::without_deadline(Reason::DynamicConfigsUnknown, &message, now));
+        }
+        conditions.extend(trust_conditions(context, now));
+        conditions.extend(plugin_conditions(context, now));
+        for condition in &mut conditions {
+            match self.published.iter().find(|known| known.message == condition.message) {
+                Some(known) => condition.since = known.since,
+                None => context.publisher.publish_warning(condition.reason.clone(), condition.message.as_str()),
+            }
+        }
+        if conditions != self.published {
+            context.publisher.set_conditions("configuration", conditions.clone());
+            self.published = conditions;
+        }
+    }
+
+    fn override_conditions(&self, context: &SidecarContext, now: SystemTime) -> Vec<HealthCondition> {
+        let comparison = ConfigComparison {
+            node_id: context.channels.node_id,
+            roles: context.channels.roles,
+            configs: &self.configs,
+            wanted: self.wanted.as_deref(),
+            tool: &config_tool(context),
+        };
+        let conditions = comparison.overrides().into_iter().take(MAX_OVERRIDES).map(|found| {
+            let mut condition = HealthCondition::without_deadline(found.reason, &found.message, now);
+            if found.is_harmful {
+                let known = self.published.iter().find(|known| known.message == condition.message);
+                condition.deadline = known.map_or(now + REPAIR_TIME, |known| known.deadline);
+            }
+            condition
+        });
+        conditions.collect()
+    }
+}
+
+async fn read_from(context: &SidecarContext, listener: &NodeListener) -> Result<Vec<NodeConfig>, RenewalError> {
+    let has_tls = listener.security_protocol.has_tls();
+    let client = has_tls.then(|| tls_client(&context.installed_bundle(&listener.name)?)).transpose()?;
+    let response = read_configs(&context.endpoint(listener, client.as_ref()), context.channels.node_id, &[]).await;
+    response.map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
+}
+
+fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCondition> {
+    let Some(inputs) = &context.inputs else { return Vec::new() };
+    let mut installed = Vec::new();
+    for stores in &context.certificate_stores {
+        // The renewal loop reports stores that cannot be read.
+        if let Ok(Some(bundle)) = stores.installed() {
+            installed.push((stores.profile().name.as_str(), bundle));
+        }
+    }
+    let bundles: BTreeMap<_, _> = installed.iter().map(|(name, bundle)| (*name, bundle)).collect();
+    let warnings = node_trust::warnings(&inputs.cluster, &bundles);
+    warnings.iter().map(|found| HealthCondition::without_deadline(found.reason(), &found.to_string(), now)).collect()
+}
+
+fn plugin_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCondition> {
+    let Some(inputs) = &context.inputs else { return Vec::new() };
+    let clients = plugin_clients::unreloaded_clients(&inputs.server_properties.lines, &inputs.run_folder);
+    if clients.is_empty() {
+        return Vec::new();
+    }
+    let start_note = context.read_start_note().unwrap_or_default();
+    if start_note.start == KafkaStart::Pending {
+        return Vec::new();
+    }
+    let conditions = clients.iter().map(|client| {
+        let message = format!(
+            "the clients with the properties {}* keep the stores of certificate {} that Kafka was started with; Kafka \
+             must be restarted before they expire, and in each stage of a CA rotation",
+            client.prefix, client.certificate
+        );
+        let mut condition = HealthCondition::without_deadline(Reason::PluginClientNotReloadable, &message, now);
+        condition.deadline = expiry_at_start(context, &start_note, client).unwrap_or(condition.deadline);
+        condition
+    });
+    conditions.collect()
+}
+
+/// When the first store expires that the client may have read.
+fn expiry_at_start(context: &SidecarContext, note: &StartNote, client: &UnreloadedClient<'_>) -> Option<SystemTime> {
+    let stores = context.certificate_stores.iter().find(|stores| stores.profile().name == client.certificate)?;
+    let candidates = if client.has_keystore { &note.leaves } else { &note.trust_anchors };
+    let of_certificate = stores.profile().listeners.iter().filter_map(|listener| candidates.get(listener));
+    of_certificate.flatten().map(|store| store.not_after).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::testing::full_snapshot;
+    use crate::kafka::node_configs::ConfigSource::{Cluster, File};
+    use crate::kafka::node_configs::tests::config;
+    use crate::sidecar::snapshot_publisher::SnapshotPublisher;
+    use crate::sidecar::testing::{context, memory_stores};
+
+    #[test]
+    fn second_failed_read_of_a_ready_node_is_reported() {
+        let mut watch = ConfigWatch::default();
+        for (is_ready, want) in [(false, None), (true, None), (true, Some("denied")), (false, None), (true, None)] {
+            watch.record_failure("denied".to_owned(), is_ready);
+            assert_eq!(watch.failure.as_deref(), want);
+        }
+    }
+
+    #[test]
+    fn only_a_harmful_override_has_a_deadline_and_keeps_it() {
+        let context = context(SnapshotPublisher::new(full_snapshot()).0, &memory_stores([]));
+        let configs = ["min.insync.replicas", "threads"].map(|key| config(key, &[(Cluster, "=1"), (File, "=2")]));
+        let failure = Some("denied".to_owned());
+        let mut watch = ConfigWatch { configs: configs.to_vec(), failure, ..ConfigWatch::default() };
+        let begun = SystemTime::UNIX_EPOCH;
+        for (now, is_due) in [(begun, false), (begun + REPAIR_TIME, true)] {
+            watch.publish(&context, now);
+            let snapshot = context.publisher.latest();
+            let found = snapshot.conditions.iter().map(|found| (found.reason.as_str(), found.affects_service(now)));
+            let want = [("MinIsrOverridden", is_due), ("PropertyOverridden", false), ("DynamicConfigsUnknown", false)];
+            assert_eq!(Vec::from_iter(found), want);
+        }
+    }
+}
