@@ -16,6 +16,8 @@ pub mod certificates;
 pub mod expired_leaf;
 pub mod doctor;
 pub mod why_ended;
+pub mod effective_config;
+pub mod sibling_ca;
 pub mod reload;
 pub mod renewal_faults;
 pub mod engine;
@@ -63,6 +65,8 @@ pub fn all() -> Vec<TestCase> {
         lost_quorum::cases(),
         failing_disk::cases(),
         reload::cases(),
+        effective_config::cases(),
+        sibling_ca::cases(),
         logins::cases(),
         certificates::cases(),
         formation::cases(),
