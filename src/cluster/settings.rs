@@ -129,8 +129,10 @@ pub struct AgentSettings {
     pub port: u16,
     /// The port for orders, such as a renewal. It is bound to a loopback address only.
     pub orders_port: u16,
-    /// The value in the pod's spec: the time for a whole stop. The preStop hook leaves a part of it to Kafka.
-    pub termination_grace_period_seconds: u32,
+    /// The value in the pod's spec: the time for a whole stop. If it is set, the preStop hook may use most of it.
+    /// Otherwise the hook waits for only 10 s, unless another node is stopping.
+    #[schemars(extend("default" = DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS))]
+    pub termination_grace_period_seconds: Option<u32>,
     /// Whether the agent writes Events about its pod: renewals, failures and conditions that need attention. The
     /// pod's service account then needs a Role that allows it to create events of events.k8s.io.
     pub events: bool,
@@ -521,7 +523,7 @@ impl Default for AgentSettings {
             // Unassigned at IANA, and far from Kafka's 909x.
             port: 9640,
             orders_port: DEFAULT_ORDERS_PORT,
-            termination_grace_period_seconds: DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS,
+            termination_grace_period_seconds: None,
             events: false,
             sasl: None,
         }

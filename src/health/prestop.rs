@@ -5,6 +5,8 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::cluster::settings::DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS;
+use crate::quorum::shutdown::ShutdownTimeouts;
 use crate::quorum::status::StopDecision;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +21,19 @@ pub enum PrestopWait {
 /// partition leaders, waits for the controller (`BrokerLifecycleManager.beginControlledShutdown`) and flushes its
 /// logs. After the grace period it is killed, and must recover its logs at the next start.
 const MIN_TIME_FOR_KAFKA: Duration = Duration::from_secs(30);
+
+/// The real grace period may be far shorter than that in the pod's spec, and no container can see it: the kubelet
+/// deducts the time of the hook from it, and signals a sidecar only after Kafka (`killContainer`). The shutdown of a
+/// spot machine leaves a pod as little as 15 s. A hook that nothing blocks takes about 5 s.
+const MAX_WAIT_IN_UNKNOWN_GRACE: Duration = Duration::from_secs(10);
+
+/// How long a shutdown may take. `stated_seconds` is the grace period, if the user has stated one.
+pub fn timeouts(stated_seconds: Option<u32>) -> ShutdownTimeouts {
+    let grace_period = Duration::from_secs(stated_seconds.unwrap_or(DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS).into());
+    let max_wait = max_wait(grace_period);
+    let max_wait_alone = if stated_seconds.is_some() { max_wait } else { MAX_WAIT_IN_UNKNOWN_GRACE };
+    ShutdownTimeouts { max_wait, max_wait_alone, grace_period }
+}
 
 /// The longest wait of a preStop hook, which counts towards the pod's `terminationGracePeriodSeconds`. A short grace
 /// period is divided equally between the hook and Kafka.
@@ -93,6 +108,14 @@ mod tests {
     fn part_of_the_grace_period_is_left_for_kafka() {
         for (grace, want) in [(0, 0), (10, 5), (30, 15), (60, 30), (90, 60), (300, 240), (3600, 2880)] {
             assert_eq!(max_wait(Duration::from_secs(grace)), Duration::from_secs(want), "{grace}");
+        }
+    }
+
+    #[test]
+    fn wait_is_short_unless_the_grace_period_is_stated() {
+        for (stated, want) in [(None, [10, 240, 300]), (Some(300), [240, 240, 300]), (Some(10), [5, 5, 10])] {
+            let ShutdownTimeouts { max_wait_alone, max_wait, grace_period } = timeouts(stated);
+            assert_eq!([max_wait_alone, max_wait, grace_period], want.map(Duration::from_secs), "{stated:?}");
         }
     }
 

@@ -6,6 +6,7 @@ use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::AgentSettings;
 use crate::cluster::source::ConfiguredSource;
+use crate::health::prestop;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::injection_request::AttachRequest;
 use crate::inject::kafka_container::{
@@ -75,7 +76,7 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
         add_cluster_label(&mut kafka.patch, &cluster.name).err(),
     ])?;
     let ((_, group), kafka_mounts) = (user?, kafka_mounts?);
-    let grace = u64::from(cluster.agent.termination_grace_period_seconds);
+    let grace = prestop::timeouts(cluster.agent.termination_grace_period_seconds).grace_period.as_secs();
     set_pod_fields(&mut kafka.patch, group, grace);
     let is_formed_voter = cluster.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
     kafka_mounts.check_disks(&mut kafka, is_formed_voter)?;

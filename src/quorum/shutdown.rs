@@ -7,6 +7,8 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::quorum::observation::ListenerState;
+use crate::quorum::status::StopFinding;
+use crate::reason::Reason;
 
 /// The same moment by both clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +25,11 @@ pub enum ShutdownPhase {
     #[default]
     NotAnnounced,
     /// The node waits until it may stop.
-    Waiting { announced_at: DualClockTime },
+    Waiting {
+        announced_at: DualClockTime,
+        /// Whether it has had to wait for the stop of another node.
+        follows_peer: bool,
+    },
     /// The node may stop: Kafka is stopping, is down, or is starting again.
     Released {
         announced_at: DualClockTime,
@@ -37,6 +43,9 @@ pub enum ShutdownPhase {
 pub struct ShutdownTimeouts {
     /// How long the node waits until it may stop.
     pub max_wait: Duration,
+    /// The same if no other node is stopping. The webhook refuses such a stop earlier if it is unsafe, so it is rather
+    /// one that cannot be delayed, such as the shutdown of a machine.
+    pub max_wait_alone: Duration,
     /// `terminationGracePeriodSeconds` of the pod: after this time the kubelet has killed Kafka.
     pub grace_period: Duration,
 }
@@ -47,11 +56,26 @@ impl ShutdownPhase {
     /// to wait for.
     pub fn announce(self, now: DualClockTime) -> Self {
         match self {
-            Self::NotAnnounced | Self::Released { was_down: false, .. } => Self::Waiting { announced_at: now },
+            Self::NotAnnounced | Self::Released { was_down: false, .. } => {
+                Self::Waiting { announced_at: now, follows_peer: false }
+            }
             Self::Waiting { .. } => self,
             Self::Released { announced_at, was_down: true, .. } => {
                 Self::Released { announced_at, released_at: now, was_down: true }
             }
+        }
+    }
+
+    /// Notes whether another node stops first. When that one is gone, only its missing replicas block this node.
+    pub fn with_blockers(self, blockers: &[StopFinding]) -> Self {
+        let is_peer = |blocker: &StopFinding| {
+            matches!(blocker.reason.known(), Some(Reason::PeerStopping | Reason::PeerStopAnnounced))
+        };
+        match self {
+            Self::Waiting { announced_at, .. } if blockers.iter().any(is_peer) => {
+                Self::Waiting { announced_at, follows_peer: true }
+            }
+            Self::NotAnnounced | Self::Waiting { .. } | Self::Released { .. } => self,
         }
     }
 
@@ -67,13 +91,14 @@ impl ShutdownPhase {
         let is_down = kafka == ListenerState::Closed;
         match self {
             Self::NotAnnounced => self,
-            Self::Waiting { announced_at } => {
-                if may_stop || is_down || is_over(announced_at, timeouts.max_wait) {
+            Self::Waiting { announced_at, follows_peer } => {
+                let max_wait = if follows_peer { timeouts.max_wait } else { timeouts.max_wait_alone };
+                if may_stop || is_down || is_over(announced_at, max_wait) {
                     Self::Released { announced_at, released_at: now, was_down: is_down }
                 } else {
                     // If the clock was set back, all observations would seem to be from before the announcement.
                     let system = announced_at.system.min(now.system);
-                    Self::Waiting { announced_at: DualClockTime { system, ..announced_at } }
+                    Self::Waiting { announced_at: DualClockTime { system, ..announced_at }, follows_peer }
                 }
             }
             Self::Released { announced_at, released_at, was_down } => {
@@ -90,7 +115,7 @@ impl ShutdownPhase {
     pub fn announced_at(self) -> Option<SystemTime> {
         match self {
             Self::NotAnnounced => None,
-            Self::Waiting { announced_at } | Self::Released { announced_at, .. } => Some(announced_at.system),
+            Self::Waiting { announced_at, .. } | Self::Released { announced_at, .. } => Some(announced_at.system),
         }
     }
 
@@ -107,27 +132,34 @@ mod tests {
     use super::*;
     use crate::quorum::testing::at;
 
+    const TIMEOUTS: ShutdownTimeouts = ShutdownTimeouts {
+        max_wait: Duration::from_secs(50),
+        max_wait_alone: Duration::from_secs(40),
+        grace_period: Duration::from_secs(60),
+    };
+
     /// So many seconds after the start, by the monotonic clock and by the system clock.
     fn moment(began: Instant, clock: u64, date: u64) -> DualClockTime {
         DualClockTime { system: at(date), monotonic: began + Duration::from_secs(clock) }
     }
 
     /// The phase after an announcement at second 10 and these events: `-` the stop is blocked, `f` it is not, `x`
-    /// Kafka is down, `s` it does not respond, `?` it was not observed, `c` another announcement.
+    /// Kafka is down, `s` it does not respond, `?` it was not observed, `c` another announcement, `p` a peer is stopping.
     fn after(events: &[(u64, char)]) -> ShutdownPhase {
         let began = Instant::now();
-        let patience = ShutdownTimeouts { max_wait: Duration::from_secs(40), grace_period: Duration::from_secs(60) };
         let announced = ShutdownPhase::default().announce(moment(began, 10, 10));
         events.iter().fold(announced, |phase, (second, event)| {
             let now = moment(began, *second, *second);
             let kafka = match event {
                 'c' => return phase.announce(now),
+                'p' => return phase.with_blockers(&[StopFinding::new(Reason::PeerStopping, "")]),
                 'x' => ListenerState::Closed,
                 's' => ListenerState::Unresponsive,
                 '?' => ListenerState::Unknown,
                 _ => ListenerState::Open,
             };
-            phase.after_observation(*event == 'f', kafka, patience, now)
+            let phase = phase.with_blockers(&[StopFinding::new(Reason::PartitionsAtMinIsr, "")]);
+            phase.after_observation(*event == 'f', kafka, TIMEOUTS, now)
         })
     }
 
@@ -162,13 +194,18 @@ mod tests {
     }
 
     #[test]
+    fn node_waits_longer_after_the_stop_of_a_peer() {
+        check(&[(11, 'p'), (12, '-'), (60, '-')], Some(10), None);
+        check(&[(11, 'p'), (12, '-'), (61, '-')], Some(10), Some(61));
+    }
+
+    #[test]
     fn setting_the_system_clock_does_not_extend_the_wait() {
         let began = Instant::now();
-        let patience = ShutdownTimeouts { max_wait: Duration::from_secs(40), grace_period: Duration::from_secs(60) };
         let waiting = ShutdownPhase::default().announce(moment(began, 10, 10_000));
         for (date, want) in [(9_000, 9_000), (10_001, 10_000), (90_000, 10_000)] {
-            let phase = waiting.after_observation(false, ListenerState::Open, patience, moment(began, 11, date));
-            assert_eq!(phase, ShutdownPhase::Waiting { announced_at: moment(began, 10, want) });
+            let phase = waiting.after_observation(false, ListenerState::Open, TIMEOUTS, moment(began, 11, date));
+            assert_eq!(phase, ShutdownPhase::Waiting { announced_at: moment(began, 10, want), follows_peer: false });
         }
     }
 

@@ -308,7 +308,8 @@ impl QuorumLoop {
         let stop = StopInputs { evaluator: &self.evaluator, peers: &peers, announced_at, now: now.system }.evaluate();
         let is_observed = announced_at.is_some_and(|at| stop.observed_at.is_some_and(|observed_at| at < observed_at));
         let may_stop = (is_observed && stop.blockers.is_empty()) || stop.is_unobservable();
-        let phase = self.shutdown.after_observation(may_stop, self.kafka, context.shutdown_timeouts, now);
+        let phase = self.shutdown.with_blockers(&stop.blockers);
+        let phase = phase.after_observation(may_stop, self.kafka, context.shutdown_timeouts, now);
         self.enter_phase(&context.publisher, phase, &stop.blockers);
         StopDecision { announced_at: self.shutdown.announced_at(), released_at: self.shutdown.released_at(), ..stop }
     }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use clap::Args;
 use nix::fcntl::Flock;
@@ -28,7 +28,6 @@ use crate::pod::name::PodName;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::NodeInputs;
-use crate::quorum::shutdown::ShutdownTimeouts;
 use crate::reason::Reason;
 use crate::reload::channel::NodeChannels;
 use crate::reload::io::read_node;
@@ -115,7 +114,7 @@ impl SidecarSetup {
             inputs: Some(Rc::clone(&inputs)),
             certificate_stores,
             state: NodeState::new(controllers),
-            shutdown_timeouts: shutdown_timeouts(inputs.cluster.agent.termination_grace_period_seconds),
+            shutdown_timeouts: prestop::timeouts(inputs.cluster.agent.termination_grace_period_seconds),
         };
         let listen_addresses = address::listen_addresses(&inputs.cluster, &inputs.node)?;
         let host_names = address::host_names(&inputs.cluster, &inputs.node);
@@ -149,7 +148,7 @@ impl SidecarSetup {
             inputs: None,
             certificate_stores,
             state: NodeState::new(controllers),
-            shutdown_timeouts: shutdown_timeouts(args.termination_grace_period_seconds),
+            shutdown_timeouts: prestop::timeouts(Some(args.termination_grace_period_seconds)),
         };
         let namespace = std::env::var("POD_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
         let host_names = HostNames::new(None, namespace.as_deref(), &default_cluster_domain());
@@ -163,12 +162,6 @@ impl AttachArgs {
         let orders = SocketAddr::new(orders, self.orders_port);
         AgentListenAddresses { read_ip: self.bind, read_port: self.port, orders }
     }
-}
-
-/// How long a shutdown may take in a pod with this `terminationGracePeriodSeconds`.
-fn shutdown_timeouts(seconds: u32) -> ShutdownTimeouts {
-    let grace = Duration::from_secs(seconds.into());
-    ShutdownTimeouts { max_wait: prestop::max_wait(grace), grace_period: grace }
 }
 
 /// `cluster` has the settings; without them, the agent is attached.

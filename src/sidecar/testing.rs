@@ -188,6 +188,7 @@ pub(crate) fn context(publisher: SnapshotPublisher, stores: &Rc<MemoryStores>) -
         certificate_stores: vec![Rc::clone(stores) as Rc<dyn CertificateStores>],
         shutdown_timeouts: ShutdownTimeouts {
             max_wait: Duration::from_secs(60),
+            max_wait_alone: Duration::from_secs(60),
             grace_period: Duration::from_secs(90),
         },
     }
