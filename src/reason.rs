@@ -372,6 +372,8 @@ reasons! {
     ContainerNotFound,
     ContainerRunsAsRoot,
     DiskEphemeral,
+    DisruptionUnchecked,
+    DisruptionUnsafe,
     ImageUnknown,
     InjectionNotRequested,
     LabelMismatch,

@@ -110,6 +110,25 @@ rules:
   verbs:
   - get
 - apiGroups:
+  - ""
+  resources:
+  - pods
+  verbs:
+  - get
+  - list
+- apiGroups:
+  - ""
+  resources:
+  - nodes
+  verbs:
+  - get
+- apiGroups:
+  - apps
+  resources:
+  - statefulsets/status
+  verbs:
+  - patch
+- apiGroups:
   - admissionregistration.k8s.io
   resourceNames:
   - kraftlet
@@ -133,6 +152,54 @@ metadata:
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
+  name: kraftlet-webhook
+subjects:
+- kind: ServiceAccount
+  name: kraftlet-webhook
+  namespace: kraftlet-system
+---
+# Source: kraftlet/templates/objects.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/instance: kraftlet
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: kraftlet
+    app.kubernetes.io/version: 0.2.0
+  name: kraftlet-webhook
+  namespace: kraftlet-system
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - create
+- apiGroups:
+  - coordination.k8s.io
+  resourceNames:
+  - kraftlet-webhook
+  resources:
+  - leases
+  verbs:
+  - get
+  - update
+---
+# Source: kraftlet/templates/objects.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: kraftlet
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: kraftlet
+    app.kubernetes.io/version: 0.2.0
+  name: kraftlet-webhook
+  namespace: kraftlet-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
   name: kraftlet-webhook
 subjects:
 - kind: ServiceAccount
@@ -371,6 +438,79 @@ webhooks:
     scope: Namespaced
   sideEffects: NoneOnDryRun
   timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: kraftlet-webhook
+      namespace: kraftlet-system
+      path: /admit-eviction
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: request.name.matches('-[0-9]+$')
+    name: has-an-ordinal
+  name: evictions.kraftlet.dev
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - kube-node-lease
+      - kraftlet-system
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - CREATE
+    resources:
+    - pods/eviction
+    scope: Namespaced
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 10
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: kraftlet-webhook
+      namespace: kraftlet-system
+      path: /admit
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.userInfo.username in ['system:serviceaccount:kube-system:statefulset-controller',
+      'system:kube-controller-manager']
+    name: is-from-the-controller
+  - expression: has(request.name) && !has(request.options.propagationPolicy)
+    name: is-not-a-cleanup
+  - expression: oldObject.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
+    name: is-running
+  name: rolling-updates.kraftlet.dev
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - kube-node-lease
+      - kraftlet-system
+  objectSelector:
+    matchExpressions:
+    - key: kraftlet.dev/cluster
+      operator: Exists
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - DELETE
+    resources:
+    - pods
+    scope: Namespaced
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 10
 - admissionReviewVersions:
   - v1
   clientConfig:

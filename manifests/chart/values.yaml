@@ -7,3 +7,6 @@ signer: true
 # Whether the signer may read Secrets in kraftlet-system, to copy the CAs that the first release kept there. Set it to false if
 # that namespace has no CAs.
 migrateCas: true
+
+# Whether the webhook refuses evictions and rolling updates of Kafka pods that their cluster needs.
+checkDisruptions: true

@@ -594,6 +594,23 @@ tests:
         description: The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The log of the webhook has its namespace.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
+- name: one pod is refused by both replicas in turn, and another one only for ten minutes
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_webhook_disruption_refused_timestamp_seconds{job="kraftlet-system", component="webhook", pod="webhook-a", pod_namespace="kafka", pod_name="events-0"}', values: "0+60x20 1200x30"}
+  - {series: 'kraftlet_webhook_disruption_refused_timestamp_seconds{job="kraftlet-system", component="webhook", pod="webhook-b", pod_namespace="kafka", pod_name="events-0"}', values: "_x20 1200+60x30"}
+  - {series: 'kraftlet_webhook_disruption_refused_timestamp_seconds{job="kraftlet-system", component="webhook", pod="webhook-a", pod_namespace="kafka", pod_name="events-1"}', values: "0+60x10 600x40"}
+  alert_rule_test:
+  - {alertname: KraftletDisruptionBlocked, eval_time: 25m}
+  - alertname: KraftletDisruptionBlocked
+    eval_time: 40m
+    exp_alerts:
+    - exp_labels: {pod_namespace: kafka, pod_name: events-0, severity: warning}
+      exp_annotations:
+        summary: The eviction or the update of events-0 in kafka is blocked
+        description: The kraftlet webhook has refused to stop the pod for about 30 minutes. A drain or a rolling update does not finish.
+        runbook: kubectl kraftlet doctor --namespace kafka
+        runbook_url: docs/runbooks.md#kraftletdisruptionblocked
 - name: reviews become slow
   interval: 1m
   input_series:

@@ -373,6 +373,17 @@ groups:
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
 
+  - alert: KraftletDisruptionBlocked
+    expr: time() - max by (pod_namespace, pod_name) (kraftlet_webhook_disruption_refused_timestamp_seconds) < 300
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The eviction or the update of {{ $labels.pod_name }} in {{ $labels.pod_namespace }} is blocked
+      description: >-
+        The kraftlet webhook has refused to stop the pod for about 30 minutes. A drain or a rolling update does not finish.
+      runbook: kubectl kraftlet doctor --namespace {{ $labels.pod_namespace }}
+      runbook_url: docs/runbooks.md#kraftletdisruptionblocked
+
   - alert: KraftletWebhookSlow
     expr: histogram_quantile(0.99, sum by (le) (rate(kraftlet_webhook_review_duration_seconds_bucket[10m]))) > 2.5
     for: 15m

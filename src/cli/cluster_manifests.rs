@@ -16,7 +16,7 @@ pub enum PodPermission {
 }
 
 const ON_DELETE: &str = "
-  # Changes are applied by `kubectl kraftlet restart --only-pending`. A rolling update may stop two controllers at once.
+  # Changes are applied by `kubectl kraftlet restart --only-pending`, which restarts the leader of the quorum last.
   updateStrategy: {type: OnDelete}";
 
 /// The ConfigMap with `settings`, the text that `cluster` was parsed from.

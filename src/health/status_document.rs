@@ -32,6 +32,14 @@ struct StopVerdict {
     message: BoundedText,
 }
 
+/// The output of [`render_stop`] with its details.
+#[derive(Debug, Deserialize)]
+pub struct StopReport {
+    pub safe: bool,
+    pub message: BoundedText,
+    pub stop: Option<StopDecision>,
+}
+
 pub fn render(document: &impl Serialize) -> String {
     // All keys are strings and all values can be represented in JSON, so this cannot fail.
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
@@ -70,6 +78,10 @@ pub fn parse_order(bytes: &[u8]) -> Result<OrderStatus, DocumentError> {
 pub fn parse_stop(bytes: &[u8]) -> Result<Result<(), BoundedText>, DocumentError> {
     let StopVerdict { safe, message } = from_json_bytes(bytes, json_keys::STOP)?;
     Ok(if safe { Ok(()) } else { Err(message) })
+}
+
+pub fn parse_stop_report(bytes: &[u8]) -> Result<StopReport, DocumentError> {
+    from_json_bytes(bytes, json_keys::STOP)
 }
 
 /// `old_keys` are those that an old agent has in this document instead of the current ones.

@@ -74,6 +74,8 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
         warnings.push("pods are refused until the signer is installed: its CA is unknown".to_owned());
     }
     warnings.extend(plan_template(object, Some(namespace), &cluster, config, Reinjection::Repair)?.warnings);
+    // The webhook itself makes a rolling update wait.
+    warnings.retain(|warning| *warning != rolling_update_warning(object_name(object)));
     Ok(InjectionPlan { operations: Vec::new(), warnings })
 }
 
@@ -227,12 +229,15 @@ fn controller_warning(name: &str, spec: &Value) -> Option<String> {
         ));
     }
     // Its rolling update does not wait for other pods that are down (kubernetes/kubernetes#96218).
-    spec.pointer("/updateStrategy/type").is_none_or(|strategy| strategy != "OnDelete").then(|| {
-        format!(
-            "a rolling update of StatefulSet {name} may stop a controller while another one is down; with \
-             updateStrategy OnDelete, kubectl kraftlet restart --only-pending applies changes safely"
-        )
-    })
+    let is_rolling = spec.pointer("/updateStrategy/type").is_none_or(|strategy| strategy != "OnDelete");
+    is_rolling.then(|| rolling_update_warning(name))
+}
+
+fn rolling_update_warning(name: &str) -> String {
+    format!(
+        "without kraftlet's webhook, a rolling update of StatefulSet {name} may stop a controller while another one is \
+         down; with updateStrategy OnDelete, kubectl kraftlet restart --only-pending applies changes safely"
+    )
 }
 
 /// A warning if Kafka's container is only recognised because webhooks have not added another one yet.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::inject::plan::InjectionPlan;
 use crate::inject::refusal::InjectionRefusal;
 use crate::pod::name::is_dns_name;
+use crate::reason::Reason;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -14,6 +15,16 @@ pub struct AdmissionRequest {
     /// Identifies the request; the response has to repeat it.
     pub uid: String,
     pub resource: AdmissionResource,
+    #[serde(default)]
+    pub sub_resource: String,
+    /// `CREATE`, `UPDATE` or `DELETE`.
+    #[serde(default)]
+    pub operation: String,
+    #[serde(default)]
+    pub user_info: AdmissionUser,
+    /// Empty if the API server generates it, and for the deletion of a collection.
+    #[serde(default)]
+    pub name: String,
     /// The namespace of the object. A new object may not contain it.
     #[serde(default)]
     pub namespace: String,
@@ -33,6 +44,12 @@ pub struct AdmissionRequest {
 pub struct AdmissionResource {
     /// The plural, such as `pods`.
     pub resource: String,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct AdmissionUser {
+    pub username: String,
 }
 
 /// The API server sends a UUID.
@@ -88,7 +105,10 @@ pub fn render(uid: &str, outcome: &Result<InjectionPlan, InjectionRefusal>) -> V
         }
         Err(refusal) => {
             let message = format!("kraftlet: {refusal}");
-            response["status"] = json!({"code": 422, "reason": refusal.reason(), "message": message});
+            // Programs that drain machines repeat an eviction only after 429, the code of a PodDisruptionBudget.
+            let is_disruption = matches!(refusal.reason(), Reason::DisruptionUnsafe | Reason::DisruptionUnchecked);
+            let code = if is_disruption { 429 } else { 422 };
+            response["status"] = json!({"code": code, "reason": refusal.reason(), "message": message});
         }
     }
     serde_json::to_vec(&review).unwrap_or_default()

@@ -133,7 +133,7 @@ impl<'a> KafkaContainer<'a> {
     }
 }
 
-const KAFKA_CONTAINER: &str = "kafka";
+pub const KAFKA_CONTAINER: &str = "kafka";
 
 fn find_container<'a>(pod: &Value, containers: &'a [Value]) -> Option<(KafkaContainerMatch, (usize, &'a Value))> {
     // Many messages contain the name. The API server rejects an invalid one, but only after the webhooks.

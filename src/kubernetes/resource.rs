@@ -13,6 +13,7 @@ pub struct ResourcePath(String);
 
 impl ApiResource {
     pub const PODS: Self = Self("/api/v1", "pods");
+    pub const NODES: Self = Self("/api/v1", "nodes");
     pub const CONFIG_MAPS: Self = Self("/api/v1", "configmaps");
     pub const SECRETS: Self = Self("/api/v1", "secrets");
     pub const STATEFUL_SETS: Self = Self("/apis/apps/v1", "statefulsets");

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use hyper::body::Bytes;
-use hyper::{Method, Request, StatusCode};
+use hyper::header::HeaderValue;
+use hyper::{Method, Request, StatusCode, header};
 use serde_json::Value;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
@@ -33,6 +34,8 @@ use crate::network::http_server::table::ConnectionLimits;
 use crate::pki::chain;
 use crate::program::https_server::{response, text_response};
 use crate::reason::Reason;
+use crate::webhook::disruptions::io::DisruptionChecks;
+use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::io::{REMOVAL_TIMEOUT, RemovalChecks};
@@ -57,6 +60,11 @@ const MAX_ALL_REVIEWS_MEMORY: usize = 2 * MAX_REVIEW_MEMORY;
 const MAX_CONCURRENT_READS: usize = 4;
 
 pub const REVIEW_PATH: &str = "/admit";
+
+/// For evictions, which the API server admits if its request fails. That happens if it reuses a connection just when
+/// the server closes it as idle: after 5 s, which is also the interval of `kubectl drain`. So these connections are
+/// closed after each review. The API server has separate connections for each path (`ClientManager.HookClient`).
+pub const EVICTION_PATH: &str = "/admit-eviction";
 
 /// How long settings are cached. The pods of a StatefulSet are created within this time; a person who changes the
 /// settings and then the StatefulSet takes longer.
@@ -90,6 +98,7 @@ pub struct Webhook {
     /// Per caller. A message has up to 4 KiB, and without `--client-ca` any pod can cause them.
     refusal_logs: Mutex<RateLimiter>,
     removal_checks: RemovalChecks,
+    disruption_checks: DisruptionChecks,
     pub metrics: WebhookMetrics,
 }
 
@@ -106,6 +115,7 @@ impl Webhook {
         let limiter =
             |burst, every_ms| RateLimiter::new(TokenBucketRate { burst, every: Duration::from_millis(every_ms) }, 4096);
         Self {
+            disruption_checks: DisruptionChecks::new(api.clone()),
             api,
             injection_config: Mutex::new(config),
             settings: Mutex::default(),
@@ -140,13 +150,16 @@ impl Webhook {
     pub async fn handle(self: Arc<Self>, request: Request<Bytes>) -> HttpResponse {
         let caller = request.extensions().get::<HttpCaller>().copied();
         let is_verified = caller.is_some_and(|caller| caller.has_certificate);
+        let from = caller.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |caller| caller.address);
         match (request.method(), request.uri().path()) {
-            (&Method::POST, REVIEW_PATH) if self.requires_certificate && !is_verified => {
+            (&Method::POST, REVIEW_PATH | EVICTION_PATH) if self.requires_certificate && !is_verified => {
                 text_response(StatusCode::FORBIDDEN, "a review needs a client certificate of a CA in --client-ca\n")
             }
-            (&Method::POST, REVIEW_PATH) => {
-                let from = caller.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |caller| caller.address);
-                self.review(request.into_body(), from).await
+            (&Method::POST, REVIEW_PATH) => self.review(request.into_body(), from).await,
+            (&Method::POST, EVICTION_PATH) => {
+                let mut response = self.review(request.into_body(), from).await;
+                response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+                response
             }
             (&Method::GET, "/livez" | "/readyz") => text_response(StatusCode::OK, "ok\n"),
             (&Method::GET, "/metrics") => response(StatusCode::OK, metrics::CONTENT_TYPE, self.metrics.render()),
@@ -168,6 +181,13 @@ impl Webhook {
                 return text_response(StatusCode::BAD_REQUEST, message + "\n");
             }
         };
+        if let Some(disruption) = Disruption::of(&question) {
+            let uid = std::mem::take(&mut question.uid);
+            drop((question, permit));
+            let outcome = self.review_disruption(&disruption, from).await;
+            self.metrics.count_disruption(&outcome, started_at.elapsed());
+            return response(StatusCode::OK, "application/json", admission_review::render(&uid, &outcome));
+        }
         let mut outcome = match admission::requested(&question) {
             Err(refusal) => Err(refusal),
             Ok(InjectionRequest::NotRequested) => Ok(InjectionPlan::default()),
@@ -207,6 +227,20 @@ impl Webhook {
         }
         self.metrics.count_review(&question, &outcome, started_at.elapsed());
         response(StatusCode::OK, "application/json", admission_review::render(&question.uid, &outcome))
+    }
+
+    async fn review_disruption(&self, disruption: &Disruption, from: IpAddr) -> PlanResult {
+        let namespace = &disruption.namespace;
+        let read_settings = |name: String| async move { self.settings(namespace, &name, from).await.ok() };
+        let outcome = self.disruption_checks.review(disruption, from, &self.metrics, read_settings).await;
+        match outcome.as_ref().map(|plan| plan.warnings.first()) {
+            Err(refusal) if self.count_refusal_log(from) => {
+                tracing::info!(namespace, reason = refusal.reason().name(), %from, "refused: {refusal}");
+            }
+            Ok(Some(warning)) if self.count_refusal_log(from) => tracing::warn!(namespace, %from, "{warning}"),
+            Ok(_) | Err(_) => {}
+        }
+        outcome
     }
 
     /// The API server sends changes of `Scale` for all StatefulSets. So they are admitted if an object does not exist,
@@ -479,6 +513,7 @@ mod tests {
         let webhook = Arc::new(webhook);
         for (request, has_certificate, want) in [
             (Request::post(REVIEW_PATH), false, StatusCode::FORBIDDEN),
+            (Request::post(EVICTION_PATH), false, StatusCode::FORBIDDEN),
             // The body is empty.
             (Request::post(REVIEW_PATH), true, StatusCode::BAD_REQUEST),
             (Request::get("/livez"), false, StatusCode::OK),

@@ -1,5 +1,8 @@
-//! The metrics of the webhook. Any pod can send a review and read the metrics, so no label has a text from a review.
+//! The metrics of the webhook. Any pod can send a review and read the metrics, so no label has a text from a review,
+//! except the names of existing Kafka pods.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use prometheus_client::encoding::text;
@@ -11,6 +14,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::plan::PlanResult;
+use crate::lock::lock;
 use crate::reason::Reason;
 
 #[derive(Debug)]
@@ -18,6 +22,8 @@ pub struct WebhookMetrics {
     reviews: Family<[(&'static str, &'static str); 2], Counter>,
     durations: Histogram,
     certificate_not_after: Gauge,
+    /// The last refusal of a disruption, by namespace and pod.
+    refused_at: Mutex<BTreeMap<(String, String), SystemTime>>,
 }
 
 /// In seconds. A review takes a millisecond, or some with a request to the API server, which waits for ten seconds.
@@ -25,16 +31,45 @@ const DURATION_BOUNDS: [f64; 7] = [0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10.0];
 
 const RESOURCES: [&str; 3] = ["pods", "statefulsets", "configmaps"];
 
+/// Twice as long as a refusal counts for the alert `KraftletDisruptionBlocked`.
+const REFUSAL_KEPT_FOR: Duration = Duration::from_secs(600);
+
+/// Each is a series. Even the upgrade of a large Kubernetes cluster drains fewer Kafka pods at a time.
+const MAX_REFUSED_PODS: usize = 256;
+
 impl Default for WebhookMetrics {
     fn default() -> Self {
         let durations = Histogram::new(DURATION_BOUNDS);
-        Self { reviews: Family::default(), durations, certificate_not_after: Gauge::default() }
+        Self {
+            reviews: Family::default(),
+            durations,
+            certificate_not_after: Gauge::default(),
+            refused_at: Mutex::default(),
+        }
     }
 }
 
 impl WebhookMetrics {
     pub fn count_review(&self, request: &AdmissionRequest, outcome: &PlanResult, duration: Duration) {
         let resource = RESOURCES.into_iter().find(|known| *known == request.resource.resource).unwrap_or("other");
+        self.count(resource, outcome, duration);
+    }
+
+    pub fn count_disruption(&self, outcome: &PlanResult, duration: Duration) {
+        self.count("disruptions", outcome, duration);
+    }
+
+    /// Records whether the latest disruption of a pod was refused.
+    pub fn set_refused(&self, namespace: &str, pod: &str, is_refused: bool, now: SystemTime) {
+        let key = (namespace.to_owned(), pod.to_owned());
+        let mut refused_at = lock(&self.refused_at);
+        refused_at.retain(|other, at| *other != key && now < *at + REFUSAL_KEPT_FOR);
+        if is_refused && refused_at.len() < MAX_REFUSED_PODS {
+            refused_at.insert(key, now);
+        }
+    }
+
+    fn count(&self, resource: &'static str, outcome: &PlanResult, duration: Duration) {
         let reason = outcome.as_ref().map_or_else(|refusal| refusal.reason().name(), |_| "Admitted");
         self.reviews.get_or_create(&[("resource", resource), ("reason", reason)]).inc();
         self.durations.observe(duration.as_secs_f64());
@@ -45,8 +80,7 @@ impl WebhookMetrics {
     }
 
     pub fn set_certificate(&self, not_after: SystemTime) {
-        let seconds = not_after.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
-        self.certificate_not_after.set(seconds.try_into().unwrap_or(i64::MAX));
+        self.certificate_not_after.set(unix_seconds(not_after));
     }
 
     /// In the text format of OpenMetrics 1.0.
@@ -58,9 +92,20 @@ impl WebhookMetrics {
         metrics.register_with_unit("kraftlet_webhook_review_duration", help, Unit::Seconds, self.durations.clone());
         let (name, not_after) = ("kraftlet_webhook_certificate_not_after_timestamp", &self.certificate_not_after);
         metrics.register_with_unit(name, "When the serving certificate expires", Unit::Seconds, not_after.clone());
+        let refused = Family::<[(&str, String); 2], Gauge>::default();
+        for ((namespace, pod), at) in lock(&self.refused_at).iter() {
+            let labels = [("pod_namespace", namespace.clone()), ("pod_name", pod.clone())];
+            refused.get_or_create(&labels).set(unix_seconds(*at));
+        }
+        let help = "When the eviction or the rolling update of a pod was last refused. No sample after it was admitted";
+        metrics.register_with_unit("kraftlet_webhook_disruption_refused_timestamp", help, Unit::Seconds, refused);
         let mut written = String::new();
         // Writing to a string cannot fail.
         let _ = text::encode(&mut written, &metrics);
         written
     }
+}
+
+fn unix_seconds(at: SystemTime) -> i64 {
+    at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs().try_into().unwrap_or(i64::MAX)
 }

@@ -1,9 +1,11 @@
-//! `kraftlet webhook`: the admission webhook for pods, StatefulSets and settings.
+//! `kraftlet webhook`: the admission webhook for pods, their evictions, StatefulSets and settings.
 
 pub mod serving_certificate;
 pub mod memory_estimate;
 pub mod metrics;
+pub mod check_slots;
 pub mod removal_checks;
+pub mod disruptions;
 pub mod io;
 
 use std::path::PathBuf;
@@ -65,7 +67,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(15);
 /// At the start, the API server may not be ready, and the configurations may not exist yet.
 const START_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A review is answered from memory, or after one request to the API server.
+/// The API server waits no longer for a review.
 const MAX_RESPONSE_TIME: Duration = Duration::from_secs(10);
 
 /// Runs until SIGTERM or SIGINT.

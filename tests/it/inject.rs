@@ -847,7 +847,9 @@ fn stateful_set_is_validated_at_admission() {
     assert_eq!(evaluate(&deleting).unwrap().warnings.len(), 1);
     let mut rolling = set(3);
     rolling["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"});
-    assert!(evaluate(&rolling).unwrap().warnings[0].starts_with("a rolling update of StatefulSet events may stop"));
+    assert_eq!(evaluate(&rolling), Ok(InjectionPlan::default()));
+    let injected = admission::plan_template(&rolling, None, &good, &injection_config(), Default::default());
+    assert!(injected.unwrap().warnings[0].starts_with("without kraftlet's webhook, a rolling update of StatefulSet"));
     let mut ordered = set(3);
     ordered["spec"]["podManagementPolicy"] = json!("OrderedReady");
     assert_eq!(evaluate(&ordered).unwrap().warnings.len(), 1);

@@ -379,6 +379,7 @@ fn restart_evicts_one_pod_after_the_other() {
     );
     let evicted = proxied.objects.get(&format!("{PODS}/events-1/eviction/events-1")).unwrap();
     assert_eq!(evicted["deleteOptions"]["preconditions"]["uid"], "uid-1");
+    assert_eq!(evicted["metadata"]["annotations"]["kraftlet.dev/accept"], "DisruptionUnchecked");
 }
 
 #[test]

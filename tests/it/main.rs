@@ -30,6 +30,8 @@ mod inject;
 #[cfg(test)]
 mod webhook;
 #[cfg(test)]
+mod disruptions;
+#[cfg(test)]
 mod manifests;
 #[cfg(test)]
 mod probes;

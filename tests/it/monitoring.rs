@@ -57,6 +57,7 @@ pub(crate) fn all_metrics() -> String {
     let snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
+    webhook.set_refused("prod", "events-0", true, snapshot.taken_at);
     signer.count_response(Reason::CertificateIssued);
     let mut lost_cas = LostCas::default();
     lost_cas.insert(&CaOwner::Signer, Reason::CaLost);

@@ -75,6 +75,58 @@ webhooks:
   matchConditions:
   - name: scales-down
     expression: "object.?spec.?replicas.orValue(0) < oldObject.?spec.?replicas.orValue(0)"
+# An Eviction does not have the labels of its pod, so this webhook gets those of other workloads too. Therefore they are admitted
+# while it is unavailable.
+- name: evictions.kraftlet.dev
+  admissionReviewVersions: [v1]
+  # An admitted eviction is recorded in a Lease.
+  sideEffects: NoneOnDryRun
+  failurePolicy: Ignore
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit-eviction}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods/eviction]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+  matchConditions:
+  - name: has-an-ordinal
+    expression: "request.name.matches('-[0-9]+$')"
+# Deletions of running Kafka pods by the StatefulSet controller. While the webhook is unavailable, they could not be replaced.
+- name: rolling-updates.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: NoneOnDryRun
+  failurePolicy: Fail
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [DELETE]
+    resources: [pods]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+  objectSelector:
+    matchExpressions:
+    - {key: kraftlet.dev/cluster, operator: Exists}
+  matchConditions:
+  # The second user is that of all controllers if kube-controller-manager runs without --use-service-account-credentials.
+  - name: is-from-the-controller
+    expression: >-
+      request.userInfo.username in ['system:serviceaccount:kube-system:statefulset-controller', 'system:kube-controller-manager']
+  # The garbage collector sets a policy, and so does the namespace controller, whose requests also have no name.
+  - name: is-not-a-cleanup
+    expression: "has(request.name) && !has(request.options.propagationPolicy)"
+  - name: is-running
+    expression: "oldObject.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)"
 - name: settings.kraftlet.dev
   admissionReviewVersions: [v1]
   sideEffects: None

@@ -4,8 +4,8 @@ metadata:
   name: kraftlet-webhook
   namespace: kraftlet-system
 ---
-# The webhook reads the settings in all namespaces, and a StatefulSet that is scaled down. It writes its CA to its own webhook
-# configurations. It has no access to Secrets or pods.
+# The webhook reads the settings in all namespaces, and the objects that a scale-down or a disruption affects. It writes its CA to
+# its own webhook configurations. It has no access to Secrets, and cannot change pods.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -17,6 +17,17 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get]
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [get, list]
+# Whether the machine of a pod is lost.
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [get]
+# An annotation makes the controller retry a refused rolling update. This subresource cannot change the spec.
+- apiGroups: [apps]
+  resources: [statefulsets/status]
+  verbs: [patch]
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   resourceNames: [kraftlet]
@@ -29,6 +40,35 @@ metadata:
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
+  name: kraftlet-webhook
+subjects:
+- kind: ServiceAccount
+  name: kraftlet-webhook
+  namespace: kraftlet-system
+---
+# The replicas record the disruptions that they admit in a Lease.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: kraftlet-webhook
+  namespace: kraftlet-system
+rules:
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [create]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [kraftlet-webhook]
+  verbs: [get, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: kraftlet-webhook
+  namespace: kraftlet-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
   name: kraftlet-webhook
 subjects:
 - kind: ServiceAccount

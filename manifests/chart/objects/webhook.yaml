@@ -97,6 +97,6 @@ spec:
   # The usual ports of API servers; the port of their Service does not matter here. Add the port of your API server if needed.
   - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
   - ports: [{port: 53, protocol: UDP}, {port: 53}]
-  # The agents of a StatefulSet that is scaled down. Add the port of clusters with another `agent.port`.
+  # The agents of pods that are to stop. Add the port of clusters with another `agent.port`.
   - to: [{namespaceSelector: {}}]
     ports: [{port: 9640}]

@@ -6,8 +6,9 @@
 {{- $_ := set $labels "app.kubernetes.io/version" .Chart.AppVersion }}
 {{- $_ := set $labels "app.kubernetes.io/managed-by" .Release.Service }}
 {{- $image := print "kraftlet:" .Chart.AppVersion }}
-{{- /* helm upgrade --reuse-values has no defaults for new values, so only false turns the migration off. */}}
+{{- /* helm upgrade --reuse-values has no defaults for new values, so only false turns these off. */}}
 {{- $migratesCas := ne (toString .Values.migrateCas) "false" }}
+{{- $checksDisruptions := ne (toString .Values.checkDisruptions) "false" }}
 {{- range $path, $file := .Files.Glob (ternary "objects/{priority,signer,webhook}*" "objects/{priority,webhook}*" .Values.signer) }}
 {{-   $text := toString $file | replace $image $.Values.image }}
 {{-   if not $migratesCas }}
@@ -16,6 +17,13 @@
 {{-   end }}
 {{-   range splitList "\n---\n" $text }}
 {{-     $object := fromYaml . }}
+{{-     if and $object.webhooks (not $checksDisruptions) }}
+{{-       $kept := list }}
+{{-       range $object.webhooks }}
+{{-         if not (has .name (list "evictions.kraftlet.dev" "rolling-updates.kraftlet.dev")) }}{{ $kept = append $kept . }}{{ end }}
+{{-       end }}
+{{-       $_ := set $object "webhooks" $kept }}
+{{-     end }}
 {{-     range list $object (dig "spec" "template" dict $object) }}
 {{-       with .metadata }}{{ $_ := set . "labels" (merge (.labels | default dict) $labels) }}{{ end }}
 {{-     end }}

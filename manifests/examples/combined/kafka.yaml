@@ -18,7 +18,7 @@ spec:
   serviceName: events
   replicas: 3
   podManagementPolicy: Parallel
-  # Changes are applied by `kubectl kraftlet restart --only-pending`. A rolling update may stop two controllers at once.
+  # Changes are applied by `kubectl kraftlet restart --only-pending`, which restarts the leader of the quorum last.
   updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app: events}

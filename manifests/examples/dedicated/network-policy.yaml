@@ -16,7 +16,7 @@ spec:
     - podSelector:
         matchLabels: {app: events}
     ports: [{port: 9091}, {port: 9093}, {port: 9640}]
-  # kraftlet's webhook, when a StatefulSet is scaled down, and Prometheus.
+  # kraftlet's webhook, before a pod is evicted, updated or removed, and Prometheus.
   - from:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: kraftlet-system}

@@ -14,7 +14,7 @@ use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus, SCALE_DOWN
 use crate::health::peer_status::{PeerCertificate, PeerStatus};
 use crate::health::probe::Probe;
 use crate::health::snapshot::Snapshot;
-use crate::health::status_document::DocumentError;
+use crate::health::status_document::{DocumentError, StopReport};
 use crate::health::{peer_status, routes, status_document};
 use crate::kubernetes::error::ApiError;
 use crate::network::dial_error::DialError;
@@ -63,6 +63,9 @@ struct AgentRequest<'a> {
 
 /// The response has one [`BoundedText`]. The webhook reads it from the pods of all tenants, and has little memory.
 const MAX_REMOVAL_BYTES: usize = 4096;
+
+/// About ten messages, each also under its deprecated key, and the brokers of a rack.
+const MAX_STOP_REPORT_BYTES: usize = 32 * 1024;
 
 impl AgentError {
     pub fn reason(&self) -> Reason {
@@ -155,10 +158,16 @@ pub async fn check_safe_to_stop(
     target: &AgentTarget,
     deadline: Instant,
 ) -> Result<Result<(), BoundedText>, AgentError> {
-    fetch_verdict(target, AgentRequest::get(Probe::SafeToStop.path()), deadline).await
+    fetch_verdict(target, AgentRequest::get(Probe::SafeToStop.path()), status_document::parse_stop, deadline).await
 }
 
-/// The same for the removal of the node. With `scale_down_to`, an optional broker above that number of replicas is
+/// The same with the details, for the webhook.
+pub async fn fetch_stop_report(target: &AgentTarget, deadline: Instant) -> Result<StopReport, AgentError> {
+    let request = AgentRequest { max_bytes: MAX_STOP_REPORT_BYTES, ..AgentRequest::get(Probe::SafeToStop.path()) };
+    fetch_verdict(target, request, status_document::parse_stop_report, deadline).await
+}
+
+/// Queries whether the node can be removed. With `scale_down_to`, an optional broker above that number of replicas is
 /// drained; the read port accepts this only with `membership.scaleDown: auto`.
 pub async fn check_safe_to_remove(
     target: &AgentTarget,
@@ -169,7 +178,13 @@ pub async fn check_safe_to_remove(
         Some(replicas) => AgentRequest::post(SCALE_DOWN_PATH, &json!(ScaleDownBody { replicas })),
         None => AgentRequest::get(Probe::SafeToRemove.path()),
     };
-    fetch_verdict(target, AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..request }, deadline).await
+    fetch_verdict(
+        target,
+        AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..request },
+        status_document::parse_stop,
+        deadline,
+    )
+    .await
 }
 
 /// Sends an order to the orders port of an agent, and returns its number.
@@ -198,17 +213,18 @@ async fn fetch<T>(
     parse(&body).map_err(|source| AgentError::Unreadable { address: target.to_string(), source })
 }
 
-async fn fetch_verdict(
+async fn fetch_verdict<T>(
     target: &AgentTarget,
     request: AgentRequest<'_>,
+    parse: fn(&[u8]) -> Result<T, DocumentError>,
     deadline: Instant,
-) -> Result<Result<(), BoundedText>, AgentError> {
+) -> Result<T, AgentError> {
     let body = match send_request(target, request, deadline).await? {
         // The regular response of a node that is not safe to stop or to remove.
         (StatusCode::SERVICE_UNAVAILABLE, body) => body,
         response => require_success(target, response)?,
     };
-    status_document::parse_stop(&body).map_err(|source| AgentError::Unreadable { address: target.to_string(), source })
+    parse(&body).map_err(|source| AgentError::Unreadable { address: target.to_string(), source })
 }
 
 /// Sends a request on a new connection.

@@ -1,7 +1,5 @@
 //! Queries the agents of the pods that a StatefulSet would lose whether their nodes can be removed.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -9,20 +7,20 @@ use tokio::time::Instant;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io::{AgentError, check_safe_to_remove};
 use crate::inject::scale::RemovedPod;
-use crate::lock::lock;
+use crate::webhook::check_slots::CheckSlots;
 
-/// The namespaces with a check in progress. Each has at most one, because a tenant decides how slow its pods respond.
-#[derive(Debug, Default)]
-pub struct RemovalChecks(Mutex<BTreeSet<String>>);
-
-/// Ends a check, also if the API server has closed the connection of its review.
-struct RunningCheck<'a>(&'a RemovalChecks, &'a str);
+/// Each namespace has at most one check in progress.
+#[derive(Debug)]
+pub struct RemovalChecks(CheckSlots);
 
 /// For all pods. The API server admits a `Scale` after 5 s (manifests/chart/objects/webhook-configuration.yaml).
 pub const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Each takes one of the webhook's connections for that time.
-const MAX_CHECKS: usize = 16;
+impl Default for RemovalChecks {
+    fn default() -> Self {
+        Self(CheckSlots::new(1))
+    }
+}
 
 impl RemovalChecks {
     /// The error is why the pods must remain. A pod without an agent is no exception: it may be restarting in the
@@ -33,7 +31,7 @@ impl RemovalChecks {
         pods: impl Iterator<Item = RemovedPod>,
         timeout: Duration,
     ) -> Result<(), String> {
-        let _running = self.start(namespace).ok_or("other StatefulSets are being checked; try again")?;
+        let _running = self.0.start(namespace).ok_or("other StatefulSets are being checked; try again")?;
         let deadline = Instant::now() + timeout;
         let mut result = Ok(());
         for RemovedPod { name, agent, scale_down_to } in pods {
@@ -47,20 +45,9 @@ impl RemovalChecks {
         }
         result
     }
-
-    fn start<'a>(&'a self, namespace: &'a str) -> Option<RunningCheck<'a>> {
-        let mut running = lock(&self.0);
-        (running.len() < MAX_CHECKS && running.insert(namespace.to_owned())).then(|| RunningCheck(self, namespace))
-    }
 }
 
-impl Drop for RunningCheck<'_> {
-    fn drop(&mut self) {
-        lock(&self.0.0).remove(self.1);
-    }
-}
-
-fn not_queried(pod: &str, error: &AgentError) -> String {
+pub fn not_queried(pod: &str, error: &AgentError) -> String {
     let cause = match error {
         AgentError::Unreachable(error) if error.is_peer_absent() => format!("it does not run ({error})"),
         AgentError::Unreachable(_) | AgentError::TimedOut { .. } => {
@@ -123,9 +110,7 @@ mod tests {
     #[test]
     fn namespace_has_one_check_at_a_time() {
         let checks = RemovalChecks::default();
-        let first = checks.start("prod");
-        assert!(first.is_some() && checks.start("prod").is_none() && checks.start("dev").is_some());
-        drop(first);
-        assert!(checks.start("prod").is_some());
+        let first = checks.0.start("prod");
+        assert!(first.is_some() && checks.0.start("prod").is_none() && checks.0.start("dev").is_some());
     }
 }

@@ -36,6 +36,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     )?;
     let difference = output_of(Command::new("diff").arg("-u").arg(repository().join(GOLDEN_FILE)).arg(rendered));
     context.verify_that("the chart without the signer equals its golden file", difference)?;
+    let unchecked = helm(kafka, &format!("template kraftlet {CHART} --set checkDisruptions=false"))?;
+    let remaining =
+        ["evictions", "rolling-updates", "scale"].map(|name| unchecked.contains(&format!("{name}.kraftlet.dev")));
+    context.verify("checkDisruptions=false removes only its two webhooks", remaining == [false, false, true])?;
 
     helm(kafka, &format!("install kraftlet {CHART} --take-ownership --wait"))?;
     cluster.kubectl(&["-n", "kraftlet-ca", "create", "secret", "generic", "chart"])?;

@@ -138,9 +138,11 @@ fn restarts(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.expect_replaced(&leader, &before)?;
 
     let before = kafka.uid("events-0")?;
-    evict(kafka, "events-0")?.require_success("the eviction of events-0")?;
+    kafka.context.eventually("the eviction of events-0 is admitted", || {
+        evict(kafka, "events-0")?.require_success("the eviction of events-0")
+    })?;
     let second = evict(kafka, "events-1")?;
-    let rejected = !second.status.success() && second.output().contains("disruption budget");
+    let rejected = !second.status.success() && second.output().contains("pod events-1 cannot stop yet");
     kafka.context.verify_observed("the eviction of a second pod is rejected", rejected, second.output())?;
     kafka.expect_replaced("events-0", &before)?;
 

@@ -1,0 +1,68 @@
+//! Limits how many reviews wait for agents at a time. A tenant decides how slowly its pods respond.
+
+use std::sync::Mutex;
+
+use crate::lock::lock;
+
+#[derive(Debug)]
+pub struct CheckSlots {
+    per_namespace: usize,
+    /// The namespace of each check in progress.
+    running: Mutex<Vec<String>>,
+}
+
+/// Ends a check, also if the API server has closed the connection of its review.
+pub struct RunningCheck<'a>(&'a CheckSlots, &'a str);
+
+/// Each takes one of the webhook's connections.
+const MAX_CHECKS: usize = 16;
+
+impl CheckSlots {
+    pub fn new(per_namespace: usize) -> Self {
+        Self { per_namespace, running: Mutex::default() }
+    }
+
+    /// `None` if too many checks are in progress.
+    pub fn start<'a>(&'a self, namespace: &'a str) -> Option<RunningCheck<'a>> {
+        let mut running = lock(&self.running);
+        let in_namespace = running.iter().filter(|other| *other == namespace).count();
+        if running.len() >= MAX_CHECKS || in_namespace >= self.per_namespace {
+            return None;
+        }
+        running.push(namespace.to_owned());
+        Some(RunningCheck(self, namespace))
+    }
+}
+
+impl Drop for RunningCheck<'_> {
+    fn drop(&mut self) {
+        let mut running = lock(&self.0.running);
+        if let Some(index) = running.iter().position(|namespace| namespace == self.1) {
+            running.swap_remove(index);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn namespace_leaves_slots_for_the_others() {
+        let slots = CheckSlots::new(2);
+        let first = slots.start("prod");
+        let second = slots.start("prod");
+        assert!(first.is_some() && second.is_some());
+        assert!(slots.start("prod").is_none() && slots.start("dev").is_some());
+        drop(first);
+        assert!(slots.start("prod").is_some());
+    }
+
+    #[test]
+    fn all_namespaces_share_a_limit() {
+        let slots = CheckSlots::new(1);
+        let namespaces: Vec<String> = (0..100).map(|number| number.to_string()).collect();
+        let running: Vec<_> = namespaces.iter().filter_map(|namespace| slots.start(namespace)).collect();
+        assert_eq!(running.len(), MAX_CHECKS);
+    }
+}

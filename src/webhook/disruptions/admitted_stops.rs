@@ -1,0 +1,85 @@
+//! The disruptions that any replica of the webhook has admitted in the last seconds, in an annotation of one Lease.
+//!
+//! A pod is marked as terminating only after its review. Without this list, two reviews at the same time would each
+//! find the other pod running. The API server accepts only one of two changes of the same version of the Lease.
+
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+use crate::kubernetes::object_meta::ObjectMeta;
+use crate::reporting::json_format;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AdmittedStop {
+    pub namespace: String,
+    pub cluster: String,
+    pub pod: String,
+    #[serde(with = "json_format")]
+    pub at: SystemTime,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AdmittedStopsLease {
+    pub metadata: ObjectMeta,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredStops {
+    version: u32,
+    stops: Vec<AdmittedStop>,
+}
+
+/// In the webhook's own namespace.
+pub const LEASE_NAME: &str = "kraftlet-webhook";
+
+const ANNOTATION: &str = "kraftlet.dev/admitted-stops";
+
+const FORMAT_VERSION: u32 = 1;
+
+/// The rest of the admission of the first request, and the whole review of a second one: ten seconds each.
+const KEPT_FOR: Duration = Duration::from_secs(20);
+
+impl AdmittedStopsLease {
+    pub fn new(namespace: &str) -> Self {
+        Self { metadata: ObjectMeta::named(namespace, LEASE_NAME) }
+    }
+
+    /// A list that cannot be read counts as empty. Otherwise it would never be replaced.
+    pub fn recent(&self, now: SystemTime) -> Vec<AdmittedStop> {
+        let stored = self.metadata.annotations.get(ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
+        let mut stops = stored.map(|StoredStops { stops, .. }| stops).unwrap_or_default();
+        // The clock of another replica may be ahead.
+        stops.retain(|stop| now.duration_since(stop.at).unwrap_or_else(|ahead| ahead.duration()) < KEPT_FOR);
+        stops
+    }
+
+    pub fn add(&mut self, stop: AdmittedStop) {
+        let mut stops = self.recent(stop.at);
+        stops.retain(|other| other.namespace != stop.namespace || other.pod != stop.pod);
+        stops.push(stop);
+        // Strings and numbers can always be written as JSON.
+        let text = serde_json::to_string(&StoredStops { version: FORMAT_VERSION, stops }).unwrap_or_default();
+        self.metadata.annotations.insert(ANNOTATION.to_owned(), text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::testing::at;
+
+    #[test]
+    fn each_pod_is_listed_once_and_for_a_short_time() {
+        let mut lease = AdmittedStopsLease::new("kraftlet-system");
+        lease.metadata.annotations.insert(ANNOTATION.to_owned(), "damaged".to_owned());
+        for (pod, second) in [("a-0", 100), ("b-0", 105), ("a-0", 110)] {
+            let (namespace, cluster) = ("prod".to_owned(), "events".to_owned());
+            lease.add(AdmittedStop { namespace, cluster, pod: pod.to_owned(), at: at(second) });
+        }
+        for (second, want) in [(110, "b-0 a-0"), (100, "b-0 a-0"), (125, "a-0"), (130, ""), (0, "")] {
+            let pods: Vec<String> = lease.recent(at(second)).into_iter().map(|stop| stop.pod).collect();
+            assert_eq!(pods.join(" "), want, "{second}");
+        }
+    }
+}

@@ -1,0 +1,408 @@
+//! Decides whether a disruption is admitted.
+//!
+//! 1. It is not checked if the pod has no agent or is down already, if a deletion is not part of a rolling update, or
+//!    if an annotation accepts `DisruptionUnsafe`. A pod that is only not ready may still have the last replica in sync.
+//! 2. The agent must report that its node is safe to stop. If it cannot tell, the pod stays, unless its machine is lost
+//!    too or an annotation accepts `DisruptionUnchecked`.
+//! 3. That report may be half a minute old. So no pod that it depends on may be stopping, have just been admitted to
+//!    stop, or have been replaced since the agent's observation.
+
+use std::time::{Duration, SystemTime};
+
+use crate::cluster::model::Cluster;
+use crate::health::status_document::StopReport;
+use crate::inject::annotations;
+use crate::inject::kafka_container::lists;
+use crate::inject::refusal::InjectionRefusal;
+use crate::kafka::node_id::NodeId;
+use crate::pod::name::PodName;
+use crate::quorum::status::StopFinding;
+use crate::reason::Reason;
+use crate::webhook::disruptions::admitted_stops::AdmittedStop;
+use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet};
+use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
+
+/// A disruption with the objects that it affects.
+#[derive(Debug)]
+pub struct DisruptionTarget<'a> {
+    pub disruption: &'a Disruption,
+    pub pod: DisruptedPod,
+    /// `None` if the pod has another owner, or none.
+    pub stateful_set: Option<OwningStatefulSet>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AgentVerdict {
+    Safe {
+        observed_at: SystemTime,
+        may_stop_with: Vec<NodeId>,
+    },
+    /// With the partitions or voters that need the node.
+    Needed(String),
+    /// With the cause.
+    Unknown(String),
+    /// The agent does not respond, and Kubernetes has lost its machine.
+    MachineLost,
+}
+
+/// The third step, for a pod that has passed the second.
+#[derive(Debug, Clone, Copy)]
+pub struct SiblingCheck<'a> {
+    pub target: &'a DisruptionTarget<'a>,
+    pub verdict: &'a AgentVerdict,
+    /// Without settings, the pod depends on all others of its cluster.
+    pub settings: Option<&'a Cluster>,
+    pub now: SystemTime,
+}
+
+type DisruptionResult = Result<(), InjectionRefusal>;
+
+/// A killed broker stays in the in-sync replicas for 9 s (`broker.session.timeout.ms`).
+const FENCING_DELAY: Duration = Duration::from_secs(10);
+
+/// The blockers of an agent that cannot observe its cluster, such as an attached one without a login.
+const NOT_OBSERVED: &[Reason] = &[
+    Reason::QuorumNotObserved,
+    Reason::QuorumNotObservable,
+    Reason::QuorumUnknown,
+    Reason::IsrNotObserved,
+    Reason::PeerStatusUnknown,
+];
+
+impl AgentVerdict {
+    pub fn of(report: StopReport) -> Self {
+        let message = format!("its agent reports {}", report.message);
+        let Some((observed_at, stop)) = report.stop.and_then(|stop| Some((stop.observed_at?, stop))) else {
+            return Self::Unknown(message);
+        };
+        if report.safe {
+            return Self::Safe { observed_at, may_stop_with: stop.may_stop_with };
+        }
+        let is_unknown = |blocker: &StopFinding| NOT_OBSERVED.iter().any(|reason| blocker.reason == *reason);
+        if stop.blockers.iter().all(is_unknown) { Self::Unknown(message) } else { Self::Needed(message) }
+    }
+}
+
+impl DisruptionTarget<'_> {
+    /// The part of [`Self::needs_check`] that can be decided before the StatefulSet is read.
+    pub fn may_need_check(&self) -> bool {
+        let is_up = self.pod.is_kafka_running() && self.pod.metadata.deletion_timestamp.is_none();
+        self.pod.has_agent() && is_up && !self.accepts(Reason::DisruptionUnsafe)
+    }
+
+    pub fn needs_check(&self) -> bool {
+        self.may_need_check() && (self.disruption.kind == DisruptionKind::Eviction || self.is_rolling_update())
+    }
+
+    pub fn is_rolling_update(&self) -> bool {
+        let is_updated = self.stateful_set.as_ref().is_some_and(|set| set.updates(&self.pod));
+        self.disruption.kind == DisruptionKind::ControllerDeletion && is_updated
+    }
+
+    pub fn check_verdict(&self, verdict: &AgentVerdict) -> DisruptionResult {
+        match verdict {
+            AgentVerdict::Safe { .. } | AgentVerdict::MachineLost => Ok(()),
+            AgentVerdict::Needed(cause) => Err(refusal(self.disruption, Reason::DisruptionUnsafe, cause)),
+            AgentVerdict::Unknown(cause) => self.check_unknown(cause),
+        }
+    }
+
+    /// The result if a part of the check is not possible.
+    pub fn check_unknown(&self, cause: &str) -> DisruptionResult {
+        if self.accepts(Reason::DisruptionUnchecked) {
+            return Ok(());
+        }
+        Err(refusal(self.disruption, Reason::DisruptionUnchecked, cause))
+    }
+
+    fn accepts(&self, reason: Reason) -> bool {
+        let of_set = self.stateful_set.iter().map(|set| &set.metadata.annotations.accept);
+        let mut all = of_set.chain([&self.pod.metadata.annotations.accept, &self.disruption.accepted]);
+        all.any(|accepted| lists(accepted, reason.name()))
+    }
+}
+
+impl SiblingCheck<'_> {
+    /// `sibling` is a pod of the same cluster.
+    pub fn check_pod(&self, sibling: &DisruptedPod) -> DisruptionResult {
+        let (name, metadata) = (&sibling.metadata.name, &sibling.metadata);
+        if !self.depends_on(name) {
+            return Ok(());
+        }
+        // On a lost machine, a pod remains after the end of its grace period. It must not block the others for ever.
+        if metadata.deletion_timestamp.is_some_and(|end| self.now < end) {
+            return self.refuse(&format!("pod {name} is stopping"));
+        }
+        let AgentVerdict::Safe { observed_at, .. } = self.verdict else { return Ok(()) };
+        let changed_at = metadata.deletion_timestamp.or(metadata.creation_timestamp);
+        if changed_at.is_some_and(|changed_at| *observed_at < changed_at + FENCING_DELAY) {
+            return self.refuse(&format!("its agent has not observed the cluster since pod {name} was replaced"));
+        }
+        Ok(())
+    }
+
+    /// A PodDisruptionBudget can still refuse what the webhook has admitted, again and again, because another pod is
+    /// not ready. So that pod does not wait here.
+    pub fn check_admitted(&self, stops: &[AdmittedStop]) -> DisruptionResult {
+        let own = self.own_stop();
+        let mut of_cluster = stops.iter().filter(|stop| stop.namespace == own.namespace && stop.cluster == own.cluster);
+        match of_cluster.find(|stop| self.depends_on(&stop.pod)) {
+            Some(stop) if self.target.pod.is_ready() => self.refuse(&format!("pod {} is about to stop", stop.pod)),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    pub fn own_stop(&self) -> AdmittedStop {
+        let Disruption { namespace, pod, .. } = self.target.disruption;
+        let cluster = self.target.pod.metadata.labels.cluster.clone();
+        AdmittedStop { namespace: namespace.clone(), cluster, pod: pod.clone(), at: self.now }
+    }
+
+    /// The same rule as between agents ([`crate::quorum::stop`]): controllers depend on each other, and so do brokers,
+    /// except those of one rack without a common partition.
+    fn depends_on(&self, other: &str) -> bool {
+        let own = &self.target.disruption.pod;
+        if other == own {
+            return false;
+        }
+        let node = |pod: &str| {
+            let pod: PodName = pod.parse().ok()?;
+            let pool = self.settings?.pools.iter().find(|pool| pool.stateful_set == pod.stateful_set())?;
+            Some((pool.roles, pool.node_id(pod.ordinal())?))
+        };
+        let Some(((own_roles, _), (roles, node_id))) = node(own).zip(node(other)) else { return true };
+        let is_independent =
+            matches!(self.verdict, AgentVerdict::Safe { may_stop_with, .. } if may_stop_with.contains(&node_id));
+        let are_brokers = own_roles.is_broker() && roles.is_broker();
+        (own_roles.is_controller() && roles.is_controller()) || (are_brokers && !is_independent)
+    }
+
+    fn refuse(&self, cause: &str) -> DisruptionResult {
+        Err(refusal(self.target.disruption, Reason::DisruptionUnsafe, cause))
+    }
+}
+
+pub fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRefusal {
+    let Disruption { namespace, pod, .. } = disruption;
+    let state = if reason == Reason::DisruptionUnsafe { "cannot stop yet" } else { "is not known to be safe to stop" };
+    let command = format!("kubectl annotate pod {pod} -n {namespace} --overwrite {}={reason}", annotations::ACCEPT);
+    InjectionRefusal::new(reason, format!("pod {pod} {state}: {cause}. To stop it anyway: {command}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Deserialize;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::cluster::parse;
+    use crate::health::status_document::{parse_stop_report, render_stop};
+    use crate::health::testing::{at, full_snapshot};
+    use crate::reporting::text::rfc3339;
+
+    const NOW: u64 = 1000;
+    const OBSERVED: u64 = 990;
+
+    const ADMITTED: Option<Reason> = None;
+    const UNSAFE: Option<Reason> = Some(Reason::DisruptionUnsafe);
+    const UNCHECKED: Option<Reason> = Some(Reason::DisruptionUnchecked);
+
+    fn time(second: u64) -> Value {
+        json!(rfc3339(at(second)).to_string())
+    }
+
+    /// The eviction of broker-1 in a rolling update, with another broker that has run for a long time.
+    fn world() -> Value {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "uid": "set", "controller": true});
+        json!({
+            "request": {"isDeletion": false, "accept": "", "hasSettings": true, "admitted": null, "cluster": "events"},
+            "pod": {
+                "metadata": {
+                    "name": "broker-1", "ownerReferences": [owner], "deletionTimestamp": null, "annotations": {},
+                    "labels": {"kraftlet.dev/cluster": "events", "controller-revision-hash": "old"},
+                },
+                "spec": {"initContainers": [{"name": "kraftlet"}], "containers": [{"name": "kafka"}, {"name": "mesh"}]},
+                "status": {
+                    "phase": "Running", "conditions": [{"type": "Ready", "status": "True"}],
+                    "containerStatuses": [
+                        {"name": "kafka", "state": {"running": {}}}, {"name": "mesh", "state": {"running": {}}},
+                    ],
+                },
+            },
+            "set": {
+                "metadata": {"uid": "set", "generation": 2, "deletionTimestamp": null, "annotations": {}},
+                "spec": {"replicas": 3, "ordinals": {"start": 0}, "updateStrategy": {"type": "RollingUpdate"}},
+                "status": {"observedGeneration": 2, "updateRevision": "new"},
+            },
+            "sibling": {"metadata": {"name": "broker-0", "creationTimestamp": time(0), "deletionTimestamp": null}},
+        })
+    }
+
+    /// Checks the result after these changes of [`world`].
+    fn check(verdict: &AgentVerdict, changes: &[(&str, Value)], want: Option<Reason>) {
+        let mut world = world();
+        for (pointer, value) in changes {
+            *world.pointer_mut(pointer).unwrap() = value.clone();
+        }
+        let found = decide(verdict, &world).err().map(|refusal| refusal.reason());
+        assert_eq!(found, want, "{verdict:?} {changes:?}");
+    }
+
+    fn decide(verdict: &AgentVerdict, world: &Value) -> DisruptionResult {
+        let request = &world["request"];
+        let text = |key: &str| request[key].as_str().unwrap_or_default().to_owned();
+        let kind =
+            if request["isDeletion"] == true { DisruptionKind::ControllerDeletion } else { DisruptionKind::Eviction };
+        let (namespace, pod) = ("prod".to_owned(), world["pod"]["metadata"]["name"].as_str().unwrap().to_owned());
+        let disruption = Disruption { kind, namespace, pod, accepted: text("accept"), is_dry_run: false };
+        let pod = DisruptedPod::deserialize(&world["pod"]).unwrap();
+        let stateful_set = Option::deserialize(&world["set"]).unwrap();
+        let target = DisruptionTarget { disruption: &disruption, pod, stateful_set };
+        if !target.needs_check() {
+            return Ok(());
+        }
+        target.check_verdict(verdict)?;
+        let settings = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
+            clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\npools:\n\
+            - {statefulSet: broker, roles: [broker], replicas: 3}\n\
+            - {statefulSet: controller, roles: [controller], replicas: 3, nodeIds: {first: 1000}}\n";
+        let cluster = parse::parse("cluster.yaml", settings.as_bytes()).unwrap();
+        let settings = (request["hasSettings"] == true).then_some(&cluster);
+        let siblings = SiblingCheck { target: &target, verdict, settings, now: at(NOW) };
+        siblings.check_pod(&DisruptedPod::deserialize(&world["sibling"]).unwrap())?;
+        let admitted = AdmittedStop { pod: text("admitted"), cluster: text("cluster"), ..siblings.own_stop() };
+        siblings.check_admitted(&Vec::from_iter(request["admitted"].is_string().then_some(admitted)))
+    }
+
+    /// Broker 2 is in the same rack.
+    fn safe() -> AgentVerdict {
+        AgentVerdict::Safe { observed_at: at(OBSERVED), may_stop_with: vec![NodeId::try_from(2).unwrap()] }
+    }
+
+    fn needed() -> AgentVerdict {
+        AgentVerdict::Needed("orders-0".to_owned())
+    }
+
+    fn unknown() -> AgentVerdict {
+        AgentVerdict::Unknown("no response".to_owned())
+    }
+
+    #[test]
+    fn only_a_safe_pod_or_a_lost_one_is_admitted() {
+        for (verdict, want) in
+            [(safe(), ADMITTED), (needed(), UNSAFE), (unknown(), UNCHECKED), (AgentVerdict::MachineLost, ADMITTED)]
+        {
+            check(&verdict, &[], want);
+            check(&verdict, &[("/request/isDeletion", json!(true))], want);
+        }
+    }
+
+    #[test]
+    fn other_workloads_and_pods_that_are_down_pass() {
+        let crashed = ("/pod/status/containerStatuses/0/state", json!({"waiting": {"reason": "CrashLoopBackOff"}}));
+        let renamed = ("/pod/status/containerStatuses/0/name", json!("server"));
+        let mounts = json!({"name": "server", "volumeMounts": [{"name": "kraftlet-run"}]});
+        for (changes, want) in [
+            (vec![("/pod/spec/initContainers", json!([]))], ADMITTED),
+            (vec![("/pod/metadata/labels", json!({}))], ADMITTED),
+            (vec![("/pod/status/phase", json!("Pending"))], ADMITTED),
+            (vec![("/pod/status/phase", json!("Failed"))], ADMITTED),
+            (vec![("/pod/metadata/deletionTimestamp", time(NOW))], ADMITTED),
+            (vec![crashed.clone()], ADMITTED),
+            (vec![crashed, renamed.clone(), ("/pod/spec/containers/0", mounts.clone())], ADMITTED),
+            (vec![renamed, ("/pod/spec/containers/0", mounts)], UNSAFE),
+            (vec![("/pod/status/containerStatuses/1/state", json!({}))], UNSAFE),
+            (vec![("/pod/status/conditions/0/status", json!("False"))], UNSAFE),
+            (vec![("/set", Value::Null)], UNSAFE),
+        ] {
+            check(&needed(), &changes, want);
+        }
+    }
+
+    #[test]
+    fn deletion_is_checked_only_in_a_rolling_update() {
+        let updated = ("/set/status/updateRevision", json!("old"));
+        for (changes, want) in [
+            (vec![], UNSAFE),
+            (vec![updated.clone()], ADMITTED),
+            (vec![updated, ("/set/metadata/generation", json!(3))], UNSAFE),
+            (vec![("/set/spec/replicas", json!(1))], ADMITTED),
+            (vec![("/set/spec/ordinals/start", json!(2))], ADMITTED),
+            (vec![("/set/spec/updateStrategy/type", json!("OnDelete"))], ADMITTED),
+            (vec![("/set/metadata/deletionTimestamp", time(NOW))], ADMITTED),
+            (vec![("/set/metadata/uid", json!("another"))], ADMITTED),
+            (vec![("/set", Value::Null)], ADMITTED),
+        ] {
+            check(&needed(), &[changes, vec![("/request/isDeletion", json!(true))]].concat(), want);
+        }
+    }
+
+    #[test]
+    fn annotation_accepts_only_what_it_names() {
+        let stopping = ("/sibling/metadata/deletionTimestamp", time(NOW + 1));
+        for (reason, if_needed, if_unknown, if_stopping) in [
+            ("CommandMismatch, DisruptionUnsafe", ADMITTED, ADMITTED, ADMITTED),
+            ("DisruptionUnchecked", UNSAFE, ADMITTED, UNSAFE),
+            ("NodeNotDrained", UNSAFE, UNCHECKED, UNCHECKED),
+        ] {
+            let annotations = json!({"kraftlet.dev/accept": reason});
+            for accepted in [
+                [("/pod/metadata/annotations", annotations.clone())],
+                [("/set/metadata/annotations", annotations.clone())],
+                [("/request/accept", json!(reason))],
+            ] {
+                check(&needed(), &accepted, if_needed);
+                check(&unknown(), &accepted, if_unknown);
+                check(&unknown(), &[accepted[0].clone(), stopping.clone()], if_stopping);
+            }
+        }
+    }
+
+    #[test]
+    fn pod_waits_for_changes_that_its_agent_has_not_seen() {
+        let deleted = |second| ("/sibling/metadata/deletionTimestamp", time(second));
+        let created = |second| ("/sibling/metadata/creationTimestamp", time(second));
+        let sibling = |name| ("/sibling/metadata/name", json!(name));
+        let admitted = |name| ("/request/admitted", json!(name));
+        for (changes, want) in [
+            (vec![deleted(NOW + 300)], UNSAFE),
+            (vec![deleted(OBSERVED - 9)], UNSAFE),
+            (vec![deleted(OBSERVED - 10)], ADMITTED),
+            (vec![created(OBSERVED - 9)], UNSAFE),
+            (vec![created(OBSERVED - 10)], ADMITTED),
+            (vec![created(NOW), sibling("broker-1")], ADMITTED),
+            (vec![created(NOW), sibling("broker-2")], ADMITTED),
+            (vec![created(NOW), sibling("broker-2"), ("/request/hasSettings", json!(false))], UNSAFE),
+            (vec![created(NOW), sibling("controller-0")], ADMITTED),
+            (vec![created(NOW), sibling("controller-0"), ("/pod/metadata/name", json!("controller-1"))], UNSAFE),
+            (vec![created(NOW), sibling("removed-0")], UNSAFE),
+            (vec![admitted("broker-0")], UNSAFE),
+            (vec![admitted("broker-1")], ADMITTED),
+            (vec![admitted("broker-2")], ADMITTED),
+            (vec![admitted("broker-0"), ("/request/cluster", json!("audit"))], ADMITTED),
+            (vec![admitted("broker-0"), ("/pod/status/conditions/0/status", json!("False"))], ADMITTED),
+        ] {
+            check(&safe(), &changes, want);
+        }
+    }
+
+    #[test]
+    fn report_without_an_observation_is_unknown() {
+        let verdict = |document: &str| AgentVerdict::of(parse_stop_report(document.as_bytes()).unwrap());
+        let mut stop = full_snapshot().stop.unwrap();
+        let message = "its agent reports why".to_owned();
+        assert!(matches!(verdict(&render_stop(true, "", Some(&stop))), AgentVerdict::Safe { .. }));
+        assert_eq!(verdict(&render_stop(false, "why", Some(&stop))), AgentVerdict::Needed(message.clone()));
+        stop.blockers.push(StopFinding::new(Reason::QuorumNotObservable, ""));
+        assert_eq!(verdict(&render_stop(false, "why", Some(&stop))), AgentVerdict::Needed(message.clone()));
+        stop.blockers.remove(0);
+        assert_eq!(verdict(&render_stop(false, "why", Some(&stop))), AgentVerdict::Unknown(message.clone()));
+        stop.observed_at = None;
+        for (is_safe, stop) in [(true, None), (false, None), (true, Some(&stop)), (false, Some(&stop))] {
+            assert_eq!(verdict(&render_stop(is_safe, "why", stop)), AgentVerdict::Unknown(message.clone()));
+        }
+        let of_3f19185 = json!({"safe": true, "sentence": "", "stop": {"blockers": [], "seenAt": time(OBSERVED)}});
+        let want = AgentVerdict::Safe { observed_at: at(OBSERVED), may_stop_with: Vec::new() };
+        assert_eq!(verdict(&of_3f19185.to_string()), want);
+    }
+}
