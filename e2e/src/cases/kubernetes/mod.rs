@@ -7,6 +7,7 @@ mod autoscaling;
 mod cert_manager;
 mod chart;
 mod combined;
+mod disruptions;
 mod drain;
 mod fleet;
 mod guides;
@@ -45,6 +46,7 @@ pub fn cases() -> Vec<TestCase> {
     let of_all = [
         with_history(case(DEV, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
         with_history(case(DEV, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
+        case(DEV, "disruptions", COMBINED_PODS, disruptions::run),
         case(USUAL, "chart", &[], chart::run),
         case(USUAL, "guides", COMBINED_PODS, guides::run).needs([GO]).needs_programs(&[apt::KCAT, apt::PIP]),
         case(USUAL, "combined", COMBINED_PODS, combined::run),

@@ -1,0 +1,247 @@
+//! `kubectl drain` and `kubectl rollout restart` while a replica is out of sync for longer than the grace period. Both
+//! must wait, and then finish by themselves. There is no PodDisruptionBudget, so only the webhook makes them wait.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use anyhow::{Result, ensure};
+use regex::Regex;
+use serde_json::json;
+
+use crate::cases::kubernetes::combined::create_volumes;
+use crate::kubernetes::SYSTEM_NAMESPACE;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::manifests::{KafkaVolumes, document, with_anonymous_clients, with_setting};
+use crate::process::{ChildProcess, ProcessOutput};
+use crate::wait;
+
+const MACHINE: &str = "node1";
+const TOPIC: &str = "load-9092";
+const GRACE_PERIOD: &str = "agent: {terminationGracePeriodSeconds: 30}";
+
+/// `kubectl drain` tries every 5 s and the rolling update every 10 s, so these take longer than the grace period.
+const DRAIN_REFUSALS: usize = 9;
+const UPDATE_RETRIES: usize = 5;
+
+pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    disrupt(kafka).inspect_err(|_| {
+        // Only this log shows an eviction that was admitted without a review.
+        let log = fs::read_to_string(kafka.cluster.node.folder.join("log/kube-apiserver.log")).unwrap_or_default();
+        log.lines().filter(|line| line.contains("failing open")).for_each(|line| kafka.context.note(line));
+        kafka.context.note(kafka.cluster.pods_and_logs(SYSTEM_NAMESPACE));
+    })
+}
+
+fn disrupt(kafka: &KafkaPods<'_>) -> Result<()> {
+    create_volumes(kafka)?;
+    let example = with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?);
+    kafka.apply(&with_setting(&example, GRACE_PERIOD))?;
+    kafka.kubectl(&["delete", "poddisruptionbudget", "events"])?;
+    kafka.expect_healthy()?;
+    kafka.start_clients_of_signer()?;
+    for broker in 0..3 {
+        configure(kafka, &format!("--broker {broker} --add-config leader.replication.throttled.rate=1"))?;
+    }
+    drain(kafka)?;
+    verify_isr_history(kafka)?;
+    // The pods of the rolling update get the default grace period.
+    kafka.apply(&document(&example, "ConfigMap")?)?;
+    rolling_update(kafka)?;
+    verify_isr_history(kafka)?;
+    kafka.stop_clients()?;
+
+    kafka.cluster.kubectl(&["cordon", MACHINE])?;
+    never_blocked(kafka)?;
+    short_grace_period(kafka)?;
+    remove_namespace(kafka)?;
+    kafka.cluster.kubectl(&["uncordon", MACHINE]).map(drop)
+}
+
+/// Drains the two pods that are in sync. Their evictions come at the same time.
+fn drain(kafka: &KafkaPods<'_>) -> Result<()> {
+    set_throttle(kafka, true)?;
+    let lagging = kafka.uid("events-2")?;
+    kafka.kubectl(&["delete", "pod", "events-2"])?;
+    expect_lagging_but_ready(kafka, &lagging)?;
+    let before = needed_uids(kafka)?;
+    let log = kafka.context.folder.join("drain.log");
+    let text = || fs::read_to_string(&log).unwrap_or_default();
+    let selector = "--pod-selector=statefulset.kubernetes.io/pod-name in (events-0, events-1)";
+    let mut command = kafka.cluster.node.kubectl(&["drain", MACHINE, "--delete-emptydir-data", selector]);
+    let process = ChildProcess::start("kubectl drain", &mut command, &log)?;
+    kafka.context.eventually("kubectl drain is refused again and again, with the partitions", || {
+        let refusals = text().lines().filter(|line| line.contains("events-0 cannot") && line.contains(TOPIC)).count();
+        wait::holds(refusals >= DRAIN_REFUSALS, text)
+    })?;
+    kafka.context.verify("no pod was evicted", needed_uids(kafka)? == before)?;
+    // There is no other machine for the new pods.
+    kafka.cluster.kubectl(&["uncordon", MACHINE])?;
+    set_throttle(kafka, false)?;
+    let status = process.wait()?;
+    kafka.context.note(text());
+    kafka.context.verify_observed("kubectl drain finishes by itself", status.success(), status)?;
+    kafka.expect_ready()?;
+    let after = needed_uids(kafka)?;
+    kafka.context.verify("both pods were replaced", after.iter().all(|uid| !before.contains(uid)))?;
+    kafka.context.eventually("all pods can be evicted again", || {
+        kafka.pods.iter().try_for_each(|pod| try_eviction(kafka, pod)?.require_success("the eviction").map(drop))
+    })
+}
+
+fn rolling_update(kafka: &KafkaPods<'_>) -> Result<()> {
+    set_throttle(kafka, true)?;
+    let lagging = kafka.uid("events-2")?;
+    let before = needed_uids(kafka)?;
+    kafka.kubectl(&[
+        "patch",
+        "statefulset",
+        "events",
+        r#"-p={"spec": {"updateStrategy": {"type": "RollingUpdate"}}}"#,
+    ])?;
+    kafka.kubectl(&["rollout", "restart", "statefulset/events"])?;
+    expect_lagging_but_ready(kafka, &lagging)?;
+    let mut retries = BTreeSet::new();
+    kafka.context.eventually("the rolling update is retried again and again", || {
+        retries.insert(kafka.field(
+            "statefulset",
+            "events",
+            r"{.metadata.annotations.kraftlet\.dev/update-retried-at}",
+        )?);
+        wait::holds(retries.len() > UPDATE_RETRIES, || format!("{retries:?}"))
+    })?;
+    kafka.context.verify("no other pod was deleted", needed_uids(kafka)? == before)?;
+    let events = kafka.kubectl(&["get", "events", "--field-selector=reason=FailedDelete"])?;
+    kafka.context.verify_observed("an Event has the refusal", events.contains("pod events-1 cannot stop"), &events)?;
+    let as_controller = ["--as=system:kube-controller-manager", "--as-group=system:masters"];
+    let delete = |name: &str| {
+        let path = format!("/api/v1/namespaces/{}/pods{name}?dryRun=All", kafka.namespace);
+        kafka.kubectl_with(&[&["delete", "--raw", &path][..], &as_controller].concat(), "")
+    };
+    kafka.context.eventually("the controllers' shared user is refused too", || {
+        let refused = delete("/events-1")?.output();
+        wait::holds(refused.contains(TOPIC), || refused)
+    })?;
+    let deleted = delete("")?.require_success("kubectl delete");
+    kafka.context.verify_that("that user may delete all pods, as for the removal of a namespace", deleted)?;
+    set_throttle(kafka, false)?;
+    let finished = kafka.kubectl(&["rollout", "status", "statefulset/events", "--timeout=600s"]);
+    kafka.context.verify_that("the rolling update finishes by itself", finished)?;
+    kafka.expect_ready()
+}
+
+/// Leaves events-2 pending on the cordoned machine.
+fn never_blocked(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.kubectl(&["delete", "pod", "events-2"])?;
+    expect_refused(kafka, "events-1", "voters are caught up")?;
+    let admitted = |claim: &str, pod: &str| {
+        kafka.context.verify_that(claim, try_eviction(kafka, pod)?.require_success("the eviction")).map(drop)
+    };
+    admitted("a pod that is down can be evicted", "events-2")?;
+    kafka.kubectl(&["annotate", "pod", "events-1", "kraftlet.dev/accept=DisruptionUnsafe"])?;
+    admitted("a needed pod with the annotation can be evicted", "events-1")?;
+    kafka.kubectl(&["annotate", "pod", "events-1", "kraftlet.dev/accept-"])?;
+    expect_refused(kafka, "events-1", "voters are caught up")?;
+
+    // The name has an ordinal, so the API server sends its eviction to the webhook.
+    let placed = json!({"spec": {"nodeName": MACHINE, "terminationGracePeriodSeconds": 1}});
+    let run = ["-n", "default", "run", "other-0", "--image=localhost/pause:1", &format!("--overrides={placed}")];
+    kafka.cluster.kubectl(&run)?;
+    kafka.cluster.kubectl(&["-n", "default", "wait", "pod/other-0", "--for=condition=Ready", "--timeout=300s"])?;
+    let drained = kafka.cluster.kubectl(&["drain", MACHINE, "--force", "--pod-selector=run=other-0", "--timeout=300s"]);
+    kafka.context.verify_that("another workload can be evicted", drained).map(drop)
+}
+
+/// A person deletes a needed pod, with a tenth of the grace period in its spec.
+fn short_grace_period(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.context.eventually("the stop of events-2 is over", || {
+        let blockers = kafka.status_at("events-1", "/stop/blockers")?.to_string();
+        wait::holds(!blockers.contains("PeerStop"), || blockers)
+    })?;
+    let log = kafka.context.folder.join("stop.log");
+    let follow = ["-n", &kafka.namespace, "logs", "events-1", "--follow", "--all-containers", "--tail=1"];
+    let process = ChildProcess::start("kubectl logs", &mut kafka.cluster.node.kubectl(&follow), &log)?;
+    let deleted = kafka.kubectl(&["delete", "pod", "events-1", "--grace-period=30"]);
+    kafka.context.verify_that("a person can delete a needed pod", deleted)?;
+    process.wait()?;
+    let text = fs::read_to_string(&log)?;
+    kafka.context.verify_observed("the preStop hook ends its wait", text.contains("StopForced"), &text)?;
+    let marker =
+        kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join("events-1/log/.kafka_cleanshutdown");
+    kafka.context.verify_observed("Kafka has stopped cleanly", marker.exists(), &text)
+}
+
+fn remove_namespace(kafka: &KafkaPods<'_>) -> Result<()> {
+    expect_refused(kafka, "events-0", "its agent reports")?;
+    kafka.cluster.kubectl(&["delete", "namespace", &kafka.namespace, "--wait=false"])?;
+    kafka.context.eventually("the removal of the namespace deletes the last pod", || {
+        let deleted_at = kafka.field("pod", "events-0", "{.metadata.deletionTimestamp}")?;
+        wait::holds(!deleted_at.is_empty(), || "it is not terminating".to_owned())
+    })
+}
+
+/// Waits until a new pod events-2 is ready, and the other replicas are needed because it is not in sync.
+fn expect_lagging_but_ready(kafka: &KafkaPods<'_>, old_uid: &str) -> Result<()> {
+    kafka.context.eventually("events-2 is replaced", || {
+        wait::holds(kafka.uid("events-2")? != old_uid, || "it still has the same uid".to_owned())
+    })?;
+    kafka.expect_ready()?;
+    expect_refused(kafka, "events-1", TOPIC)
+}
+
+fn expect_refused(kafka: &KafkaPods<'_>, pod: &str, cause: &str) -> Result<()> {
+    let refusal = kafka.context.eventually(&format!("the eviction of {pod} is refused with {cause:?}"), || {
+        let finished = try_eviction(kafka, pod)?;
+        ensure!(!finished.status.success() && finished.output().contains(cause), "{}", finished.output());
+        Ok(finished.output())
+    })?;
+    kafka.context.note(refusal);
+    Ok(())
+}
+
+/// An eviction as a dry run.
+fn try_eviction(kafka: &KafkaPods<'_>, pod: &str) -> Result<ProcessOutput> {
+    let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction?dryRun=All", kafka.namespace);
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
+    kafka.kubectl_with(&["create", "--raw", &path, "-f", "-"], &eviction.to_string())
+}
+
+/// The uids of events-0 and events-1, which must not be terminating.
+fn needed_uids(kafka: &KafkaPods<'_>) -> Result<[String; 2]> {
+    let uid = |pod| {
+        ensure!(kafka.field("pod", pod, "{.metadata.deletionTimestamp}")?.is_empty(), "{pod} is terminating");
+        kafka.uid(pod)
+    };
+    Ok([uid("events-0")?, uid("events-1")?])
+}
+
+/// The replicas in sync use up the leaders' quota of one byte a second, so a replica that is out of sync gets nothing.
+fn set_throttle(kafka: &KafkaPods<'_>, is_throttled: bool) -> Result<()> {
+    let key = "leader.replication.throttled.replicas";
+    let change = if is_throttled { format!("--add-config '{key}=*'") } else { format!("--delete-config {key}") };
+    configure(kafka, &format!("--topic {TOPIC} {change}"))
+}
+
+fn configure(kafka: &KafkaPods<'_>, arguments: &str) -> Result<()> {
+    let server = format!("events-2.events.{}.svc.cluster.local:9092", kafka.namespace);
+    let connection = format!("--bootstrap-server {server} --command-config /run/kraftlet/client.properties");
+    run_in_kafka(kafka, &format!("/opt/kafka/bin/kafka-configs.sh --alter {arguments} {connection}")).map(drop)
+}
+
+/// The metadata log has every change of the in-sync replicas.
+fn verify_isr_history(kafka: &KafkaPods<'_>) -> Result<()> {
+    let java = "java -Xmx128m -XX:TieredStopAtLevel=1 -cp '/opt/kafka/libs/*:/opt/kafka/tools/*'";
+    let file = "/var/lib/kafka/data/log/__cluster_metadata-0/00000000000000000000.log";
+    let dump = format!("{java} org.apache.kafka.tools.DumpLogSegments --cluster-metadata-decoder --files {file}");
+    let records = run_in_kafka(kafka, &dump)?;
+    let pattern = Regex::new(r#""isr":\[[0-9,]*\]"#)?;
+    let sizes: Vec<usize> =
+        pattern.find_iter(&records).map(|isr| isr.as_str().matches(char::is_numeric).count()).collect();
+    kafka.context.note(format_args!("the metadata log has {} lists of in-sync replicas", sizes.len()));
+    let claim = "the smallest number of in-sync replicas was min.insync.replicas, 2";
+    kafka.context.verify_observed(claim, sizes.iter().min() == Some(&2), format_args!("{sizes:?}"))
+}
+
+/// In events-2, which no disruption affects meanwhile.
+fn run_in_kafka(kafka: &KafkaPods<'_>, script: &str) -> Result<String> {
+    kafka.kubectl(&["exec", "events-2", "-c", "kafka", "--", "bash", "-c", script])
+}
