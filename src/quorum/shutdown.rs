@@ -144,7 +144,8 @@ mod tests {
     }
 
     /// The phase after an announcement at second 10 and these events: `-` the stop is blocked, `f` it is not, `x`
-    /// Kafka is down, `s` it does not respond, `?` it was not observed, `c` another announcement, `p` a peer is stopping.
+    /// Kafka is down, `s` it does not respond, `?` it was not observed, `c` another announcement, `p` a peer
+    /// is stopping.
     fn after(events: &[(u64, char)]) -> ShutdownPhase {
         let began = Instant::now();
         let announced = ShutdownPhase::default().announce(moment(began, 10, 10));

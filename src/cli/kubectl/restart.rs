@@ -278,8 +278,8 @@ impl RollingRestart<'_> {
     /// `together` are the pods that restart at the same time, with this one.
     async fn evict(&self, pod: &ClusterPod, together: &[ClusterPod]) -> Result<(), CommandError> {
         let name = pod.name();
-        // The uid protects a new pod of the same name. This command queries the agent itself, so it also works where the
-        // webhook cannot do that.
+        // The uid protects a new pod of the same name. This command queries the agent itself, so it also works where
+        // the webhook cannot do that.
         let accepted = json!({annotations::ACCEPT: Reason::DisruptionUnchecked});
         let eviction = json!({
             "apiVersion": "policy/v1",

@@ -1,7 +1,7 @@
 //! Decides whether a disruption is admitted.
 //!
 //! 1. It is not checked if the pod has no agent or is down already, if a deletion is not part of a rolling update, or
-//!    if an annotation accepts `DisruptionUnsafe`. A pod that is only not ready may still have the last replica in sync.
+//!    if an annotation accepts `DisruptionUnsafe`. A pod that is not ready may have the last replica in sync.
 //! 2. The agent must report that its node is safe to stop. If it cannot tell, the pod stays, unless its machine is lost
 //!    too or an annotation accepts `DisruptionUnchecked`.
 //! 3. That report may be half a minute old. So no pod that it depends on may be stopping, have just been admitted to

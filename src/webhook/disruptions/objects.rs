@@ -209,7 +209,7 @@ impl DisruptedPod {
 }
 
 impl OwningStatefulSet {
-    /// Whether its controller deletes the pod in order to update it, and not because of a scale-down or its own removal.
+    /// Whether its controller deletes the pod to update it, and not because of a scale-down or its own removal.
     pub fn updates(&self, pod: &DisruptedPod) -> bool {
         let OwningSpec { replicas, ordinals, update_strategy } = &self.spec;
         let is_owner = pod.stateful_set().is_some_and(|owner| owner.uid == self.metadata.uid);
