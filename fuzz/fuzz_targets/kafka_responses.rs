@@ -4,6 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
+use kraftlet::kafka::config_batches;
 use kraftlet::kafka::configs::{
     ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs,
     parse_min_insync_replicas,
@@ -11,6 +12,7 @@ use kraftlet::kafka::configs::{
 use kraftlet::kafka::describe_cluster::decode_describe_cluster;
 use kraftlet::kafka::describe_log_dirs::decode_describe_log_dirs;
 use kraftlet::kafka::describe_quorum::decode_describe_quorum;
+use kraftlet::kafka::metadata_changes::decode_fetch;
 use kraftlet::kafka::node_id::NodeId;
 use kraftlet::kafka::raft_voters::decode_voter_change;
 use kraftlet::kafka::reassignments::{decode_alter_reassignments, decode_list_reassignments};
@@ -18,7 +20,7 @@ use kraftlet::kafka::registrations::decode_registration_change;
 use kraftlet::kafka::requests::decode_api_versions;
 use kraftlet::kafka::sasl::{decode_sasl_authenticate, decode_sasl_handshake};
 use kraftlet::kafka::scram::{ScramClientFirst, ScramMechanism};
-use kraftlet::kafka::topics::{decode_describe_topic_partitions, decode_metadata};
+use kraftlet::kafka::topics::{decode_describe_topic_partitions, decode_metadata, decode_metadata_topics};
 use kraftlet::kafka::update_features::decode_update_features;
 use kraftlet::kafka::wire::WireReader;
 
@@ -48,6 +50,9 @@ fuzz_target!(|bytes: &[u8]| {
             }
         }
         b'm' => drop(decode_metadata(response)),
+        b'M' => drop(decode_metadata_topics(response, None, |_, _| {})),
+        b'F' => drop(decode_fetch(response, 0..i64::MAX, drop)),
+        b'C' => drop(config_batches::decode_describe(response, 1)),
         b'n' => drop(decode_alter_reassignments(response, 0)),
         b'l' => drop(decode_list_reassignments(response, &|_, index, _| index != 7)),
         b'd' => drop(decode_registration_change(response)),

@@ -14,6 +14,7 @@ use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::topics::TopicPage;
 use crate::program;
 use crate::program::command_error::error_chain;
 use crate::storage::broker_disk::{BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown};
@@ -102,10 +103,7 @@ impl BrokerQuery<'_> {
         let listed = self.wait_for_current_metadata(&mut connection).await?;
         let mut partitions = LostReplicas::new(self.own_id, source);
         connection.deadline = Instant::now() + READ_TIMEOUT;
-        let mut cursor = None;
-        // Each page begins after the one before, and the connection has a deadline.
-        loop {
-            let page = connection.topics_page(cursor.as_ref()).await?;
+        let add_page = |page: &TopicPage| {
             for topic in &page.topics {
                 for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&self.own_id)) {
                     let name = format!("{}-{}", topic.name, partition.index);
@@ -114,11 +112,8 @@ impl BrokerQuery<'_> {
                     }
                 }
             }
-            cursor = page.next;
-            if cursor.is_none() {
-                break;
-            }
-        }
+        };
+        connection.read_all_topics(add_page).await?;
         connection.close().await;
         partitions.responding_leaders = responding_brokers(endpoint, &listed, &partitions.leaders()).await;
         Ok(partitions)

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
-use crate::kafka::wire::{WireError, WireReader, WireWriter};
+use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
 
 /// Partitions by topic and index.
 pub type PartitionSet = BTreeSet<(String, i32)>;
@@ -18,6 +18,10 @@ pub struct BrokerLogDirs {
     pub partition_bytes: BTreeMap<(String, i32), u64>,
     /// Of all requested partitions together.
     pub replica_bytes: u64,
+    /// The topics of the requested partitions that have a log here.
+    pub topics: BTreeSet<String>,
+    /// The paths of the directories that Kafka has taken offline. Their replicas are not reported.
+    pub offline: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +29,8 @@ pub struct LogDirSpace {
     pub total_bytes: u64,
     pub usable_bytes: u64,
 }
+
+const KAFKA_STORAGE_ERROR: ErrorCode = ErrorCode(56);
 
 /// `None` requests all partitions.
 pub fn encode_describe_log_dirs(partitions: Option<&PartitionSet>) -> WireWriter {
@@ -47,14 +53,19 @@ pub fn decode_describe_log_dirs(
     check_error_code(reader.i16()?, None)?;
     let mut found = BrokerLogDirs::default();
     reader.compact_structs(|reader| {
-        let (code, _path) = (ErrorCode(reader.i16()?), reader.compact_string()?);
+        let (code, path) = (ErrorCode(reader.i16()?), reader.compact_string()?);
         reader.compact_structs(|reader| decode_topic(reader, requested, &mut found))?;
         let space = LogDirSpace { total_bytes: read_size(reader)?, usable_bytes: read_size(reader)? };
         let is_cordoned = version >= 5 && reader.i8()? != 0;
         if code == ErrorCode::NONE && !is_cordoned {
             found.usable.push(space);
         }
-        Ok::<_, WireError>(())
+        if code == KAFKA_STORAGE_ERROR {
+            found.offline.push(sanitize_peer_text(path));
+            return Ok(());
+        }
+        // After another error, the directory may have replicas that serve and are not reported.
+        check_error_code(code.0, Some(path))
     })?;
     Ok(found)
 }
@@ -65,16 +76,19 @@ fn decode_topic(
     found: &mut BrokerLogDirs,
 ) -> Result<(), WireError> {
     let mut name = (reader.compact_string()?.to_owned(), 0);
-    let partitions = reader.compact_structs(|reader| {
+    let partitions: Vec<()> = reader.compact_structs(|reader| {
         let (index, bytes, _offset_lag, _is_future) = (reader.i32()?, read_size(reader)?, reader.i64()?, reader.i8()?);
         found.replica_bytes = found.replica_bytes.saturating_add(bytes);
         name.1 = index;
         if requested.is_some_and(|requested| requested.contains(&name)) {
             found.partition_bytes.insert(name.clone(), bytes);
         }
-        Ok(())
-    });
-    partitions.map(drop)
+        Ok::<_, WireError>(())
+    })?;
+    if !partitions.is_empty() {
+        found.topics.insert(name.0);
+    }
+    Ok(())
 }
 
 /// Kafka sends -1 for an unknown size.
@@ -107,7 +121,9 @@ mod tests {
         let topic = DescribeLogDirsTopic::default().with_name(StrBytes::from_static_str("a").into());
         let topics = vec![topic.with_partitions([(0, 30), (7, 12)].map(partition).into())];
         let online = DescribeLogDirsResult::default().with_topics(topics).with_total_bytes(900).with_usable_bytes(500);
-        let dirs = vec![online, DescribeLogDirsResult::default().with_error_code(56)];
+        let offline =
+            DescribeLogDirsResult::default().with_error_code(56).with_log_dir(StrBytes::from_static_str("/b"));
+        let dirs = vec![online, offline];
         let mut bytes = Vec::new();
         DescribeLogDirsResponse::default().with_results(dirs).encode(&mut bytes, 4).unwrap();
         bytes
@@ -130,6 +146,8 @@ mod tests {
             usable: vec![LogDirSpace { total_bytes: 900, usable_bytes: 500 }],
             partition_bytes: [(("a".to_owned(), 7), 12)].into(),
             replica_bytes: 42,
+            topics: ["a".to_owned()].into(),
+            offline: vec!["/b".to_owned()],
         };
         assert_eq!(decode_describe_log_dirs(WireReader::new(&response()), 4, Some(&requested())), Ok(want));
     }

@@ -8,7 +8,7 @@
 
 use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
-use crate::kafka::topics::decode_metadata;
+use crate::kafka::topics::{TopicReference, decode_metadata, encode_metadata_of};
 use crate::kafka::wire::{WireReader, WireWriter};
 
 /// Never created. A permission for such a name is one for all topics, unless an ACL denies single ones.
@@ -47,11 +47,7 @@ pub fn decode_registration_check(mut reader: WireReader<'_>) -> Result<bool, Res
 }
 
 pub fn encode_visibility_check() -> WireWriter {
-    let mut body = WireWriter::new();
-    // No topic id.
-    body.compact_length(1).raw(&[0; 16]).compact_string(TOPIC).no_tagged_fields();
-    // `allowAutoTopicCreation` no, `includeTopicAuthorizedOperations` no.
-    body.i8(0).i8(0).end_body()
+    encode_metadata_of(&[TopicReference::Name(TOPIC)])
 }
 
 /// Succeeds if the principal may describe a topic with any name.

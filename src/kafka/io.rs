@@ -4,6 +4,8 @@
 //! be used again.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
 use std::{fmt, io};
 
 use aws_lc_rs::rand;
@@ -13,6 +15,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::error_chain::error_chain;
 use crate::kafka::access::KafkaPrincipal;
+use crate::kafka::config_batches::{ConfigUpdate, ConfigValues};
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster, encode_describe_cluster};
@@ -22,19 +25,22 @@ use crate::kafka::describe_log_dirs::{
 use crate::kafka::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
 use crate::kafka::elect_leaders::{decode_elect_leaders, encode_elect_leaders};
 use crate::kafka::endpoint::Endpoint;
+use crate::kafka::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
 use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_configs::{NodeConfig, decode_node_configs, encode_node_configs};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
 use crate::kafka::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
-use crate::kafka::requests::{ApiVersions, KafkaApi, MAX_RESPONSE_BYTES, ResponseError};
+use crate::kafka::requests::{ApiVersions, KafkaApi, ResponseError};
 use crate::kafka::sasl::{LoginMechanism, SaslLogin};
 use crate::kafka::scram::ScramClientFirst;
-use crate::kafka::topics::{TopicCursor, TopicPage};
+use crate::kafka::topics::{TopicCursor, TopicDescription, TopicPage, TopicReference};
 use crate::kafka::update_features::{decode_update_features, encode_update_features};
 use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
 use crate::kafka::wire::{WireReader, WireWriter};
-use crate::kafka::{configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics};
+use crate::kafka::{
+    config_batches, configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics,
+};
 use crate::network::io::{ByteStream, connect_tcp};
 use crate::pki::handshake::PresentedCertificates;
 use crate::pki::reported_error::ReportedError;
@@ -45,6 +51,8 @@ pub struct KafkaConnection {
     stream: Box<dyn ByteStream>,
     /// For everything done with the connection.
     pub deadline: Instant,
+    /// For each request, within the deadline.
+    request_timeout: Option<Duration>,
     /// What the peer presented in the TLS handshake; empty without TLS.
     pub presented: PresentedCertificates,
     principal: KafkaPrincipal,
@@ -68,9 +76,7 @@ pub async fn describe_log_dirs(
     deadline: Instant,
 ) -> Result<BrokerLogDirs, ConnectionError> {
     let mut connection = KafkaConnection::open(endpoint, deadline).await?;
-    let api = connection.require_common_version(KafkaApi::DESCRIBE_LOG_DIRS).await?;
-    let decode = |reader: WireReader<'_>| decode_describe_log_dirs(reader, api.version, partitions);
-    let response = connection.send_request(api, encode_describe_log_dirs(partitions), decode).await;
+    let response = connection.log_dirs(partitions).await;
     connection.close().await;
     response
 }
@@ -97,12 +103,26 @@ impl KafkaConnection {
             }
         };
         let principal = KafkaPrincipal::of(endpoint, &presented);
-        let mut connection =
-            Self { address, stream, deadline, presented, principal, correlation_id: 0, versions: None };
+        let mut connection = Self {
+            address,
+            stream,
+            deadline,
+            request_timeout: None,
+            presented,
+            principal,
+            correlation_id: 0,
+            versions: None,
+        };
         if let Some(login) = &endpoint.login {
             connection.log_in(login).await?;
         }
         Ok(connection)
+    }
+
+    /// Begins a step with its own deadline. A peer that stops responding is noticed after `per_request`.
+    pub fn allow(&mut self, in_all: Duration, per_request: Duration) {
+        self.deadline = Instant::now() + in_all;
+        self.request_timeout = Some(per_request);
     }
 
     /// Every listener answers this request, even before a login.
@@ -138,6 +158,106 @@ impl KafkaConnection {
         }
         let api = self.require_common_version(KafkaApi::METADATA).await?;
         self.send_request(api, topics::encode_metadata(), topics::decode_metadata).await
+    }
+
+    /// Passes all topics of the cluster to `add_page`, which takes time in a large one. Only brokers answer.
+    ///
+    /// Kafka omits the topics that the principal may not describe. That is an error here: if the principal lacks the
+    /// permission for all topics, or if an ACL denies it for a topic with a replica on the queried broker.
+    pub async fn read_all_topics(&mut self, mut add_page: impl FnMut(&TopicPage)) -> Result<(), ConnectionError> {
+        self.check_topics_visible().await?;
+        let mut unreported = self.log_dirs(None).await?.topics;
+        let mut add = |page: &TopicPage| {
+            for topic in &page.topics {
+                unreported.remove(&topic.name);
+            }
+            add_page(page);
+        };
+        let page_of = |topic| TopicPage { topics: vec![topic], next: None };
+        if self.common_version(KafkaApi::DESCRIBE_TOPICS).await?.is_some() {
+            let mut cursor = None;
+            // Each page begins after the one before, and the connection has a deadline.
+            loop {
+                let page = self.topics_page(cursor.as_ref()).await?;
+                add(&page);
+                cursor = page.next;
+                if cursor.is_none() {
+                    break;
+                }
+            }
+        } else {
+            let add_topic = |_, topic| add(&page_of(topic));
+            let decode = |reader: WireReader<'_>| topics::decode_metadata_topics(reader, None, add_topic);
+            self.send_request(KafkaApi::METADATA, topics::encode_metadata(), decode).await?;
+        }
+        // These are hidden, or were just deleted.
+        let unreported: Vec<_> = unreported.iter().map(|name| TopicReference::Name(name)).collect();
+        self.read_topics(&unreported, |_, topic| add_page(&page_of(topic))).await
+    }
+
+    /// Passes those of these topics that exist to `add`, with their ids. They must be distinct, and all be names or all be
+    /// ids. A topic that the principal may not describe is an error.
+    pub async fn read_topics(
+        &mut self,
+        wanted: &[TopicReference<'_>],
+        mut add: impl FnMut(Uuid, TopicDescription),
+    ) -> Result<(), ConnectionError> {
+        for chunk in wanted.chunks(topics::MAX_TOPICS_PER_REQUEST) {
+            let api = self.require_common_version(KafkaApi::METADATA).await?;
+            let decode = |reader: WireReader<'_>| topics::decode_metadata_topics(reader, Some(chunk.len()), &mut add);
+            self.send_request(api, topics::encode_metadata_of(chunk), decode).await?;
+        }
+        Ok(())
+    }
+
+    /// Passes the changes at `offsets` of the metadata log to `add`. Only the leader of `epoch` answers.
+    pub async fn metadata_changes(
+        &mut self,
+        epoch: i32,
+        mut offsets: Range<i64>,
+        mut add: impl FnMut(MetadataChange),
+    ) -> Result<(), ConnectionError> {
+        // Each response has at least one record, and the connection has a deadline.
+        while !offsets.is_empty() {
+            let api = self.require_common_version(KafkaApi::FETCH).await?;
+            let decode = |reader: WireReader<'_>| decode_fetch(reader, offsets.clone(), &mut add);
+            let next = self.send_request(api, encode_fetch(epoch, offsets.start), decode).await?;
+            offsets.start = next;
+        }
+        Ok(())
+    }
+
+    /// `None` requests all partitions.
+    pub async fn log_dirs(&mut self, partitions: Option<&PartitionSet>) -> Result<BrokerLogDirs, ConnectionError> {
+        let api = self.require_common_version(KafkaApi::DESCRIBE_LOG_DIRS).await?;
+        let decode = |reader: WireReader<'_>| decode_describe_log_dirs(reader, api.version, partitions);
+        self.send_request(api, encode_describe_log_dirs(partitions), decode).await
+    }
+
+    /// Passes the name of each resource to `add`, with its values of `keys`. Omits topics that no longer exist.
+    pub async fn read_configs(
+        &mut self,
+        resources: &[ConfigResource<'_>],
+        keys: &[&str],
+        mut add: impl FnMut(String, ConfigValues),
+    ) -> Result<(), ConnectionError> {
+        for chunk in resources.chunks(config_batches::MAX_RESOURCES_PER_REQUEST) {
+            let request = config_batches::encode_describe(chunk, keys);
+            let decode = |reader: WireReader<'_>| config_batches::decode_describe(reader, chunk.len());
+            for (name, values) in self.send_request(KafkaApi::DESCRIBE_CONFIGS, request, decode).await? {
+                add(name, values);
+            }
+        }
+        Ok(())
+    }
+
+    /// Only the active controller accepts the values of several brokers.
+    pub async fn alter_configs(&mut self, updates: &[ConfigUpdate<'_>]) -> Result<(), ConnectionError> {
+        for chunk in updates.chunks(config_batches::MAX_RESOURCES_PER_REQUEST) {
+            let decode = |reader: WireReader<'_>| config_batches::decode_alter(reader, chunk.len());
+            self.send_request(KafkaApi::ALTER_CONFIGS, config_batches::encode_alter(chunk), decode).await?;
+        }
+        Ok(())
     }
 
     /// Succeeds if the principal may describe any topic, so that [`Self::topics_page`] omits none.
@@ -354,7 +474,8 @@ impl KafkaConnection {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let request = api.encode_request(self.correlation_id, body);
         let started_at = Instant::now();
-        let response = timeout_at(self.deadline, self.exchange(&request)).await;
+        let deadline = self.request_timeout.map_or(self.deadline, |timeout| self.deadline.min(started_at + timeout));
+        let response = timeout_at(deadline, self.exchange(&request, api.max_response_bytes())).await;
         let address = self.address.clone();
         let outcome = if matches!(response, Ok(Ok(_))) { "response" } else { "no response" };
         tracing::debug!("{} to {address}: {outcome} after {} ms", api.name, started_at.elapsed().as_millis());
@@ -365,7 +486,7 @@ impl KafkaConnection {
     }
 
     /// Sends a request and returns the response without its length prefix.
-    async fn exchange(&mut self, request: &[u8]) -> Result<Vec<u8>, ConnectionError> {
+    async fn exchange(&mut self, request: &[u8], max_bytes: usize) -> Result<Vec<u8>, ConnectionError> {
         let sent = match self.stream.write_all(request).await {
             Ok(()) => self.stream.flush().await,
             failed => failed,
@@ -382,8 +503,8 @@ impl KafkaConnection {
             return Err(self.peer_error(Reason::TlsHandshakeFailed, "requires TLS; the connection was without TLS"));
         }
         let length = u32::from_be_bytes(length) as usize;
-        if length > MAX_RESPONSE_BYTES {
-            let defect = format!("announces a response of {length} bytes; want at most {MAX_RESPONSE_BYTES}");
+        if length > max_bytes {
+            let defect = format!("announces a response of {length} bytes; want at most {max_bytes}");
             return Err(self.peer_error(Reason::PeerResponseInvalid, defect));
         }
         let mut response = vec![0; length];

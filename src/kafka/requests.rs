@@ -11,9 +11,12 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
 use crate::reason::Reason;
 
-/// The longest response that is read. DescribeQuorum has about 60 bytes for each node, and Metadata of Kafka 3.7
-/// about 40 for each partition with three replicas.
+/// The longest response that is read. DescribeQuorum has about 60 bytes for each node.
 pub const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
+
+/// For responses that grow with the number of partitions and have no pages. Metadata has about 45 bytes for each partition
+/// with three replicas, and a batch of the metadata log up to 8 MiB. The sidecar's memory is limited to 64 MiB.
+const MAX_UNPAGED_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
 
 /// Appears in the broker's logs and quotas.
 const CLIENT_ID: &str = "kraftlet";
@@ -84,6 +87,8 @@ impl ErrorCode {
     pub const NONE: Self = Self(0);
     pub const NOT_LEADER_OR_FOLLOWER: Self = Self(6);
     pub const UNKNOWN_TOPIC_OR_PARTITION: Self = Self(3);
+    pub const TOPIC_AUTHORIZATION_FAILED: Self = Self(29);
+    pub const CLUSTER_AUTHORIZATION_FAILED: Self = Self(31);
     pub const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
     pub const INVALID_REPLICA_ASSIGNMENT: Self = Self(39);
     pub const NOT_CONTROLLER: Self = Self(41);
@@ -91,6 +96,7 @@ impl ErrorCode {
     pub const PREFERRED_LEADER_NOT_AVAILABLE: Self = Self(80);
     pub const ELECTION_NOT_NEEDED: Self = Self(84);
     pub const INVALID_UPDATE_VERSION: Self = Self(95);
+    pub const UNKNOWN_TOPIC_ID: Self = Self(100);
     pub const BROKER_ID_NOT_REGISTERED: Self = Self(102);
     pub const CONTROLLER_ID_NOT_REGISTERED: Self = Self(136);
 }
@@ -135,6 +141,7 @@ impl KafkaApi {
     pub const SASL_AUTHENTICATE: Self = Self { name: "SaslAuthenticate", key: 36, oldest: 2, version: 2 };
     /// Newer versions only add fields that are not used here.
     pub const API_VERSIONS: Self = Self { name: "ApiVersions", key: 18, oldest: 3, version: 3 };
+    pub const FETCH: Self = Self { name: "Fetch", key: 1, oldest: 13, version: 13 };
     pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12 };
     pub const CREATE_TOPICS: Self = Self { name: "CreateTopics", key: 19, oldest: 7, version: 7 };
     pub const DESCRIBE_CONFIGS: Self = Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4 };
@@ -167,6 +174,11 @@ impl KafkaApi {
         // Even in a flexible header the client id is not a compact string.
         request.string(CLIENT_ID).raw(tags).raw(&body);
         request.into_bytes().into()
+    }
+
+    pub fn max_response_bytes(self) -> usize {
+        let unpaged = [Self::FETCH.key, Self::METADATA.key, Self::DESCRIBE_LOG_DIRS.key];
+        if unpaged.contains(&self.key) { MAX_UNPAGED_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES }
     }
 
     /// Checks the header of a response, and returns its body.

@@ -1,15 +1,27 @@
-//! The topics of the cluster with the in-sync replicas of their partitions, one page at a time.
+//! Topics with the in-sync replicas of their partitions: all of them one page at a time, or single ones.
 //!
-//! From Kafka 3.8 on with DescribeTopicPartitions, request 75, version 0 (KIP-966), which returns topics in order of
-//! their names, up to a limit; for 3.7 with Metadata, request 3, version 12, which returns all topics at once. Both
-//! omit topics for which the principal has no DESCRIBE permission, without an error.
+//! From Kafka 3.8 on, all topics are read with DescribeTopicPartitions, request 75, version 0 (KIP-966), which returns
+//! topics in order of their names, up to a limit; for 3.7 with Metadata, request 3, version 12, which returns all topics
+//! at once. Both omit topics for which the principal has no DESCRIBE permission, without an error. Single topics are read
+//! with Metadata, which has an error for each such topic.
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ResponseError, check_error_code, read_node_id};
+use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code, read_node_id};
+use crate::kafka::uuid::Uuid;
 use crate::kafka::wire::{WireReader, WireWriter};
 
-/// A broker returns at most 2000 (`max.request.partition.size.limit`). A page of 1000 partitions has about 100 kB.
-const PAGE_PARTITIONS: i32 = 1000;
+/// The most that a broker returns by default (`max.request.partition.size.limit`): about 100 kB. It sorts the names of all
+/// remaining topics for each page.
+const PAGE_PARTITIONS: i32 = 2000;
+
+/// Single topics in one request. The response fits its limit if they have 1,800 partitions on average.
+pub const MAX_TOPICS_PER_REQUEST: usize = 200;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TopicReference<'a> {
+    Name(&'a str),
+    Id(Uuid),
+}
 
 /// If there are several pages, topics are in order of their names, and a topic's partitions may be on two pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +72,7 @@ pub fn decode_describe_topic_partitions(
     cursor: Option<&TopicCursor>,
 ) -> Result<TopicPage, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
-    let topics = decode_topics(&mut reader, true)?;
+    let topics = reader.compact_structs(|reader| decode_topic(reader, true)?.map(|(_, topic)| topic))?;
     let next = match reader.i8()? {
         -1 => None,
         _ => Some(TopicCursor { topic: reader.compact_string()?.to_owned(), index: reader.i32()? }),
@@ -76,28 +88,77 @@ pub fn encode_metadata() -> WireWriter {
     WireWriter::new().null().i8(0).i8(0).end_body()
 }
 
+/// Kafka ignores the names in a request that also has ids.
+pub fn encode_metadata_of(topics: &[TopicReference<'_>]) -> WireWriter {
+    let mut body = WireWriter::new();
+    body.compact_length(topics.len());
+    for topic in topics {
+        match topic {
+            TopicReference::Name(name) => body.uuid(Uuid([0; 16])).compact_string(name),
+            TopicReference::Id(id) => body.uuid(*id).compact_string(""),
+        };
+        body.no_tagged_fields();
+    }
+    // `allowAutoTopicCreation` no, `includeTopicAuthorizedOperations` no.
+    body.i8(0).i8(0).end_body()
+}
+
+/// An error of any topic fails the page, because it would be incomplete.
 pub fn decode_metadata(mut reader: WireReader<'_>) -> Result<TopicPage, ResponseError> {
+    skip_brokers(&mut reader)?;
+    let topics = reader.compact_structs(|reader| decode_topic(reader, false)?.map(|(_, topic)| topic))?;
+    Ok(TopicPage { topics, next: None })
+}
+
+/// Passes the topics to `add` one by one with their ids, because all of them may not fit into memory. Topics that do not
+/// exist are left out. `requested` is the number of topics in the request, unless it was for all.
+pub fn decode_metadata_topics(
+    mut reader: WireReader<'_>,
+    requested: Option<usize>,
+    mut add: impl FnMut(Uuid, TopicDescription),
+) -> Result<(), ResponseError> {
+    skip_brokers(&mut reader)?;
+    let entries = reader.compact_structs(|reader| {
+        match decode_topic(reader, false)? {
+            Ok((id, topic)) => add(id, topic),
+            Err(ResponseError::Rejected {
+                code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID,
+                ..
+            }) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    })?;
+    if requested.is_some_and(|requested| requested != entries.len()) {
+        return Err(ResponseError::missing("each requested topic"));
+    }
+    Ok(())
+}
+
+fn skip_brokers(reader: &mut WireReader<'_>) -> Result<(), ResponseError> {
     let _throttle_time_ms = reader.i32()?;
     let _brokers = reader.compact_structs(|reader| {
         let (_id, _host, _port) = (reader.i32()?, reader.compact_string()?, reader.i32()?);
         reader.compact_nullable_string().map(|_rack| ())
     })?;
     let (_cluster_id, _controller_id) = (reader.compact_nullable_string()?, reader.i32()?);
-    Ok(TopicPage { topics: decode_topics(&mut reader, false)?, next: None })
+    Ok(())
 }
 
+/// A topic with its id, or the error that Kafka has for it.
+type TopicOutcome = Result<(Uuid, TopicDescription), ResponseError>;
+
 /// Only DescribeTopicPartitions has the eligible leader replicas.
-fn decode_topics(reader: &mut WireReader<'_>, has_eligible: bool) -> Result<Vec<TopicDescription>, ResponseError> {
-    reader.compact_structs(|reader| {
-        let (code, name) = (reader.i16()?, reader.compact_nullable_string()?);
-        // A request for all topics returns existing topics only. After an error the list would be incomplete.
-        check_error_code(code, name)?;
-        let name = name.unwrap_or_default().to_owned();
-        let (_topic_id, _is_internal) = (reader.uuid()?, reader.i8()?);
-        let partitions = reader.compact_structs(|reader| decode_partition(reader, has_eligible))?;
-        let _authorized_operations = reader.i32()?;
-        Ok(TopicDescription { name, partitions })
-    })
+fn decode_topic(reader: &mut WireReader<'_>, has_eligible: bool) -> Result<TopicOutcome, ResponseError> {
+    let code = reader.i16()?;
+    let name = reader.compact_nullable_string()?;
+    let id = reader.uuid()?;
+    let _is_internal = reader.i8()?;
+    let partitions = reader.compact_structs(|reader| decode_partition(reader, has_eligible))?;
+    let _authorized_operations = reader.i32()?;
+    // Kafka does not disclose the name of a topic that the principal may not describe.
+    let name = name.map_or_else(|| format!("the topic with id {id}"), str::to_owned);
+    Ok(check_error_code(code, Some(&name)).map(|()| (id, TopicDescription { name, partitions })))
 }
 
 /// The error code only reports a missing leader.
@@ -221,7 +282,7 @@ mod tests {
             let want = want.map(|(topic, index)| {
                 request_body::Cursor::default().with_topic_name(name(topic)).with_partition_index(index)
             });
-            let body = DescribeTopicPartitionsRequest::default().with_response_partition_limit(1000).with_cursor(want);
+            let body = DescribeTopicPartitionsRequest::default().with_response_partition_limit(2000).with_cursor(want);
             check_request(KafkaApi::DESCRIBE_TOPICS, encode_describe_topic_partitions(cursor.as_ref()), &body);
         }
         let body = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
@@ -278,6 +339,22 @@ mod tests {
         let error = decode_page(&topic_partitions_response(29, None), None).unwrap_err();
         assert_eq!(error.to_string(), want);
         assert_eq!(decode_all(&all_topics_response(29)).unwrap_err().to_string(), want);
+    }
+
+    #[test]
+    fn only_deleted_topics_may_be_missing() {
+        for (code, requested, want) in [
+            (0, 2, Ok(2)),
+            (3, 2, Ok(0)),
+            (100, 2, Ok(0)),
+            (29, 2, Err("the response is TOPIC_AUTHORIZATION_FAILED, error 29 (a)")),
+            (0, 3, Err("the response does not contain each requested topic")),
+        ] {
+            let mut count = 0;
+            let response = all_topics_response(code);
+            let result = decode_metadata_topics(WireReader::new(&response), Some(requested), |_, _| count += 1);
+            assert_eq!(result.map(|()| count).map_err(|error| error.to_string()), want.map_err(str::to_owned));
+        }
     }
 
     #[test]

@@ -14,6 +14,7 @@ use crate::kafka::reassignments::{OngoingReassignment, OngoingReassignments, Rep
 use crate::kafka::topics::{TopicPage, TopicPartitionInfo};
 use crate::membership::disk_space::DiskSpace;
 use crate::membership::portion::{MAX_MOVES, MovePortion};
+use crate::reporting::text::pluralize;
 
 /// The next moves of a broker's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +24,8 @@ pub struct DrainPlan {
     pub moves: Vec<ReplicaAssignment>,
     /// Why no replica can be moved, now or later.
     pub blocked: Option<String>,
+    /// How many moves cannot start or cannot end, with the cause of the first. Other moves may continue.
+    pub skipped: Option<String>,
     /// Whether a partition has more replicas than the settings have brokers.
     pub is_broker_needed: bool,
 }
@@ -38,6 +41,11 @@ pub struct DrainPlanner {
     movable: Vec<ReplicaAssignment>,
     remaining: u64,
     in_progress: usize,
+    /// The moves in progress that have copied their records and cannot end. They need no bandwidth.
+    stalled: PartitionSet,
+    /// The number of moves that cannot start or cannot end.
+    skipped: usize,
+    /// The cause of the first one.
     blocked: Option<String>,
     is_broker_needed: bool,
 }
@@ -85,6 +93,8 @@ impl DrainPlanner {
             movable: Vec::new(),
             remaining: 0,
             in_progress: 0,
+            stalled: PartitionSet::new(),
+            skipped: 0,
             blocked: None,
             is_broker_needed: false,
         }
@@ -105,25 +115,61 @@ impl DrainPlanner {
         }
         self.remaining = self.remaining.saturating_add(1);
         let Some(replicas) = self.replicas_before_move(topic, partition) else {
-            self.in_progress = self.in_progress.saturating_add(1);
+            self.add_move_in_progress(topic, partition);
             return;
         };
         let (index, count) = (partition.index, replicas.len());
         let wanted = self.brokers.values().filter(|load| load.is_wanted).count();
         if count > wanted {
-            let message = || format!("{topic}-{index} has {count} replicas, and only {wanted} brokers would remain");
-            self.blocked.get_or_insert_with(message);
+            self.skip(format!("{topic}-{index} has {count} replicas, and only {wanted} brokers would remain"));
             self.is_broker_needed = true;
-        } else if self.is_moved_by_another_agent(&replicas) || self.movable.len() == MAX_MOVES {
+        } else if self.is_moved_by_another_agent(&replicas) {
             // Not in this plan.
-        } else if let Some(id) = replicas.iter().find(|id| self.is_missing(id)) {
-            // Kafka 3.8 and newer complete a move only when all replicas are in sync (KAFKA-15665).
-            self.blocked.get_or_insert_with(|| format!("{topic}-{index} has a replica on broker {id}, which is down"));
+        } else if let Some(obstacle) = self.obstacle(partition, &replicas) {
+            self.skip(format!("{topic}-{index} {obstacle}"));
         } else if self.targets(&replicas).next().is_none() || self.count_running() < count {
-            self.blocked.get_or_insert_with(|| format!("the brokers that may get {topic}-{index} are down"));
-        } else {
+            self.skip(format!("the brokers that may get {topic}-{index} are down"));
+        } else if self.movable.len() < MAX_MOVES {
             self.movable.push(ReplicaAssignment { topic: topic.to_owned(), partition: partition.index, replicas });
         }
+    }
+
+    fn add_move_in_progress(&mut self, topic: &str, partition: &TopicPartitionInfo) {
+        let key = (topic.to_owned(), partition.index);
+        let Some(ongoing) = self.reassignments.get(&key) else { return };
+        // A new replica is out of sync until it is copied.
+        let is_copying = |id: &NodeId| ongoing.adding.contains(id) && !partition.isr.contains(id);
+        let has_copied = !ongoing.adding.iter().any(is_copying);
+        let mut needed = ongoing.replicas.clone();
+        needed.retain(|id| !ongoing.removing.contains(id) && (!is_copying(id) || self.is_missing(id)));
+        let obstacle = self.obstacle(partition, &needed);
+        if obstacle.is_some() && has_copied {
+            self.stalled.insert(key);
+        } else {
+            self.in_progress = self.in_progress.saturating_add(1);
+        }
+        if let Some(obstacle) = obstacle {
+            self.skip(format!("the move of {topic}-{} cannot end, because it {obstacle}", partition.index));
+        }
+    }
+
+    /// Why a move would not end in which those of `replicas` remain that are in the settings. Kafka 3.8 to 4.2 complete
+    /// a move only when all of them are in sync (KAFKA-15665, KAFKA-19975).
+    fn obstacle(&self, partition: &TopicPartitionInfo, replicas: &[NodeId]) -> Option<String> {
+        if let Some(id) = replicas.iter().find(|id| self.is_missing(id)) {
+            return Some(format!("has a replica on broker {id}, which is down"));
+        }
+        if partition.leader.is_none() {
+            return Some("has no leader to copy from".to_owned());
+        }
+        let remains = |id: &NodeId| self.brokers.get(id).is_some_and(|load| load.is_wanted);
+        let lagging = replicas.iter().find(|id| remains(id) && !partition.isr.contains(id))?;
+        Some(format!("has a replica on broker {lagging} that is not in sync"))
+    }
+
+    fn skip(&mut self, cause: String) {
+        self.skipped = self.skipped.saturating_add(1);
+        self.blocked.get_or_insert(cause);
     }
 
     /// Of several brokers that are to be removed, the first one moves the replicas of all. Otherwise their requests could
@@ -207,8 +253,11 @@ impl DrainPlanner {
     }
 
     pub fn plan(mut self, mut space: DiskSpace) -> DrainPlan {
+        let count = pluralize(self.skipped, "move");
+        let skipped = self.blocked.as_ref().map(|first| format!("{count} cannot finish; {first}"));
         let mut portion = MovePortion::default();
-        for ((topic, partition), one) in &self.reassignments {
+        for (key, one) in self.reassignments.iter().filter(|(key, _)| !self.stalled.contains(*key)) {
+            let (topic, partition) = key;
             // With all its bytes, because Kafka does not report how many are copied.
             let bytes = space.size_of(topic, *partition);
             one.adding.iter().for_each(|target| space.reserve(*target, bytes));
@@ -231,7 +280,7 @@ impl DrainPlanner {
         });
         let is_blocked = moves.is_empty() && self.in_progress == 0;
         let Self { remaining, blocked, is_broker_needed, .. } = self;
-        DrainPlan { remaining, moves, blocked: blocked.filter(|_| is_blocked), is_broker_needed }
+        DrainPlan { remaining, moves, blocked: blocked.filter(|_| is_blocked), skipped, is_broker_needed }
     }
 }
 
@@ -278,10 +327,23 @@ mod tests {
         partitions: &[&[i32]],
         ongoing: Option<OngoingReassignment>,
     ) -> DrainPlanner {
+        let partitions = (0..).zip(partitions).map(|(index, replicas)| led_partition(index, replicas, replicas));
+        planner_of(brokers, wanted, partitions.collect(), ongoing)
+    }
+
+    fn led_partition(index: i32, replicas: &[i32], isr: &[i32]) -> TopicPartitionInfo {
+        TopicPartitionInfo { leader: isr.first().copied().map(node), ..partition(index, replicas, isr) }
+    }
+
+    fn planner_of(
+        brokers: &str,
+        wanted: &[i32],
+        partitions: Vec<TopicPartitionInfo>,
+        ongoing: Option<OngoingReassignment>,
+    ) -> DrainPlanner {
         let reassignments = ongoing.map(|one| (("orders".to_owned(), 0), one)).into_iter().collect();
         let wanted = nodes(wanted).into_iter().collect();
         let mut planner = DrainPlanner::new(node(4), listed(brokers), &wanted, reassignments);
-        let partitions = (0..).zip(partitions).map(|(index, replicas)| partition(index, replicas, &[])).collect();
         let topics = vec![TopicDescription { name: "orders".to_owned(), partitions }];
         planner.add_page(&TopicPage { topics, next: None });
         planner
@@ -326,6 +388,38 @@ mod tests {
         ] {
             let plan = plan(brokers, &[1, 2, 3], &[replicas], None);
             assert_eq!((moved(&plan), plan.remaining, plan.blocked.as_deref()), (vec![], 1, Some(want)));
+        }
+    }
+
+    #[test]
+    fn moves_that_cannot_finish_are_skipped_and_named() {
+        let lags = "has a replica on broker 1 that is not in sync";
+        let cannot_end = |cause| Some(format!("the move of orders-0 cannot end, because it {cause}"));
+        for (target, isr, cause, count) in [
+            (None, &[4, 1][..], None, 103),
+            (None, &[1], None, 103),
+            (None, &[4], Some(format!("orders-0 {lags}")), 103),
+            (None, &[], Some("orders-0 has no leader to copy from".to_owned()), 103),
+            // A move that still copies counts for the portion.
+            (Some(2), &[4, 1], None, 102),
+            (Some(2), &[4], cannot_end(lags), 102),
+            (Some(2), &[4, 2], cannot_end(lags), 103),
+            (Some(3), &[4, 1], cannot_end("has a replica on broker 3, which is down"), 102),
+        ] {
+            let adding = Vec::from_iter(target);
+            let replicas = [&adding[..], &[1, 4]].concat();
+            let ongoing = target.map(|_| OngoingReassignment {
+                replicas: nodes(&replicas),
+                adding: nodes(&adding),
+                removing: nodes(&[4]),
+            });
+            let mut partitions = vec![led_partition(0, &replicas, isr)];
+            partitions.extend((1..300).map(|index| led_partition(index, &[1, 4], &[1, 4])));
+            let plan = planner_of("1 2 3x 4", &[1, 2, 3], partitions, ongoing).plan(space(&[9000; 5]));
+            let is_moved = plan.moves.iter().any(|planned| planned.partition == 0);
+            assert_eq!(is_moved, target.is_none() && cause.is_none(), "{target:?} {isr:?}");
+            let skipped = cause.map(|cause| format!("1 move cannot finish; {cause}"));
+            assert_eq!((plan.skipped, plan.moves.len(), plan.blocked), (skipped, count, None), "{target:?} {isr:?}");
         }
     }
 

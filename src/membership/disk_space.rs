@@ -74,7 +74,10 @@ pub(crate) mod tests {
         for (id, usable, bytes) in [(1, &[900, 300][..], 50), (2, &[], 20), (3, &[100], 0)] {
             let usable = usable.iter().map(|usable| LogDirSpace { total_bytes: 1000, usable_bytes: *usable }).collect();
             let partition_bytes = [(("a".to_owned(), 0), bytes)].into();
-            space.add(node(id), BrokerLogDirs { usable, partition_bytes, replica_bytes: bytes });
+            space.add(
+                node(id),
+                BrokerLogDirs { usable, partition_bytes, replica_bytes: bytes, ..BrokerLogDirs::default() },
+            );
         }
         assert_eq!((space.size_of("a", 0), space.size_of("a", 1)), (50, 0));
         // Broker 2 is cordoned, 3 has only its reserve, and 4 has not responded.

@@ -37,6 +37,8 @@ pub struct QuorumEvaluator {
     pub controller: Option<ControllerEvaluation>,
     pub broker: Option<BrokerEvaluation>,
     pub partitions: Option<BrokerPartitions>,
+    /// Why the last read of the partitions has failed. `partitions` is older then, and permits nothing.
+    pub partitions_failure: Option<String>,
     /// When the settings last listed this broker.
     pub broker_listed_at: Option<SystemTime>,
     /// Since when `under_min_isr` and `sole_in_sync` of `partitions` have had some.
@@ -65,6 +67,7 @@ impl QuorumEvaluator {
             controller: None,
             broker: None,
             partitions: None,
+            partitions_failure: None,
             broker_listed_at: None,
             under_min_isr_since: None,
             sole_in_sync_since: None,

@@ -13,12 +13,14 @@ pub mod quorum_state;
 pub mod controller_status;
 pub mod broker_status;
 pub mod partitions;
+pub mod own_topics;
 pub mod startup;
 pub mod shutdown;
 pub mod evaluator;
 pub mod removal;
 pub mod stop;
 pub mod conditions;
+pub mod replication;
 pub mod io;
 #[cfg(test)]
 pub(crate) mod testing;

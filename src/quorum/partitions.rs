@@ -1,17 +1,18 @@
 //! The effects that a stop of one broker would have on its partitions now.
 //!
-//! Pages of topics are evaluated one by one, and each category keeps a count and the first few names. So a million
-//! partitions need as much memory as ten. Only a category that can improve by waiting blocks a stop. A partition that
+//! Topics are evaluated one by one, and each category keeps a count and the first few names.
+//!
+//! Only a category that can improve by waiting blocks a stop. A partition that
 //! has no more replicas than `min.insync.replicas` (most often a single replica) is affected by every stop, now or
 //! later, so waiting for it would never end.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::SystemTime;
 
 use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::topics::{TopicDescription, TopicPage, TopicPartitionInfo};
+use crate::kafka::topics::{TopicDescription, TopicPartitionInfo};
 use crate::quorum::status::StopFinding;
 use crate::reason::Reason;
 
@@ -68,26 +69,16 @@ impl BrokerPartitions {
         }
     }
 
-    /// Takes the racks from the `listed` brokers, before the first page.
+    /// Takes the racks from the `listed` brokers, before the first topic.
     pub fn add_racks(&mut self, listed: &[ListedBroker]) {
         let rack = listed.iter().find(|one| one.node_id == self.broker).and_then(|one| one.rack.as_ref());
         let in_rack = listed.iter().filter(|one| rack.is_some() && one.rack.as_ref() == rack).map(|one| one.node_id);
         self.may_stop_with = in_rack.filter(|id| *id != self.broker).take(MAX_RACK_SIZE).collect();
     }
 
-    /// The topics of a page with a replica on the broker: their `min.insync.replicas` is needed.
-    pub fn hosted_topics<'a>(&self, page: &'a TopicPage) -> Vec<&'a str> {
-        let is_here = |partition: &TopicPartitionInfo| partition.replicas.contains(&self.broker);
-        let is_needed = |topic: &&TopicDescription| topic.partitions.iter().any(is_here);
-        page.topics.iter().filter(is_needed).map(|topic| topic.name.as_str()).collect()
-    }
-
-    /// Adds a page, with the `min.insync.replicas` of its topics. A topic that has none was deleted meanwhile.
-    pub fn add_page(&mut self, page: &TopicPage, min_insync_replicas: &BTreeMap<String, u32>) {
-        for topic in &page.topics {
-            if let Some(min_insync) = min_insync_replicas.get(&topic.name) {
-                topic.partitions.iter().for_each(|partition| self.add(&topic.name, partition, *min_insync));
-            }
+    pub fn add_topic(&mut self, topic: &TopicDescription, min_insync_replicas: u32) {
+        for partition in &topic.partitions {
+            self.add(&topic.name, partition, min_insync_replicas);
         }
     }
 
@@ -104,7 +95,7 @@ impl BrokerPartitions {
         let min_insync = usize::try_from(min_insync).unwrap_or(usize::MAX);
         // Kafka never requires more replicas than the partition has (`Partition.effectiveMinIsr`).
         if isr < min_insync.min(replicas) {
-            self.under_min_isr.add(topic, partition);
+            self.under_min_isr.add(topic, partition.index);
         }
         let category = match (partition.isr.contains(&self.broker), isr) {
             // Waiting does not help: there is no other replica.
@@ -117,7 +108,7 @@ impl BrokerPartitions {
             // The partition does not depend on this replica.
             (false, _) => &mut self.out_of_sync,
         };
-        category.add(topic, partition);
+        category.add(topic, partition.index);
     }
 
     /// Why the broker must not stop now, worst first.
@@ -152,11 +143,11 @@ impl BrokerPartitions {
 }
 
 impl PartitionSample {
-    fn add(&mut self, topic: &str, partition: &TopicPartitionInfo) {
+    pub fn add(&mut self, topic: &str, index: i32) {
         self.count = self.count.saturating_add(1);
         if self.names.len() < MAX_NAMES {
             let end = topic.floor_char_boundary(MAX_TOPIC_BYTES);
-            self.names.push(format!("{}-{}", topic.get(..end).unwrap_or_default(), partition.index));
+            self.names.push(format!("{}-{index}", topic.get(..end).unwrap_or_default()));
         }
     }
 
@@ -262,23 +253,6 @@ mod tests {
             isr.add("orders", &partition(1, &[2, 3], &[2, 3]), 1);
             assert_eq!(Vec::from_iter(isr.may_stop_with), want, "{brokers}");
         }
-    }
-
-    #[test]
-    fn foreign_and_deleted_topics_are_skipped() {
-        let topic = |name: &str, partitions| TopicDescription { name: name.to_owned(), partitions };
-        let page = TopicPage {
-            topics: vec![
-                topic("elsewhere", vec![partition(0, &[2, 3], &[2])]),
-                topic("deleted", vec![partition(0, &[1, 2], &[1])]),
-                topic("here", vec![partition(0, &[2, 3], &[2]), partition(1, &[1, 2], &[1])]),
-            ],
-            next: None,
-        };
-        let mut isr = BrokerPartitions::new(node(1), at(0));
-        assert_eq!(isr.hosted_topics(&page), ["deleted", "here"]);
-        isr.add_page(&page, &[("here".to_owned(), 1)].into());
-        assert_eq!((isr.count, isr.sole_in_sync.to_string()), (1, "1 partition (here-1)".to_owned()));
     }
 
     /// Up to 300 characters of any width. A short text is repeated, because each generated character is slow.

@@ -37,6 +37,12 @@ fn settings(evaluator: &QuorumEvaluator) -> Option<StopFinding> {
 
 fn replicas(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Option<StopFinding> {
     let id = evaluator.config.node_id;
+    if let Some(cause) = &evaluator.partitions_failure {
+        return Some(StopFinding::new(
+            Reason::IsrNotObserved,
+            format!("the replicas of broker {id} are unknown: {cause}"),
+        ));
+    }
     let Some(partitions) = evaluator.partitions.as_ref().filter(|one| is_fresh(one.observed_at)) else {
         let message = format!("no broker has reported recently whether broker {id} has replicas");
         return Some(StopFinding::new(Reason::IsrNotObserved, message));

@@ -213,6 +213,10 @@ impl StopInputs<'_> {
                 format!("the quorum cannot elect new leaders for the partitions of broker {id}, nor register it again");
             return vec![StopFinding::new(Reason::LeaderElectionUnavailable, message)];
         }
+        if let Some(cause) = &self.evaluator.partitions_failure {
+            let message = format!("the in-sync replicas are unknown: {cause}");
+            return vec![StopFinding::new(Reason::IsrNotObserved, message)];
+        }
         if let Some(isr) = isr {
             let message = format!("{} replicas of broker {id} are left to move to others", isr.count);
             let draining =
@@ -476,6 +480,10 @@ mod tests {
         assert_eq!(old, ["QuorumUnknown", "IsrNotObserved"]);
         // The clock was set back.
         assert_eq!(stop_at(NOW - 3).blockers, stop_at(NOW + 31).blockers);
+        complete.partitions_failure = Some("no response".to_owned());
+        let failed = stop_inputs(&complete).evaluate();
+        assert_eq!(failed.blockers[0].message, "the in-sync replicas are unknown: no response");
+        assert!(failed.removal_blockers.iter().any(|blocker| blocker.message.ends_with(": no response")));
     }
 
     /// Why node `id`, announced so many seconds ago, must wait for a peer. `peers` are (node id, announced, released,

@@ -7,7 +7,7 @@ use crate::cluster::settings::QuorumKind;
 use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::node_id::NodeId;
-use crate::kafka::topics::{TopicDescription, TopicPage, TopicPartitionInfo};
+use crate::kafka::topics::{TopicDescription, TopicPartitionInfo};
 use crate::kafka::uuid::Uuid;
 use crate::quorum::node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
 use crate::quorum::observation::{ControllerResponse, QueriedController};
@@ -113,10 +113,6 @@ pub(crate) fn partition(index: i32, replicas: &[i32], isr: &[i32]) -> TopicParti
 /// The partitions of broker 101: a single one, with `min.insync.replicas` of 2.
 pub(crate) fn broker_partitions(second: u64, partition: TopicPartitionInfo) -> BrokerPartitions {
     let mut isr = BrokerPartitions::new(node(101), at(second));
-    let page = TopicPage {
-        topics: vec![TopicDescription { name: "orders".to_owned(), partitions: vec![partition] }],
-        next: None,
-    };
-    isr.add_page(&page, &[("orders".to_owned(), 2)].into());
+    isr.add_topic(&TopicDescription { name: "orders".to_owned(), partitions: vec![partition] }, 2);
     isr
 }

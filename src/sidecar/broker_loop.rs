@@ -18,17 +18,19 @@ use crate::health::snapshot::UnfinishedChanges;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::topics::TopicPage;
 use crate::membership::broker_removal::{DrainPlan, StoppedBrokers};
 use crate::membership::drain_progress::DrainProgress;
 use crate::quorum::status::BrokerStatus;
 use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
-use crate::sidecar::cluster_queries::read_topics;
+use crate::reporting::text::BoundedText;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
 use crate::sidecar::orders::RebalanceOrder;
 use crate::sidecar::removed_nodes::has_stopped;
 use crate::sidecar::replica_mover::{ReplicaMover, connect, replica_bytes};
+use crate::sidecar::replication_throttle::begin_step;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// The interval between the moves of a few replicas each.
@@ -37,7 +39,15 @@ const DRAIN_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval at which a broker without replicas, or one in the settings, looks for changes.
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 
-const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(120);
+/// An iteration that has read all topics of a large cluster is followed by a pause of twice its length, up to this one.
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Each step of an iteration has its own deadline of a minute.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// How long some partitions may be left out of a drain before it counts as blocked. A replica that has just fallen out of
+/// sync is back by then.
+const MAX_SKIP_TIME: Duration = Duration::from_secs(60);
 
 /// The removal of this node's broker.
 #[derive(Default)]
@@ -47,7 +57,17 @@ struct BrokerDrain {
     remaining: Option<u64>,
     /// Consecutive iterations without progress.
     failures: u32,
+    /// Since when some partitions cannot be moved.
+    skipping_since: Option<Instant>,
+    is_logged_as_blocked: bool,
     progress: DrainProgress,
+}
+
+/// Logs the failures of work that the next iteration repeats, each message once.
+#[derive(Default)]
+struct FailureLog {
+    previous: BTreeSet<String>,
+    current: BTreeSet<String>,
 }
 
 /// Never returns.
@@ -63,8 +83,10 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
     let mut mover = ReplicaMover::new(Rc::clone(&context));
     let (mut drain, mut stopped) = (BrokerDrain::default(), StoppedBrokers::default());
     let mut automatic = AutomaticRebalance::default();
+    let mut failures = FailureLog::default();
     loop {
-        heartbeat.record(Instant::now());
+        let started_at = Instant::now();
+        heartbeat.record(started_at);
         mover.endpoints.refresh(&context);
         let controllers = context.controllers();
         let own_broker = mover.endpoints.own_broker.clone();
@@ -72,16 +94,16 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
         let mut conditions = Vec::new();
         let mut interval = IDLE_INTERVAL;
         if let Some(endpoint) = endpoint.filter(|_| !controllers.is_draining()) {
-            // The next iteration tries again. A failure of the broker itself is a condition of the quorum loop.
-            let _ = mover.clean_up(endpoint).await;
+            failures.check("a cordon or a throttle may remain", mover.clean_up(endpoint).await);
         }
         match wanted.zip(endpoint) {
             Some((wanted, endpoint)) if !wanted.contains(&own_id) => {
                 automatic = AutomaticRebalance::Drained(Instant::now());
                 let result = mover.drain(endpoint, wanted).await;
                 let is_empty = result.as_ref().is_ok_and(|plan| plan.remaining == 0);
-                let bytes = if is_empty { None } else { replica_bytes(endpoint).await };
-                conditions.extend(drain.record(&context.publisher, own_id, result, bytes));
+                let bytes = if is_empty { Ok(0) } else { replica_bytes(endpoint).await };
+                let bytes = failures.check("the size of the replicas is unknown", bytes);
+                conditions.extend(drain.record(&context.publisher, own_id, result, bytes, Instant::now()));
                 // Kafka logs each request that it rejects.
                 if drain.remaining != Some(0) && drain.failures == 0 {
                     interval = DRAIN_INTERVAL;
@@ -90,8 +112,7 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
             Some((wanted, endpoint)) if wanted.first() == Some(&own_id) => {
                 drain = BrokerDrain::default();
                 let result = unregister_stopped(&context, &mut stopped, endpoint, wanted).await;
-                // A failure of the broker itself is a condition of the quorum loop.
-                conditions.extend(result.ok().flatten());
+                conditions.extend(failures.check("stopped brokers may remain registered", result).flatten());
             }
             Some((_, endpoint)) if may_take_replicas(&context) && !automatic.is_paused(Instant::now()) => {
                 drain = BrokerDrain::default();
@@ -109,8 +130,9 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
             _ => drain = BrokerDrain::default(),
         }
         context.publisher.set_conditions("brokers", conditions);
-        publish_unfinished(&context, endpoint).await;
-        let next_at = Instant::now() + interval;
+        publish_unfinished(&context, endpoint, &mut failures).await;
+        failures.log_new(&context.publisher);
+        let next_at = Instant::now() + (2 * started_at.elapsed()).clamp(interval, MAX_INTERVAL);
         while let Ok(order) = timeout_at(next_at.into(), orders.recv()).await {
             // The channel is closed only while the sidecar ends.
             let Some(order) = order else { return pending().await };
@@ -121,12 +143,14 @@ pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<Rebalan
 }
 
 /// If the agents do not remove brokers, that of the first broker in the settings reports those that are left.
-async fn publish_unfinished(context: &SidecarContext, own: Option<&Endpoint>) {
+async fn publish_unfinished(context: &SidecarContext, own: Option<&Endpoint>, failures: &mut FailureLog) {
     let controllers = context.controllers();
     let in_settings = &controllers.node_config.brokers;
     let reports = controllers.wanted_brokers().is_none() && in_settings.first() == Some(&context.channels.node_id);
     let removed = match own.filter(|_| reports) {
-        Some(own) => find_fenced(own, in_settings).await.unwrap_or_default(),
+        Some(own) => {
+            failures.check("removed brokers are not reported", find_fenced(own, in_settings).await).unwrap_or_default()
+        }
         None => Vec::new(),
     };
     context.publisher.update(|snapshot| {
@@ -159,6 +183,27 @@ async fn rebalance(
     progress.report(state, reason, &message);
 }
 
+impl FailureLog {
+    /// `effect` describes what a failure means.
+    fn check<T>(&mut self, effect: &str, result: Result<T, ConnectionError>) -> Option<T> {
+        if let Err(error) = &result {
+            self.current.insert(format!("{effect}: {}", error_chain(error)));
+        }
+        result.ok()
+    }
+
+    /// Ends an iteration. A broker that does not serve fails every request, and has a condition of its own.
+    fn log_new(&mut self, publisher: &SnapshotPublisher) {
+        if publisher.latest().broker.as_ref().is_none_or(|broker| broker.status != BrokerStatus::Unfenced) {
+            self.current.clear();
+        }
+        for message in self.current.difference(&self.previous) {
+            tracing::warn!(reason = Reason::BrokerCleanupFailed.name(), "{}", BoundedText::new(message));
+        }
+        self.previous = std::mem::take(&mut self.current);
+    }
+}
+
 impl BrokerDrain {
     /// Logs the end, and returns the condition until then. `bytes` is the size of the broker's replicas.
     fn record(
@@ -167,17 +212,19 @@ impl BrokerDrain {
         broker: NodeId,
         result: Result<DrainPlan, ConnectionError>,
         bytes: Option<u64>,
+        at: Instant,
     ) -> Option<HealthCondition> {
         let now = SystemTime::now();
         let since = *self.since.get_or_insert(now);
         let previous = self.remaining;
-        let failure = match result {
+        let (failure, skipped) = match result {
             Ok(plan) => {
                 self.remaining = Some(plan.remaining);
-                plan.blocked
+                (plan.blocked, plan.skipped)
             }
-            Err(error) => Some(error_chain(&error)),
+            Err(error) => (Some(error_chain(&error)), None),
         };
+        self.skipping_since = skipped.as_ref().map(|_| self.skipping_since.unwrap_or(at));
         self.failures = if failure.is_some() { self.failures.saturating_add(1) } else { 0 };
         if self.remaining == Some(0) {
             if previous != Some(0) {
@@ -186,14 +233,20 @@ impl BrokerDrain {
             }
             return None;
         }
-        let left = self.remaining.map(|replicas| self.progress.describe(replicas, bytes, Instant::now()));
+        let left = self.remaining.map(|replicas| self.progress.describe(replicas, bytes, at));
         let left = left.as_deref().unwrap_or("its replicas are left to move");
         let message = format!("broker {broker} is being removed; {left}");
-        let Some(failure) = failure.filter(|_| self.failures >= MAX_FAILURES) else {
-            return Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + MOVE_TIME));
+        let is_skipping_long = self.skipping_since.is_some_and(|since| at.duration_since(since) >= MAX_SKIP_TIME);
+        let is_blocked = self.failures >= MAX_FAILURES || is_skipping_long;
+        let message = match skipped.or(failure.filter(|_| is_blocked)) {
+            Some(cause) => format!("{message}: {cause}"),
+            None => message,
         };
-        let message = format!("{message}: {failure}");
-        if self.failures == MAX_FAILURES {
+        let was_logged = std::mem::replace(&mut self.is_logged_as_blocked, is_blocked);
+        if !is_blocked {
+            return Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + MOVE_TIME));
+        }
+        if !was_logged {
             publisher.publish_warning(Reason::BrokerDrainBlocked, &message);
         }
         Some(HealthCondition::new(Reason::BrokerDrainBlocked, &message, now, now))
@@ -222,18 +275,17 @@ async fn unregister_stopped(
     let due = stopped.update(&listed, wanted, Instant::now());
     let mut with_replicas = BTreeSet::new();
     if !due.is_empty() {
-        read_topics(&mut connection, async |_, page| {
+        let add_page = |page: &TopicPage| {
             let partitions = page.topics.iter().flat_map(|topic| &topic.partitions);
             let replicas = partitions.flat_map(|partition| &partition.replicas);
             with_replicas.extend(replicas.filter(|id| due.contains_key(id)));
-            Ok(())
-        })
-        .await?;
+        };
+        connection.read_all_topics(add_page).await?;
     }
     // One in each iteration. The agent makes few DNS lookups at a time, and a registration can have any name.
     if let Some((broker, one)) = due.into_iter().find(|(broker, _)| !with_replicas.contains(broker)) {
         if has_stopped(context, &one.address).await {
-            connection.unregister_broker(broker).await?;
+            begin_step(&mut connection).unregister_broker(broker).await?;
             let message = format!("broker {broker} has stopped and is not in the settings; removed its registration");
             context.publisher.publish_info(Reason::BrokerUnregistered, &message);
         }
@@ -263,9 +315,10 @@ mod tests {
                 remaining,
                 moves: Vec::new(),
                 blocked: blocked.map(str::to_owned),
+                skipped: None,
                 is_broker_needed: false,
             };
-            let found = drain.record(&publisher, node(4), Ok(plan), None);
+            let found = drain.record(&publisher, node(4), Ok(plan), None, Instant::now());
             let found = found.as_ref().map(|one| (one.reason.as_str(), one.message.as_str()));
             assert_eq!(found, want, "{remaining}");
         };
@@ -285,11 +338,33 @@ mod tests {
     }
 
     #[test]
+    fn skipped_partitions_are_named_while_others_move() {
+        let (publisher, _snapshots) = SnapshotPublisher::new(full_snapshot());
+        let mut drain = BrokerDrain::default();
+        let start = Instant::now();
+        for (second, is_skipped, reason) in [
+            (0, true, "BrokerDraining"),
+            (59, true, "BrokerDraining"),
+            (60, true, "BrokerDrainBlocked"),
+            (61, false, "BrokerDraining"),
+            (62, true, "BrokerDraining"),
+        ] {
+            let skipped = is_skipped.then(|| "orders-0 lags".to_owned());
+            let plan = DrainPlan { remaining: 7, moves: Vec::new(), blocked: None, skipped, is_broker_needed: false };
+            let found = drain.record(&publisher, node(4), Ok(plan), None, start + Duration::from_secs(second)).unwrap();
+            assert_eq!(found.reason.as_str(), reason, "{second}");
+            assert_eq!(found.message.as_str().ends_with(": orders-0 lags"), is_skipped, "{second}");
+            // The other partitions are still moved at full speed.
+            assert_eq!(drain.failures, 0);
+        }
+    }
+
+    #[test]
     fn failure_before_the_first_plan_is_reported() {
         let (publisher, _snapshots) = SnapshotPublisher::new(full_snapshot());
         let mut drain = BrokerDrain { failures: MAX_FAILURES - 1, ..BrokerDrain::default() };
         let error = ConnectionError::Dial(DialError::ConnectTimedOut { address: "kafka-4:9091".to_owned() });
-        let found = drain.record(&publisher, node(4), Err(error), None).unwrap();
+        let found = drain.record(&publisher, node(4), Err(error), None, Instant::now()).unwrap();
         let message = "broker 4 is being removed; its replicas are left to move: ";
         assert_eq!(found.reason.as_str(), "BrokerDrainBlocked");
         assert!(found.message.as_str().starts_with(message), "{}", found.message.as_str());

@@ -1,21 +1,15 @@
-//! The endpoints of the cluster, and the query of the partitions of all topics.
+//! The endpoints of the cluster.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
 
 use rustls::server::WebPkiClientVerifier;
-use tokio::time::Instant;
 
 use crate::certificates::bundle::CertificateBundle;
-use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
-use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::topics::TopicPage;
 use crate::pki::io as pki_io;
 use crate::quorum::io::ControllerEndpoint;
-use crate::quorum::partitions::BrokerPartitions;
 use crate::reload::listener::ListenerPurpose;
 use crate::reload::node_properties::ListenerName;
 use crate::sidecar::context::SidecarContext;
@@ -34,16 +28,6 @@ pub struct ClusterEndpoints {
 }
 
 const PEER_BROKERS_PER_ROUND: usize = 2;
-
-/// For one page of a thousand partitions with their `min.insync.replicas`.
-const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// For all pages. The age of a result counts from the beginning of the read, and it must not be outdated before the
-/// next read ends.
-const READ_TIMEOUT: Duration = Duration::from_secs(12);
-
-/// Enough for a million partitions, the most that KRaft is designed for.
-const MAX_PAGES: usize = 1_000;
 
 impl ClusterEndpoints {
     /// Uses the present nodes, and the certificates that are installed now. Open connections are kept.
@@ -94,67 +78,20 @@ impl ClusterEndpoints {
         self.other_brokers.into_iter().chain(own_broker).chain(controllers).collect()
     }
 
+    /// The principal of this agent at the brokers, as a message names it.
+    pub fn principal(&self) -> String {
+        let [_, bundle, _] = &self.bundles;
+        match (self.own_broker.as_ref().and_then(|own| own.login.as_ref()), bundle) {
+            (Some(login), _) => format!("principal User:{}", login.username()),
+            (None, Some(bundle)) => format!("the principal of certificate {}", bundle.leaf().subject()),
+            (None, None) => "principal User:ANONYMOUS".to_owned(),
+        }
+    }
+
     /// Two peer brokers, different ones in each round.
     pub fn peer_brokers(&self, round: usize) -> Vec<(NodeId, Endpoint)> {
         let start = round.checked_rem(self.other_brokers.len()).unwrap_or(0);
         let count = PEER_BROKERS_PER_ROUND.min(self.other_brokers.len());
         self.other_brokers.iter().cycle().skip(start).take(count).cloned().collect()
     }
-}
-
-/// Reads the partitions of all topics, page by page. `add_page` may send further requests.
-pub async fn read_topics(
-    connection: &mut KafkaConnection,
-    mut add_page: impl AsyncFnMut(&mut KafkaConnection, &TopicPage) -> Result<(), ConnectionError>,
-) -> Result<(), ConnectionError> {
-    let mut cursor = None;
-    // Each page begins after the one before, and the connection has a deadline.
-    loop {
-        let page = connection.topics_page(cursor.as_ref()).await?;
-        add_page(connection, &page).await?;
-        cursor = page.next;
-        if cursor.is_none() {
-            return Ok(());
-        }
-    }
-}
-
-/// Reads from the first two brokers that return all pages; `None` if none does. A broker that is cut off from the
-/// controllers returns outdated metadata, so a result with a reason against the shutdown takes precedence, and then the
-/// one with more replicas.
-pub async fn read_isr(broker: NodeId, brokers: Vec<Endpoint>) -> Option<BrokerPartitions> {
-    let deadline = Instant::now() + READ_TIMEOUT;
-    let mut first: Option<BrokerPartitions> = None;
-    for endpoint in &brokers {
-        if let Some(isr) = read_isr_from(broker, endpoint, deadline).await {
-            if !isr.blockers().is_empty() {
-                return Some(isr);
-            }
-            if let Some(first) = first {
-                return Some(if first.count > isr.count { first } else { isr });
-            }
-            first = Some(isr);
-        }
-    }
-    first
-}
-
-async fn read_isr_from(broker: NodeId, endpoint: &Endpoint, deadline: Instant) -> Option<BrokerPartitions> {
-    let next = || deadline.min(Instant::now() + PAGE_TIMEOUT);
-    let mut isr = BrokerPartitions::new(broker, SystemTime::now());
-    let mut connection = KafkaConnection::open(endpoint, next()).await.ok()?;
-    isr.add_racks(&connection.describe_cluster().await.ok()?);
-    let mut cursor = None;
-    for _page in 0..MAX_PAGES {
-        connection.deadline = next();
-        let page = connection.topics_page(cursor.as_ref()).await.ok()?;
-        let min_insync_replicas = connection.min_insync_replicas(&isr.hosted_topics(&page)).await.ok()?;
-        isr.add_page(&page, &min_insync_replicas);
-        cursor = page.next;
-        if cursor.is_none() {
-            connection.close().await;
-            return Some(isr);
-        }
-    }
-    None
 }

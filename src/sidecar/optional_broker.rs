@@ -13,7 +13,8 @@ pub enum AutomaticRebalance {
     Unknown,
     /// Since this time, steps have failed or replicas are moved. With the number of failures in a row.
     Incomplete(SystemTime, u32),
-    Complete,
+    /// The broker had its share at each check between these times.
+    Complete { since: Instant, checked_at: Instant },
     /// The broker was being drained until this time.
     Drained(Instant),
 }
@@ -28,9 +29,19 @@ pub const MOVE_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 /// at once, drain and rebalance could alternate without end. And an admitted removal may wait for other pods.
 const PAUSE_AFTER_DRAIN: Duration = Duration::from_secs(30 * 60);
 
+/// A check reads all topics of the cluster twice, so the pause doubles up to this one. Early checks find the partitions
+/// that were being moved or out of sync. Later on little changes, because Kafka itself spreads new topics.
+const MAX_PAUSE_AFTER_COMPLETION: Duration = Duration::from_secs(6 * 60 * 60);
+
 impl AutomaticRebalance {
     pub fn is_paused(&self, now: Instant) -> bool {
-        matches!(self, Self::Drained(until) if now.duration_since(*until) < PAUSE_AFTER_DRAIN)
+        match self {
+            Self::Drained(until) => now.duration_since(*until) < PAUSE_AFTER_DRAIN,
+            Self::Complete { since, checked_at } => {
+                now.duration_since(*checked_at) < checked_at.duration_since(*since).min(MAX_PAUSE_AFTER_COMPLETION)
+            }
+            Self::Unknown | Self::Incomplete(..) => false,
+        }
     }
 
     /// Takes the result of a step. Logs the end, and returns the condition until then.
@@ -39,11 +50,13 @@ impl AutomaticRebalance {
         let (since, failures) = match *self {
             Self::Incomplete(since, failures) => (since, failures),
             // For example, another broker restarts.
-            Self::Complete if state == OrderState::Failed => return None,
-            Self::Unknown | Self::Complete | Self::Drained(_) => (now, 0),
+            Self::Complete { .. } if state == OrderState::Failed => return None,
+            Self::Unknown | Self::Complete { .. } | Self::Drained(_) => (now, 0),
         };
         if reason == Reason::BrokerRebalanced {
-            if matches!(std::mem::replace(self, Self::Complete), Self::Incomplete(..)) {
+            let checked_at = Instant::now();
+            let since = if let Self::Complete { since, .. } = *self { since } else { checked_at };
+            if matches!(std::mem::replace(self, Self::Complete { since, checked_at }), Self::Incomplete(..)) {
                 publisher.publish_info(reason, &message);
             }
             return None;
@@ -73,6 +86,17 @@ mod tests {
         let is_paused =
             |minutes: u64| AutomaticRebalance::Drained(until).is_paused(until + Duration::from_secs(60 * minutes));
         assert!(is_paused(29) && !is_paused(30) && !AutomaticRebalance::Unknown.is_paused(until));
+    }
+
+    #[test]
+    fn broker_with_its_share_is_checked_less_and_less_often() {
+        let since = Instant::now();
+        let at = |minute: u64| since + Duration::from_secs(60 * minute);
+        for (checked, now, want) in [(0, 0, false), (5, 9, true), (5, 10, false), (900, 1259, true), (900, 1260, false)]
+        {
+            let rebalance = AutomaticRebalance::Complete { since, checked_at: at(checked) };
+            assert_eq!(rebalance.is_paused(at(now)), want, "{checked} {now}");
+        }
     }
 
     #[test]

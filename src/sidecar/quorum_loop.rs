@@ -21,7 +21,6 @@ use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::io::{BrokerPoller, QuorumPoller, dial_controllers};
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::observation::{ListenerState, QuorumObservation};
-use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::shutdown::{DualClockTime, ShutdownPhase};
 use crate::quorum::startup::tracker::OwnListenerObservation;
 use crate::quorum::status::{BrokerStatus, ListenerPort, QuorumEvaluation, QuorumState, StopDecision, StopFinding};
@@ -30,9 +29,10 @@ use crate::reason::Reason;
 use crate::reporting::condition::HealthCondition;
 use crate::reporting::text::ReasonText;
 use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::cluster_queries::{ClusterEndpoints, read_isr};
+use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::controllers::QuorumClientConfig;
+use crate::sidecar::partition_watch::PartitionWatch;
 use crate::sidecar::peer_queries::{PeerReports, query_peer_agents, unknown_peers};
 use crate::sidecar::port_checks::{access_obstacles, check_ports};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -57,7 +57,7 @@ const BROKER_ROUNDS: usize = 3;
 /// they are read in every round.
 const REFRESH_ROUNDS: usize = 15;
 
-/// The interval for observing partitions and other agents, while no shutdown depends on the result.
+/// The interval for observing the disk and other agents, while no shutdown depends on the result.
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The interval for other agents after a failed query, so that several more fail before the last report is outdated.
@@ -79,7 +79,7 @@ struct QuorumLoop {
     broker_observer: BrokerPoller,
     /// The directory id of the metadata log, and whether it has records.
     disk_task: BackgroundTask<(Option<Uuid>, bool)>,
-    partitions_task: BackgroundTask<Option<BrokerPartitions>>,
+    partitions: PartitionWatch,
     peer_agents_task: BackgroundTask<PeerReports>,
     peer_stops: BTreeMap<NodeId, PeerShutdown>,
     voter_changes: VoterChanges,
@@ -120,7 +120,7 @@ pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
         controller_observer: QuorumPoller::default(),
         broker_observer: BrokerPoller::default(),
         disk_task: BackgroundTask::default(),
-        partitions_task: BackgroundTask::default(),
+        partitions: PartitionWatch::default(),
         peer_agents_task: BackgroundTask::default(),
         peer_stops: BTreeMap::new(),
         voter_changes: VoterChanges::default(),
@@ -246,6 +246,7 @@ impl QuorumLoop {
         self.evaluator.history.own_controller_accepts =
             self.ports.iter().any(|port| port.is_for_controllers && port.error.is_none());
         self.evaluator.record_controllers(&observation);
+        self.partitions.record_quorum(&observation, &self.endpoints.controllers);
         if let Some(info) = observation.controllers.iter().find_map(|one| one.response.leader_info()) {
             context.state.running_observers.send_replace(removed_controllers::fetching(info).collect());
         }
@@ -274,9 +275,6 @@ impl QuorumLoop {
     /// Collects the results of the background tasks and starts the next ones: more often while a shutdown depends
     /// on them.
     async fn run_background_tasks(&mut self, context: &Rc<SidecarContext>) {
-        if let Some(Some(isr)) = self.partitions_task.take_result().await {
-            self.evaluator.record_partitions(isr);
-        }
         if let Some(reports) = self.peer_agents_task.take_result().await {
             // A report from before the clock was set back would never become outdated.
             self.peer_stops.retain(|_, stop| stop.queried_at <= SystemTime::now());
@@ -285,12 +283,9 @@ impl QuorumLoop {
             self.evaluator.record_unknown_peers(reports.unknown);
         }
         let is_shutting_down = self.shutdown != ShutdownPhase::NotAnnounced;
-        let node_config = &self.evaluator.config;
-        if node_config.roles.is_broker() && self.partitions_task.is_due(task_interval(is_shutting_down)) {
-            // The own broker comes last, because it may have outdated metadata just when the result is needed.
-            let others = self.endpoints.peer_brokers(self.round).into_iter().map(|(_, endpoint)| endpoint);
-            let brokers = others.chain(self.endpoints.own_broker.clone()).collect();
-            self.partitions_task.start(spawn_local(read_isr(node_config.node_id, brokers)));
+        if self.evaluator.config.roles.is_broker() {
+            let (publisher, evaluator) = (&context.publisher, &mut self.evaluator);
+            self.partitions.advance(publisher, &self.endpoints, evaluator, is_shutting_down, self.round).await;
         }
         let is_needed = is_shutting_down || self.evaluator.disagreement.is_some();
         let has_failed = self.evaluator.unknown_peers().next().is_some();

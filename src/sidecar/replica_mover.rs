@@ -16,6 +16,7 @@ use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::{KafkaConnection, describe_log_dirs};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::reassignments::ReplicaAssignment;
+use crate::kafka::topics::{TopicPage, TopicReference};
 use crate::membership::broker_removal::{DrainPlan, DrainPlanner};
 use crate::membership::disk_space::DiskSpace;
 use crate::membership::preferred_leaders::PreferredElections;
@@ -23,20 +24,29 @@ use crate::membership::rebalance::RebalancePlanner;
 use crate::program::run_concurrently;
 use crate::reason::Reason;
 use crate::reporting::text::pluralize;
-use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
+use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::cordon::BrokerCordon;
-use crate::sidecar::replication_throttle::ReplicationThrottle;
+use crate::sidecar::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
 
 pub struct ReplicaMover {
     context: Rc<SidecarContext>,
     pub endpoints: ClusterEndpoints,
     throttle: ReplicationThrottle,
     cordon: BrokerCordon,
+    last_drain: Option<LastDrainPlan>,
 }
 
-/// For the requests on one connection. Reading a million partitions takes about 10 s.
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
+struct LastDrainPlan {
+    at: Instant,
+    plan: DrainPlan,
+    /// The partitions of the broker that were being moved afterwards.
+    moving: PartitionSet,
+}
+
+/// A plan needs all topics of the cluster. Until a move ends, a new one is made only after this time, for changes of the
+/// brokers and of the throttle.
+const MAX_PLAN_AGE: Duration = Duration::from_secs(30);
 
 /// For the log directories of one broker, which responds from memory.
 const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +61,7 @@ const METADATA_DELAY: Duration = Duration::from_secs(1);
 impl ReplicaMover {
     pub fn new(context: Rc<SidecarContext>) -> Self {
         let (endpoints, throttle, cordon) = Default::default();
-        Self { context, endpoints, throttle, cordon }
+        Self { context, endpoints, throttle, cordon, last_drain: None }
     }
 
     /// Starts the next moves of the replicas of this node's broker, whose endpoint this is.
@@ -61,13 +71,19 @@ impl ReplicaMover {
         let listed = connection.describe_cluster().await?;
         let is_drained = |_: &str, _, replicas: &[NodeId]| replicas.iter().any(|id| !wanted.contains(id));
         let reassignments = connection.list_reassignments(&is_drained).await?;
+        let own_moves = reassignments.iter().filter(|(_, reassignment)| reassignment.replicas.contains(&broker));
+        let mut moving: PartitionSet = own_moves.map(|(partition, _)| partition.clone()).collect();
+        if let Some(last) = &self.last_drain
+            && !moving.is_empty()
+            && last.moving == moving
+            && last.at.elapsed() < MAX_PLAN_AGE
+        {
+            connection.close().await;
+            return Ok(DrainPlan { moves: Vec::new(), ..last.plan.clone() });
+        }
         sleep(METADATA_DELAY).await;
         let mut planner = DrainPlanner::new(broker, listed.clone(), wanted, reassignments);
-        read_topics(&mut connection, async |_, page| {
-            planner.add_page(page);
-            Ok(())
-        })
-        .await?;
+        begin_step(&mut connection).read_all_topics(|page| planner.add_page(page)).await?;
         let space = self.disk_space(own, &listed, planner.partitions()).await?;
         let mut plan = planner.plan(space);
         // With too few other brokers, no topic like the existing ones could be created.
@@ -77,6 +93,8 @@ impl ReplicaMover {
         }
         self.start_moves(&mut connection, &mut plan.moves, plan.remaining > 0).await?;
         connection.close().await;
+        moving.extend(plan.moves.iter().map(|started| (started.topic.clone(), started.partition)));
+        self.last_drain = Some(LastDrainPlan { at: Instant::now(), plan: plan.clone(), moving });
         Ok(plan)
     }
 
@@ -113,11 +131,7 @@ impl ReplicaMover {
             Err(stopped) => return blocked(OrderState::Failed, format!("broker {stopped} is down")),
         };
         for add_page in [RebalancePlanner::count_page, RebalancePlanner::plan_page] {
-            read_topics(&mut connection, async |_, page| {
-                add_page(&mut planner, page);
-                Ok(())
-            })
-            .await?;
+            begin_step(&mut connection).read_all_topics(|page| add_page(&mut planner, page)).await?;
         }
         let (remaining, skipped) = (planner.remaining, planner.skipped.take());
         let space = self.disk_space(own, &listed, planner.partitions()).await?;
@@ -163,7 +177,7 @@ impl ReplicaMover {
         // Another agent or tool may have started one meanwhile.
         let is_planned =
             |topic: &str, index, _: &[NodeId]| moves.iter().any(|one| one.partition == index && one.topic == topic);
-        let started = own.list_reassignments(&is_planned).await?;
+        let started = begin_step(own).list_reassignments(&is_planned).await?;
         moves.retain(|one| !started.contains_key(&(one.topic.clone(), one.partition)));
         // A drain may have begun since a rebalance was planned, and an empty broker may be removed within seconds.
         if self.context.controllers().is_draining() {
@@ -194,7 +208,7 @@ impl ReplicaMover {
 
     /// A rejection must not block moves or the removal of a throttle. The next call tries again.
     async fn update_cordon(&mut self, own: &mut KafkaConnection, is_wanted: bool) -> Result<(), ConnectionError> {
-        match self.cordon.update(own, self.context.channels.node_id, is_wanted).await {
+        match self.cordon.update(begin_step(own), self.context.channels.node_id, is_wanted).await {
             Err(error) if error.is_rejection() => Ok(()),
             result => result,
         }
@@ -229,11 +243,11 @@ impl ReplicaMover {
 /// Makes `broker` the leader of the next partitions whose preferred leader it is. The next call shows the result.
 async fn elect_leaders(own: &Endpoint, broker: NodeId) -> Result<OrderResult, ConnectionError> {
     let (mut connection, mut elections) = (connect(own).await?, PreferredElections::default());
-    read_topics(&mut connection, async |_, page| {
-        elections.add_page(broker, page);
-        Ok(())
-    })
-    .await?;
+    // A replica without a log cannot lead.
+    let names = connection.log_dirs(None).await?.topics;
+    let topics: Vec<_> = names.iter().map(|name| TopicReference::Name(name)).collect();
+    let add = |_, topic| elections.add_page(broker, &TopicPage { topics: vec![topic], next: None });
+    connection.read_topics(&topics, add).await?;
     if !elections.next.is_empty() {
         connection.elect_preferred_leaders(&elections.next).await?;
     }
@@ -248,10 +262,12 @@ async fn elect_leaders(own: &Endpoint, broker: NodeId) -> Result<OrderResult, Co
 }
 
 pub async fn connect(broker: &Endpoint) -> Result<KafkaConnection, ConnectionError> {
-    KafkaConnection::open(broker, Instant::now() + CONNECTION_TIMEOUT).await
+    let mut connection = KafkaConnection::open(broker, Instant::now() + REQUEST_TIMEOUT).await?;
+    begin_step(&mut connection);
+    Ok(connection)
 }
 
-/// The size of all replicas of a broker; `None` if it does not respond, or has too many for one response.
-pub async fn replica_bytes(broker: &Endpoint) -> Option<u64> {
-    Some(describe_log_dirs(broker, None, Instant::now() + LOG_DIRS_TIMEOUT).await.ok()?.replica_bytes)
+/// The size of all replicas of a broker.
+pub async fn replica_bytes(broker: &Endpoint) -> Result<u64, ConnectionError> {
+    Ok(describe_log_dirs(broker, None, Instant::now() + LOG_DIRS_TIMEOUT).await?.replica_bytes)
 }

@@ -4,25 +4,36 @@
 //! remain until they are deleted. Replicas that are in sync are never throttled.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use tokio::time::Instant;
+
+use crate::kafka::config_batches::{ConfigUpdate, ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::reassignments::{OngoingReassignment, ReplicaAssignment};
-use crate::kafka::topics::TopicDescription;
+use crate::kafka::reassignments::{OngoingReassignment, OngoingReassignments, ReplicaAssignment};
+use crate::kafka::topics::{TopicDescription, TopicReference};
 use crate::membership::throttled_replicas;
 use crate::pki::reported_error::ReportedError;
 use crate::reason::Reason;
-use crate::sidecar::cluster_queries::{ClusterEndpoints, read_topics};
+use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 
 /// By topic, each partition that is being moved with each of its new replicas.
 type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;
 
 /// What one agent has configured in Kafka.
+#[derive(Debug, Default)]
+pub struct ReplicationThrottle {
+    state: ThrottleState,
+    /// The topics whose lists may have the marker of an agent; `None` until the lists of all topics were read.
+    marked_topics: Option<BTreeSet<String>>,
+}
+
 #[derive(Debug, Default, PartialEq, Eq)]
-pub enum ReplicationThrottle {
+enum ThrottleState {
     /// The agent has just started. It may have set a throttle before.
     #[default]
     Unknown,
@@ -31,29 +42,38 @@ pub enum ReplicationThrottle {
     InUse(Option<(u32, BTreeSet<NodeId>)>),
 }
 
-const LIST_KEYS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+/// For one step of a drain or a rebalance. The longest reads all topics of the cluster, or their configurations.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
-const RATE_KEYS: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+/// For one request, which a broker may forward to the controller.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Gives the next requests their own deadline, so that a slow step does not use up the time of the following ones.
+pub fn begin_step(connection: &mut KafkaConnection) -> &mut KafkaConnection {
+    connection.allow(STEP_TIMEOUT, REQUEST_TIMEOUT);
+    connection
+}
 
 impl ReplicationThrottle {
     /// Whether [`Self::update`] may have something to do. Without a `rate`, a throttle of other tools is never changed.
     pub fn needs_update(&self, rate: Option<u32>, has_moves: bool) -> bool {
-        match self {
-            Self::Unknown => rate.is_some(),
-            Self::Removed => rate.is_some() && has_moves,
-            Self::InUse(_) => true,
+        match self.state {
+            ThrottleState::Unknown => rate.is_some(),
+            ThrottleState::Removed => rate.is_some() && has_moves,
+            ThrottleState::InUse(_) => true,
         }
     }
 
     /// For the agent of a drained broker. Before it started, it may have removed the lists but not the rates.
     pub fn assume_in_use(&mut self) {
-        if *self == Self::Unknown {
-            *self = Self::InUse(None);
+        if self.state == ThrottleState::Unknown {
+            self.state = ThrottleState::InUse(None);
         }
     }
 
-    /// Throttles the moves in progress and the `next` ones. Reads the lists of all topics from the node's own `broker`.
-    /// Changes go to the active controller, which accepts the configuration of every broker.
+    /// Throttles the moves in progress and the `next` ones. Reads the lists from the node's own `broker`: those of all
+    /// topics only at the first call and before the rates are removed. Changes go to the active controller, which accepts
+    /// the configuration of every broker.
     pub async fn update(
         &mut self,
         context: &SidecarContext,
@@ -65,52 +85,94 @@ impl ReplicationThrottle {
         let leader = endpoints.controllers.iter().find(|one| leader.is_some() && one.node_id == leader);
         let unknown = ReportedError::new(Reason::QuorumUnknown, "the leader of the quorum is unknown");
         let leader = leader.ok_or(ConnectionError::Other(unknown))?;
+        let ongoing = begin_step(broker).reassignments_of(own_id).await?;
+        // The agent may have been restarted during a rebalance. Its throttle remains until these moves have ended.
+        if self.state == ThrottleState::Unknown && ongoing.values().any(|one| one.adding.contains(&own_id)) {
+            return Ok(());
+        }
+        let mut moving = self.own_moves(own_id, &ongoing, next);
+        let rate = context.controllers().throttle_rate().filter(|_| !moving.is_empty());
+        if rate.is_none() {
+            moving.clear();
+        }
+        let brokers = broker.describe_cluster().await?.iter().map(|one| one.node_id).collect();
+        let names: Vec<String> = moving.keys().cloned().collect();
+        let references: Vec<_> = names.iter().map(|name| TopicReference::Name(name)).collect();
+        broker.read_topics(&references, |_, topic| add_present_replicas(&mut moving, &topic)).await?;
+
+        let has_read_all = self.marked_topics.is_none();
+        if has_read_all {
+            self.marked_topics = Some(find_marked_topics(broker).await?);
+        }
+        let mut leader = KafkaConnection::open(&leader.endpoint, Instant::now() + REQUEST_TIMEOUT).await?;
+        let changed = self.apply_lists(broker, &mut leader, own_id, &moving).await?;
+        let marked = self.marked_topics.get_or_insert_default();
+        if marked.is_empty() && rate.is_none() && !has_read_all && self.state != ThrottleState::Removed {
+            // Another agent may have begun to move replicas. The broker may not have applied the changes yet.
+            marked.extend(find_marked_topics(broker).await?.difference(&changed).cloned());
+        }
+        let has_markers = !marked.is_empty();
+        self.apply_rates(begin_step(&mut leader), rate, brokers, has_markers).await?;
+        leader.close().await;
+        Ok(())
+    }
+
+    fn own_moves(&self, own_id: NodeId, ongoing: &OngoingReassignments, next: &[ReplicaAssignment]) -> MovingReplicas {
         let mut moving = MovingReplicas::new();
         let mut add = |topic: &str, partition: i32, replicas: &[NodeId]| {
             moving.entry(topic.to_owned()).or_default().extend(replicas.iter().map(|id| (partition, *id)));
         };
-        let ongoing = broker.reassignments_of(own_id).await?;
-        // The agent may have been restarted during a rebalance. Its throttle remains until these moves have ended.
-        if *self == Self::Unknown && ongoing.values().any(|one| one.adding.contains(&own_id)) {
-            return Ok(());
-        }
         // Any agent or tool may move replicas to this broker. They count as its own only if it has set the throttle.
-        let may_add = matches!(self, Self::InUse(_));
+        let may_add = matches!(self.state, ThrottleState::InUse(_));
         let is_own =
             |one: &OngoingReassignment| one.removing.contains(&own_id) || (may_add && one.adding.contains(&own_id));
         for ((topic, partition), one) in ongoing.iter().filter(|(_, one)| is_own(one)) {
             add(topic, *partition, &one.replicas);
         }
         next.iter().for_each(|one| add(&one.topic, one.partition, &one.replicas));
-        let brokers = broker.describe_cluster().await?.iter().map(|one| one.node_id).collect();
-        let rate = context.controllers().throttle_rate().filter(|_| !moving.is_empty());
-        if rate.is_none() {
-            moving.clear();
-        }
-        let mut leader = KafkaConnection::open(&leader.endpoint, broker.deadline).await?;
-        let mut has_markers = false;
-        read_topics(broker, async |broker, page| {
-            page.topics.iter().for_each(|topic| add_present_replicas(&mut moving, topic));
-            let names: Vec<&str> = page.topics.iter().map(|topic| topic.name.as_str()).collect();
-            for key in LIST_KEYS {
-                for (topic, present) in broker.topic_configs(&names, key, |list| Ok(list.to_owned())).await? {
-                    let none = BTreeSet::new();
-                    let changed = throttled_replicas::plan(&present, own_id, moving.get(&topic).unwrap_or(&none));
-                    has_markers |= throttled_replicas::is_marked(changed.as_ref().unwrap_or(&present));
-                    let Some(list) = changed else { continue };
-                    if !matches!(self, Self::InUse(_)) {
-                        *self = Self::InUse(None);
-                    }
-                    let list = Some(list.as_str()).filter(|list| !list.is_empty());
-                    leader.alter_config(ConfigResource::Topic(&topic), key, list).await?;
+        moving
+    }
+
+    /// Makes the lists of the marked and the moving topics match `moving`. Returns the topics that it has changed.
+    async fn apply_lists(
+        &mut self,
+        broker: &mut KafkaConnection,
+        leader: &mut KafkaConnection,
+        own_id: NodeId,
+        moving: &MovingReplicas,
+    ) -> Result<BTreeSet<String>, ConnectionError> {
+        // Before the change, because it may be applied even if its request fails.
+        let topics = self.marked_topics.get_or_insert_default();
+        topics.extend(moving.keys().cloned());
+        let mut lists = Vec::new();
+        read_lists(broker, topics, |topic, values| lists.push((topic, values))).await?;
+        let mut marked = BTreeSet::new();
+        let mut changed = BTreeSet::new();
+        let mut updates = Vec::new();
+        let none = BTreeSet::new();
+        for (topic, present) in &lists {
+            let mut values = Vec::new();
+            for key in THROTTLED_REPLICAS_KEYS {
+                let present = present.get(key).map_or("", String::as_str);
+                let planned = throttled_replicas::plan(present, own_id, moving.get(topic).unwrap_or(&none));
+                if throttled_replicas::is_marked(planned.as_deref().unwrap_or(present)) {
+                    marked.insert(topic.clone());
+                }
+                if let Some(list) = planned {
+                    values.push((key, Some(list).filter(|list| !list.is_empty())));
                 }
             }
-            Ok(())
-        })
-        .await?;
-        self.apply_rates(&mut leader, rate, brokers, has_markers).await?;
-        leader.close().await;
-        Ok(())
+            if !values.is_empty() {
+                changed.insert(topic.clone());
+                updates.push(ConfigUpdate { resource: ConfigResource::Topic(topic), values });
+            }
+        }
+        if !updates.is_empty() && !matches!(self.state, ThrottleState::InUse(_)) {
+            self.state = ThrottleState::InUse(None);
+        }
+        begin_step(leader).alter_configs(&updates).await?;
+        self.marked_topics = Some(marked);
+        Ok(changed)
     }
 
     /// `rate` is in bytes per second, and `brokers` are all registered ones.
@@ -121,27 +183,49 @@ impl ReplicationThrottle {
         brokers: BTreeSet<NodeId>,
         has_markers: bool,
     ) -> Result<(), ConnectionError> {
-        let wanted = match (rate, &*self) {
-            (Some(rate), _) => Self::InUse(Some((rate, brokers.clone()))),
+        let wanted = match (rate, &self.state) {
+            (Some(rate), _) => ThrottleState::InUse(Some((rate, brokers.clone()))),
             // The drain of another broker still needs the rates, and its agent removes them.
-            (None, Self::InUse(_)) if has_markers => return Ok(()),
-            (None, Self::InUse(_) | Self::Removed) => Self::Removed,
-            (None, Self::Unknown) => {
-                *self = Self::Removed;
+            (None, ThrottleState::InUse(_)) if has_markers => return Ok(()),
+            (None, ThrottleState::InUse(_) | ThrottleState::Removed) => ThrottleState::Removed,
+            (None, ThrottleState::Unknown) => {
+                self.state = ThrottleState::Removed;
                 return Ok(());
             }
         };
-        // Each request is a record in the metadata log, even if the value is the same.
-        if *self != wanted {
-            *self = Self::InUse(None);
-            let rate = rate.map(|rate| rate.to_string());
-            for (broker, key) in brokers.into_iter().flat_map(|broker| RATE_KEYS.map(|key| (broker, key))) {
-                leader.alter_config(ConfigResource::Node(broker), key, rate.as_deref()).await?;
-            }
-            *self = wanted;
+        // Each value is a record in the metadata log, even if it is the same.
+        if self.state != wanted {
+            self.state = ThrottleState::InUse(None);
+            let values = Vec::from(THROTTLE_RATE_KEYS.map(|key| (key, rate.map(|rate| rate.to_string()))));
+            let update = |broker| ConfigUpdate { resource: ConfigResource::Node(broker), values: values.clone() };
+            leader.alter_configs(&brokers.into_iter().map(update).collect::<Vec<_>>()).await?;
+            self.state = wanted;
         }
         Ok(())
     }
+}
+
+/// The topics of the cluster whose lists have the marker of any agent.
+async fn find_marked_topics(broker: &mut KafkaConnection) -> Result<BTreeSet<String>, ConnectionError> {
+    let mut all = BTreeSet::new();
+    begin_step(broker).read_all_topics(|page| all.extend(page.topics.iter().map(|topic| topic.name.clone()))).await?;
+    let mut marked = BTreeSet::new();
+    let add = |topic, lists: ConfigValues| {
+        if lists.values().any(|list| throttled_replicas::is_marked(list)) {
+            marked.insert(topic);
+        }
+    };
+    read_lists(broker, &all, add).await?;
+    Ok(marked)
+}
+
+async fn read_lists(
+    broker: &mut KafkaConnection,
+    topics: &BTreeSet<String>,
+    add: impl FnMut(String, ConfigValues),
+) -> Result<(), ConnectionError> {
+    let resources: Vec<_> = topics.iter().map(|topic| ConfigResource::Topic(topic)).collect();
+    begin_step(broker).read_configs(&resources, &THROTTLED_REPLICAS_KEYS, add).await
 }
 
 /// The leader of a partition is among its present replicas, and throttles only if it is listed itself.

@@ -191,7 +191,7 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
         checked.warning(reason.clone(), message).with_evidence(evidence)
     };
     // The remedy of a condition is written for the agent's own pod.
-    found.with_next(NextCommand::Status)
+    found.with_next(if *reason == Reason::LogDirOffline { NextCommand::Describe } else { NextCommand::Status })
 }
 
 #[cfg(test)]

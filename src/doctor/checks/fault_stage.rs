@@ -89,7 +89,7 @@ impl FaultStage {
             | AgentPrincipalDenied | ListenerNotChecked | LogNotRead | PodsMissing => Absent,
             ControllerRequestRejected | OtherReplicasNotInSync | PartitionsUnderMinIsr | QuorumDegraded | QuorumForming
             | QuorumLeaderless | QuorumMajorityLost | QuorumNotQueried | QuorumReportsMismatch | QuorumUnknown
-            | QuorumUnstable | QuorumWedged => Cluster,
+            | QuorumUnstable | QuorumWedged | IsrNotObserved => Cluster,
             AgentNotResponding | AgentNotRunning => Agent,
             _ => return None,
         })

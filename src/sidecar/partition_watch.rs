@@ -1,0 +1,183 @@
+//! Watches the partitions of this node's broker beside the quorum loop, and publishes their conditions.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use tokio::task::spawn_local;
+use tokio::time::Instant;
+
+use crate::error_chain::error_chain;
+use crate::quorum::conditions::{STATUS, condition};
+use crate::quorum::evaluator::QuorumEvaluator;
+use crate::quorum::io::ControllerEndpoint;
+use crate::quorum::observation::QuorumObservation;
+use crate::quorum::replication::{ReplicationHistory, may_serve};
+use crate::quorum::status::BrokerStatus;
+use crate::quorum::stop::MAX_OBSERVATION_AGE;
+use crate::reason::Reason;
+use crate::reporting::condition::HealthCondition;
+use crate::reporting::text::{BoundedText, ReasonText};
+use crate::sidecar::background_task::BackgroundTask;
+use crate::sidecar::cluster_queries::ClusterEndpoints;
+use crate::sidecar::metadata_follower::ObservedLeader;
+use crate::sidecar::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
+use crate::sidecar::snapshot_publisher::SnapshotPublisher;
+
+#[derive(Default)]
+pub struct PartitionWatch {
+    /// `None` while the task has it.
+    reader: Option<PartitionReader>,
+    task: BackgroundTask<FinishedRead>,
+    /// From the start of the last read to that of the next one, without an announced stop and with one.
+    idle_interval: Duration,
+    stop_interval: Duration,
+    /// The last observation of the controllers: its time, and the leader.
+    quorum: Option<(SystemTime, Option<ObservedLeader>)>,
+    replication: ReplicationHistory,
+    failure: Option<ReadFailure>,
+    details_failure: Option<String>,
+    logged: BTreeSet<ReasonText>,
+}
+
+struct FinishedRead {
+    reader: PartitionReader,
+    result: Result<Option<PartitionReport>, PartitionReadError>,
+    duration: Duration,
+}
+
+struct ReadFailure {
+    since: SystemTime,
+    is_denied: bool,
+    message: String,
+}
+
+/// For a read of the changes only, and after a failure.
+const SHORT_INTERVAL: Duration = Duration::from_secs(4);
+
+/// For a read of all topics of the broker, and after a denied request, which Kafka logs.
+const LONG_INTERVAL: Duration = Duration::from_secs(14);
+
+const STOP_INTERVAL: Duration = Duration::from_secs(1);
+
+impl PartitionWatch {
+    /// `controllers` are the endpoints that were observed, in the same order.
+    pub fn record_quorum(&mut self, observation: &QuorumObservation, controllers: &[ControllerEndpoint]) {
+        let responses = observation.controllers.iter().enumerate();
+        let leaders = responses.filter_map(|(index, queried)| Some((index, queried.response.leader_info()?)));
+        let leader = leaders.max_by_key(|(_, info)| info.leader_epoch).and_then(|(index, info)| {
+            let endpoint = controllers.get(index).map(|controller| controller.endpoint.clone());
+            Some(ObservedLeader { endpoint, epoch: info.leader_epoch, high_watermark: info.high_watermark? })
+        });
+        self.quorum = Some((observation.at, leader));
+    }
+
+    /// Passes the result of a finished read to `evaluator`, and starts the next read when it is due. Does not wait.
+    pub async fn advance(
+        &mut self,
+        publisher: &SnapshotPublisher,
+        endpoints: &ClusterEndpoints,
+        evaluator: &mut QuorumEvaluator,
+        is_stopping: bool,
+        round: usize,
+    ) {
+        let broker = evaluator.config.node_id;
+        let status = evaluator.broker.as_ref().map_or(BrokerStatus::Unknown, |broker| broker.status);
+        self.replication.record_status(status, SystemTime::now());
+        if let Some(finished) = self.task.take_result().await {
+            self.record(finished, endpoints, evaluator);
+            self.publish(publisher, self.conditions(evaluator, status));
+        }
+        let Some((observed_at, leader)) = &self.quorum else { return };
+        if !self.task.is_due(if is_stopping { self.stop_interval } else { self.idle_interval }) {
+            return;
+        }
+        let query = PartitionQuery {
+            own_broker: endpoints.own_broker.clone(),
+            peer_brokers: endpoints.peer_brokers(round).into_iter().map(|(_, endpoint)| endpoint).collect(),
+            leader: leader.clone(),
+            observed_at: *observed_at,
+            now: Instant::now(),
+            may_serve: may_serve(status),
+            is_removable: !evaluator.config.brokers.contains(&broker),
+            is_stopping,
+        };
+        let mut reader = self.reader.take().unwrap_or_else(|| PartitionReader::new(broker));
+        self.task.start(spawn_local(async move {
+            let result = reader.read(&query).await;
+            FinishedRead { reader, result, duration: query.now.elapsed() }
+        }));
+    }
+
+    fn record(&mut self, finished: FinishedRead, endpoints: &ClusterEndpoints, evaluator: &mut QuorumEvaluator) {
+        self.reader = Some(finished.reader);
+        self.idle_interval = SHORT_INTERVAL;
+        // The broker gets a pause that is as long as the read.
+        self.stop_interval = (2 * finished.duration).clamp(STOP_INTERVAL, LONG_INTERVAL);
+        let failed_since = self.failure.take().map(|failure| failure.since);
+        match finished.result {
+            Ok(None) => {
+                self.idle_interval = STOP_INTERVAL;
+                self.replication.record(Default::default(), SystemTime::now());
+                evaluator.partitions = None;
+            }
+            Ok(Some(report)) => {
+                if report.follows_changes {
+                    self.stop_interval = STOP_INTERVAL;
+                } else {
+                    self.idle_interval = LONG_INTERVAL;
+                }
+                self.log_details_failure(report.details_failure);
+                self.replication.record(report.replication, report.partitions.observed_at);
+                evaluator.record_partitions(report.partitions);
+            }
+            Err(error) => {
+                let mut message = error_chain(&error);
+                if let Some(acl) = error.missing_acl() {
+                    message = format!("{} needs {acl}: {message}", endpoints.principal());
+                    self.idle_interval = LONG_INTERVAL;
+                    self.stop_interval = SHORT_INTERVAL;
+                }
+                let since = failed_since.unwrap_or_else(SystemTime::now);
+                self.failure = Some(ReadFailure { since, is_denied: error.missing_acl().is_some(), message });
+            }
+        }
+        evaluator.partitions_failure = self.failure.as_ref().map(|failure| failure.message.clone());
+    }
+
+    fn log_details_failure(&mut self, failure: Option<String>) {
+        if let Some(cause) = failure.as_ref().filter(|_| failure != self.details_failure) {
+            let cause = BoundedText::new(cause);
+            let reason = Reason::ReplicationThrottleNotChecked.name();
+            tracing::info!(reason, "a forgotten replication throttle may not be reported: {cause}");
+        }
+        self.details_failure = failure;
+    }
+
+    fn conditions(&self, evaluator: &QuorumEvaluator, status: BrokerStatus) -> Vec<HealthCondition> {
+        let broker = evaluator.config.node_id;
+        let now = SystemTime::now();
+        let Some(ReadFailure { since, is_denied, message }) = &self.failure else {
+            return self.replication.conditions(broker, now);
+        };
+        let is_lasting = now.duration_since(*since).is_ok_and(|age| age >= MAX_OBSERVATION_AGE);
+        if !is_denied && !is_lasting {
+            return self.replication.conditions(broker, now);
+        }
+        // A broker that is down has a condition of its own, and nothing waits for its partitions.
+        if !is_denied && !may_serve(status) {
+            return Vec::new();
+        }
+        let reason = if *is_denied { Reason::PartitionsNotAuthorized } else { Reason::IsrNotObserved };
+        let message = format!("the partitions of this broker are unknown, so it is not safe to stop: {message}");
+        vec![condition(reason, message, *since, Duration::ZERO, STATUS)]
+    }
+
+    /// Logs each condition once. One that ends and returns is logged again.
+    fn publish(&mut self, publisher: &SnapshotPublisher, conditions: Vec<HealthCondition>) {
+        for condition in conditions.iter().filter(|condition| !self.logged.contains(&condition.reason)) {
+            publisher.publish_warning(condition.reason.clone(), condition.message.as_str());
+        }
+        self.logged = conditions.iter().map(|condition| condition.reason.clone()).collect();
+        publisher.set_conditions("partitions", conditions);
+    }
+}
