@@ -18,6 +18,7 @@ pub mod doctor;
 pub mod why_ended;
 pub mod effective_config;
 pub mod sibling_ca;
+pub mod replication;
 pub mod reload;
 pub mod renewal_faults;
 pub mod engine;
@@ -32,6 +33,7 @@ pub mod install;
 pub mod release;
 pub mod kubernetes;
 pub mod benchmarks;
+pub mod watching_benchmark;
 pub mod drain_benchmark;
 pub mod interruption;
 
@@ -59,6 +61,7 @@ pub fn all() -> Vec<TestCase> {
         attach::cases(),
         doctor::cases(),
         why_ended::cases(),
+        replication::cases(),
         engine::cases(),
         empty_disk::cases(),
         last_replica::cases(),
@@ -76,6 +79,7 @@ pub fn all() -> Vec<TestCase> {
         scripts::bare_machine_cases(),
         release::cases(),
         benchmarks::cases(),
+        watching_benchmark::cases(),
         drain_benchmark::cases(),
     ];
     let mut cases: Vec<TestCase> = groups.into_iter().flatten().collect();

@@ -1,0 +1,161 @@
+//! What an idle agent costs its Kafka: the CPU time and the bytes of one node without an agent, with this one, and with
+//! that of the last release. The requests and bytes of a much larger cluster come from a model.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+
+use crate::bench::BenchmarkFigure;
+use crate::cluster::TestCluster;
+use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
+use crate::harness::case::{CaseContext, TestCase};
+use crate::process::{BUILD_DEADLINE, output_within};
+use crate::testbed::earlier_release::EarlierRelease;
+use crate::testbed::programs::cargo;
+use crate::{bench, wait};
+
+const POD: &str = "demo-0";
+const PARTITIONS_PER_TOPIC: u32 = 50;
+
+/// The agent lists the log directories once in this time.
+const MEASURE_TIME: Duration = Duration::from_secs(60);
+
+/// The agent of this release reads all topics every 15 s.
+const EARLIER_COMMIT: &str = "5609f74";
+
+/// Linux keeps 15 characters of the names of Kafka's network threads and request handlers.
+const REQUEST_THREADS: &str = "data-plane-kafk";
+
+/// Of Kafka's process: counters, or their rates.
+#[derive(Debug, Clone, Copy)]
+struct KafkaUsage {
+    cpu: f64,
+    request_cpu: f64,
+    /// Read and written, on sockets and in files.
+    bytes: f64,
+}
+
+pub fn cases() -> Vec<TestCase> {
+    vec![TestCase::benchmark("bench/watching", run)]
+}
+
+fn run(context: &CaseContext<'_>) -> Result<()> {
+    let mut model = cargo(&["test", "--workspace", "--test", "it", "watching_200_000_partitions"]);
+    let output = output_within(model.args(["--", "--nocapture"]), BUILD_DEADLINE)?;
+    let lines: Vec<&str> = output.lines().filter(|line| line.contains("model: ")).collect();
+    context.verify_observed("the model has printed its figures", !lines.is_empty(), &output)?;
+    context.report(&(lines.join("\n") + "\n"));
+
+    let earlier = EarlierRelease::build(&context.testbed.cache, EARLIER_COMMIT, &context.folder.join("build.log"))?;
+    let cluster = &mut small_cluster(context, "4.4.0", SmallLayout::Combined(1), LOCAL_CA)?;
+    cluster.init_all()?;
+    let node = cluster.node(POD)?;
+    let mut java = cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
+    // This variable takes precedence over the command line.
+    cluster.node_mut(POD)?.kafka.start(java.env("_JAVA_OPTIONS", "-Xmx2g"))?;
+    cluster.wait_for_all_brokers()?;
+
+    let current = cluster.programs.kraftlet.clone();
+    let mut figures = Vec::new();
+    let mut topics = 0;
+    for partitions in [1_000, 10_000] {
+        while topics * PARTITIONS_PER_TOPIC < partitions {
+            let count = PARTITIONS_PER_TOPIC.to_string();
+            cluster.client()?.call(&["fill", &format!("shop.orders.v1.{topics:05}"), "0", &count, "0", "0"])?;
+            topics += 1;
+        }
+        wait_for_logs(context, cluster, partitions)?;
+        let before = measure_with_agent(context, cluster, &earlier.kraftlet, partitions)?;
+        let with = measure_with_agent(context, cluster, &current, partitions)?;
+        let without = measure(cluster)?;
+        for (name, usage) in [("no agent", without), ("this agent", with), (EARLIER_COMMIT, before)] {
+            let (cpu, requests, kb) = (100.0 * usage.cpu, 100.0 * usage.request_cpu, usage.bytes / 1000.0);
+            context.report(&format!(
+                "{partitions} partitions, {name}: {cpu:.2} % of a core, {requests:.2} % for requests, {kb:.1} kB/s\n"
+            ));
+        }
+        let added_cpu = 100.0 * (with.request_cpu - without.request_cpu);
+        let added_kb = (with.bytes - without.bytes) / 1000.0;
+        figures.push(BenchmarkFigure::at_most(
+            format!("{partitions} partitions, added % of a core"),
+            added_cpu,
+            1.0,
+            2.0,
+        ));
+        figures.push(BenchmarkFigure::at_most(format!("{partitions} partitions, added kB/s"), added_kb, 20.0, 20.0));
+    }
+    bench::report(context, &figures)
+}
+
+/// The broker creates the logs after the controller has responded.
+fn wait_for_logs(context: &CaseContext<'_>, cluster: &mut TestCluster, partitions: u32) -> Result<()> {
+    cluster.stop_java_client()?;
+    let checkpoint = cluster.node(POD)?.data_folder().join("replication-offset-checkpoint");
+    context.eventually(&format!("the broker has {partitions} partitions"), || {
+        let text = fs::read_to_string(&checkpoint)?;
+        let count = text.lines().nth(1).unwrap_or_default();
+        wait::holds(count == partitions.to_string(), || count.to_owned())
+    })
+}
+
+fn measure_with_agent(
+    context: &CaseContext<'_>,
+    cluster: &mut TestCluster,
+    kraftlet: &Path,
+    partitions: u32,
+) -> Result<KafkaUsage> {
+    let current = std::mem::replace(&mut cluster.programs.kraftlet, kraftlet.to_owned());
+    cluster.start_sidecar(POD)?;
+    cluster.programs.kraftlet = current;
+    let agent = cluster.node(POD)?.agent()?;
+    context.eventually(&format!("{} has read all partitions", kraftlet.display()), || {
+        agent.check_leaf_verified()?;
+        agent.check_response_contains("/v1/safe-to-stop", &format!("{partitions} partitions"))
+    })?;
+    let usage = measure(cluster)?;
+    let started_at = Instant::now();
+    let verdict = agent.prestop()?.body;
+    let seconds = started_at.elapsed().as_secs_f64();
+    context.verify_observed("the stop is safe", verdict.contains("\"safe\": true"), verdict)?;
+    let name = if kraftlet == cluster.programs.kraftlet { "this agent" } else { EARLIER_COMMIT };
+    context.report(&format!("{partitions} partitions, {name}: the verdict on a stop after {seconds:.1} s\n"));
+    cluster.node_mut(POD)?.sidecar.stop()?;
+    Ok(usage)
+}
+
+/// Returns cores and bytes a second.
+fn measure(cluster: &TestCluster) -> Result<KafkaUsage> {
+    let pid = cluster.node(POD)?.kafka.pid()?;
+    let before = counters(pid)?;
+    let started_at = Instant::now();
+    wait::pause(MEASURE_TIME);
+    let after = counters(pid)?;
+    let seconds = started_at.elapsed().as_secs_f64();
+    Ok(KafkaUsage {
+        cpu: (after.cpu - before.cpu) / seconds,
+        request_cpu: (after.request_cpu - before.request_cpu) / seconds,
+        bytes: (after.bytes - before.bytes) / seconds,
+    })
+}
+
+/// Returns seconds and bytes since the start of the process (proc_pid_io(5), and `sched-stats.rst` of Linux).
+fn counters(pid: u32) -> Result<KafkaUsage> {
+    let mut usage = KafkaUsage { cpu: 0.0, request_cpu: 0.0, bytes: 0.0 };
+    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+        let thread = thread?.path();
+        let statistics = fs::read_to_string(thread.join("schedstat"))?;
+        let seconds = statistics.split(' ').next().context("schedstat is empty")?.parse::<f64>()? / 1e9;
+        usage.cpu += seconds;
+        if fs::read_to_string(thread.join("comm"))?.starts_with(REQUEST_THREADS) {
+            usage.request_cpu += seconds;
+        }
+    }
+    for line in fs::read_to_string(format!("/proc/{pid}/io"))?.lines() {
+        if let Some(("rchar" | "wchar", count)) = line.split_once(": ") {
+            usage.bytes += count.parse::<f64>()?;
+        }
+    }
+    Ok(usage)
+}
