@@ -77,7 +77,7 @@ mod tests {
 
     use super::*;
     use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, versions};
+    use crate::kafka::requests::tests::{check_request, versions, with_changed_bytes};
 
     #[test]
     fn request_matches_another_encoder() {
@@ -101,10 +101,14 @@ mod tests {
             .with_rack(rack.map(StrBytes::from_static_str))
     }
 
-    fn decode(version: i16, broker: DescribeClusterBroker) -> Result<Vec<ListedBroker>, ResponseError> {
+    fn response(version: i16, broker: DescribeClusterBroker) -> Vec<u8> {
         let mut response = Vec::new();
         DescribeClusterResponse::default().with_brokers(vec![broker]).encode(&mut response, version).unwrap();
-        decode_describe_cluster(WireReader::new(&response), version)
+        response
+    }
+
+    fn decode(version: i16, broker: DescribeClusterBroker) -> Result<Vec<ListedBroker>, ResponseError> {
+        decode_describe_cluster(WireReader::new(&response(version, broker)), version)
     }
 
     #[test]
@@ -139,9 +143,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decoding_never_panics(
-            bytes in prop::collection::vec(any::<u8>(), 0..200),
-            version in 0i16..=2,
+        fn decoding_changed_bytes_never_panics(
+            (version, bytes) in (0i16..=2).prop_flat_map(|version| {
+                (Just(version), with_changed_bytes(response(version, broker(7, "kafka-7", 9092, Some("a")))))
+            }),
         ) {
             let _ = decode_describe_cluster(WireReader::new(&bytes), version);
         }

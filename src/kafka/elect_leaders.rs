@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
     use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::requests::tests::{check_request, with_changed_bytes};
 
     #[test]
     fn request_matches_another_encoder() {
@@ -64,21 +64,37 @@ mod tests {
         check_request(KafkaApi::ELECT_LEADERS, encode_elect_leaders(&partitions), &body);
     }
 
+    /// `topics` has the error code of each partition.
+    fn response(code: i16, topics: &[Vec<i16>]) -> Vec<u8> {
+        let topics = topics.iter().map(|codes| {
+            let partitions = codes.iter().map(|code| PartitionResult::default().with_error_code(*code));
+            ReplicaElectionResult::default().with_partition_result(partitions.collect())
+        });
+        let body = ElectLeadersResponse::default().with_error_code(code);
+        let mut response = Vec::new();
+        body.with_replica_election_results(topics.collect()).encode(&mut response, 2).unwrap();
+        response
+    }
+
     #[test]
     fn partition_that_has_changed_is_no_error() {
         for (code, codes, is_ok) in [(0, [0, 3], true), (0, [80, 84], true), (0, [84, 7], false), (31, [0, 0], false)] {
-            let partitions = codes.map(|code| PartitionResult::default().with_error_code(code));
-            let topic = ReplicaElectionResult::default().with_partition_result(partitions.into());
-            let body = ElectLeadersResponse::default().with_error_code(code).with_replica_election_results(vec![topic]);
-            let mut response = Vec::new();
-            body.encode(&mut response, 2).unwrap();
+            let response = response(code, &[codes.into()]);
             assert_eq!(decode_elect_leaders(WireReader::new(&response)).is_ok(), is_ok, "{code} {codes:?}");
         }
     }
 
     proptest! {
         #[test]
-        fn decoding_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
+        fn error_of_any_partition_is_found(
+            topics in prop::collection::vec(prop::collection::vec(prop::sample::select(&[0, 3, 7, 84][..]), 0..4), 0..4),
+        ) {
+            let has_timed_out = topics.iter().flatten().any(|code| *code == 7);
+            prop_assert_eq!(decode_elect_leaders(WireReader::new(&response(0, &topics))).is_err(), has_timed_out);
+        }
+
+        #[test]
+        fn decoding_changed_bytes_never_panics(bytes in with_changed_bytes(response(0, &[vec![0, 84], vec![3]]))) {
             let _ = decode_elect_leaders(WireReader::new(&bytes));
         }
     }

@@ -292,6 +292,17 @@ pub(crate) mod tests {
         (api.oldest..=api.version).map(move |version| KafkaApi { version, ..api })
     }
 
+    /// A valid response with a few bytes changed. With random bytes, a decoder would return at the error code.
+    pub(crate) fn with_changed_bytes(response: Vec<u8>) -> impl Strategy<Value = Vec<u8>> {
+        prop::collection::vec((0..response.len(), any::<u8>()), 1..4).prop_map(move |changes| {
+            let mut changed = response.clone();
+            for (at, to) in changes {
+                changed[at] = to;
+            }
+            changed
+        })
+    }
+
     fn response(error_code: i16) -> Vec<u8> {
         let mut bytes = WireWriter::new();
         bytes.i16(error_code).compact_length(2);

@@ -46,7 +46,7 @@ mod tests {
 
     use super::*;
     use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, versions};
+    use crate::kafka::requests::tests::{check_request, versions, with_changed_bytes};
 
     #[test]
     fn request_matches_another_encoder() {
@@ -63,6 +63,17 @@ mod tests {
         }
     }
 
+    fn response(version: i16, code: i16, feature_codes: &[i16]) -> Vec<u8> {
+        let message = Some(StrBytes::from_static_str("Controller 4 only supports versions 7-30"));
+        let results = feature_codes
+            .iter()
+            .map(|code| UpdatableFeatureResult::default().with_error_code(*code).with_error_message(message.clone()));
+        let body = UpdateFeaturesResponse::default().with_error_code(code).with_results(results.collect());
+        let mut response = Vec::new();
+        body.with_error_message(message).encode(&mut response, version).unwrap();
+        response
+    }
+
     #[test]
     fn error_of_one_feature_is_found() {
         let blocked = "the response is INVALID_UPDATE_VERSION, error 95 (Controller 4 only supports versions 7-30)";
@@ -73,12 +84,7 @@ mod tests {
             (2, 0, 95, None),
             (2, 95, 0, Some(blocked)),
         ] {
-            let message = Some(StrBytes::from_static_str("Controller 4 only supports versions 7-30"));
-            let result =
-                UpdatableFeatureResult::default().with_error_code(feature_code).with_error_message(message.clone());
-            let body = UpdateFeaturesResponse::default().with_error_code(code).with_error_message(message);
-            let mut response = Vec::new();
-            body.with_results(vec![result]).encode(&mut response, version).unwrap();
+            let response = response(version, code, &[feature_code]);
             let error = decode_update_features(WireReader::new(&response), version).err();
             assert_eq!(error.map(|error| error.to_string()).as_deref(), want, "{version} {code} {feature_code}");
         }
@@ -86,7 +92,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decoding_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..50), version in 1i16..=2) {
+        fn error_of_any_feature_is_found(codes in prop::collection::vec(prop::sample::select(&[0, 0, 95][..]), 0..5)) {
+            let decoded = decode_update_features(WireReader::new(&response(1, 0, &codes)), 1);
+            prop_assert_eq!(decoded.is_err(), codes.contains(&95));
+        }
+
+        #[test]
+        fn decoding_changed_bytes_never_panics(bytes in with_changed_bytes(response(1, 0, &[0, 0])), version in 1i16..=2) {
             let _ = decode_update_features(WireReader::new(&bytes), version);
         }
     }
