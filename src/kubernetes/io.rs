@@ -61,9 +61,16 @@ pub const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceacc
 /// An API server responds within a second, or within a few seconds while it starts.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Objects in a page of a list. etcd stores up to 1.5 MiB for each. JSON is six times as long if every character is
-/// escaped, as `<` is. So a page has at most 72 MiB, and arrives before the timeout.
-const PAGE_SIZE: u32 = 8;
+/// Objects in a page of a list, as with kubectl. Only one of them is in memory at a time.
+const PAGE_SIZE: u32 = 500;
+
+/// For lists of objects that any tenant can create. etcd stores up to 1.5 MiB for each. JSON is six times as long if
+/// every character is escaped, as `<` is. So a page has at most 450 MiB, and a tenant cannot make it miss its timeout
+/// unless the API server sends less than 8 MiB a second.
+pub const TENANT_PAGE_SIZE: u32 = 50;
+
+/// The time for the body of a page. The API server itself ends a request after a minute (`--request-timeout`).
+const PAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const JSON: &str = "application/json";
 
@@ -173,21 +180,19 @@ impl ApiClient {
     }
 
     /// Passes each selected object to `take`, so that the caller decides how many are kept. Returns the version from
-    /// which a watch can continue.
+    /// which a watch can continue. The limit of `selection` is the size of a page.
     pub async fn for_each<T: DeserializeOwned>(
         &self,
         path: &ResourcePath,
         selection: ListParams,
         take: &mut (dyn FnMut(T) + Send),
     ) -> ApiResult<String> {
-        let mut params = selection.limit(PAGE_SIZE);
+        let mut params = selection;
+        params.limit.get_or_insert(PAGE_SIZE);
         loop {
             let request = kube::core::Request::new(path.as_str()).list(&params).map_err(ApiError::unreachable)?;
-            let page = with_timeout(self.response_timeout, async {
-                let (mut permit, body) = self.send(path, request).await?;
-                permit.read_list(body, take).await
-            });
-            let page = page.await?;
+            let (mut permit, body) = with_timeout(self.response_timeout, self.send(path, request)).await?;
+            let page = with_timeout(PAGE_TIMEOUT, permit.read_list(body, take)).await?;
             if page.r#continue.is_empty() {
                 return Ok(page.resource_version);
             }

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::error_chain::error_chain;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::fair_share;
+use crate::kubernetes::io::TENANT_PAGE_SIZE;
 use crate::kubernetes::resource::ApiResource;
 use crate::program::log::LoggedReasons;
 use crate::signer::RETRY_INTERVAL;
@@ -91,7 +92,7 @@ async fn list_and_watch(service: &Arc<SigningService>, queue: &mut PodCertificat
     let fields = format!("spec.signerName={}", service.ca_store.signer_name);
     let place = ApiResource::POD_CERTIFICATE_REQUESTS.all();
     queue.begin_list();
-    let selection = ListParams::default().fields(&fields);
+    let selection = ListParams::default().fields(&fields).limit(TENANT_PAGE_SIZE);
     let mut version = api.for_each(&place, selection, &mut |request| queue.add(request)).await?;
     queue.end_list();
     let end = Instant::now() + LIST_INTERVAL;

@@ -11,6 +11,7 @@ use hyper::{Request, Response};
 use kraftlet::kubernetes::io::ApiClient;
 use kraftlet::kubernetes::resource::ApiResource;
 use kraftlet::kubernetes::response::io::{MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES};
+use kube::core::params::ListParams;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -112,7 +113,7 @@ async fn lists_are_paged_and_omit_objects_that_are_too_large() {
     let home = tempfile::tempdir().unwrap();
     let server = fake_api_server::serve(&objects, home.path(), "system");
     let path = |name: &str| format!("/api/v1/namespaces/prod/configmaps/{name}");
-    for number in 0..150 {
+    for number in 0..600 {
         let name = format!("c{number:03}");
         objects.put(&path(&name), json!({"metadata": {"name": name}}));
     }
@@ -120,10 +121,13 @@ async fn lists_are_paged_and_omit_objects_that_are_too_large() {
     objects.put(&path("large"), json!({"metadata": {"name": "large"}, "data": {"a": large}}));
     let api = ApiClient::new("127.0.0.1", &server.port.to_string(), home.path(), "system");
     let place = ApiResource::CONFIG_MAPS.in_namespace("prod").unwrap();
+    let mut count = 0;
+    api.for_each(&place, ListParams::default().limit(50), &mut |_: IgnoredAny| count += 1).await.unwrap();
+    assert_eq!((count, objects.max_listed()), (600, 50));
     let found: Vec<Value> = api.list(&place, "").await.unwrap();
     let names: Vec<&str> = found.iter().map(|one| one["metadata"]["name"].as_str().unwrap()).collect();
-    assert_eq!((names.len(), names.first(), names.last()), (150, Some(&"c000"), Some(&"c149")));
-    assert_eq!(objects.max_listed(), 8);
+    assert_eq!((names.len(), names.first(), names.last()), (600, Some(&"c000"), Some(&"c599")));
+    assert_eq!(objects.max_listed(), 500);
     let alone = api.get::<Value>(&ApiResource::CONFIG_MAPS.named("prod", "large").unwrap()).await;
     let want = "/api/v1/namespaces/prod/configmaps/large is larger than 2097152 bytes";
     assert_eq!(alone.unwrap_err().to_string(), want);

@@ -12,6 +12,7 @@ use crate::error_chain::error_chain;
 use crate::events::event::whole_time;
 use crate::inject::annotations;
 use crate::kubernetes::error::ApiResult;
+use crate::kubernetes::io::TENANT_PAGE_SIZE;
 use crate::kubernetes::resource::ApiResource;
 use crate::pki::io::random_serial;
 use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY};
@@ -53,7 +54,8 @@ async fn list_and_watch(service: &SigningService, max_lifetime: Duration) -> Api
             names.push(request.metadata.name);
         }
     };
-    let version = api.for_each(&REQUESTS.all(), ListParams::default().labels(annotations::CLUSTER), &mut keep).await?;
+    let selection = ListParams::default().labels(annotations::CLUSTER).limit(TENANT_PAGE_SIZE);
+    let version = api.for_each(&REQUESTS.all(), selection, &mut keep).await?;
     for name in names {
         if let Some(request) = api.find(&REQUESTS.cluster_scoped(&name)?).await? {
             respond(service, &request, max_lifetime).await;
