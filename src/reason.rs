@@ -527,6 +527,7 @@ reasons! {
     FolderInvalid,
     KubectlFailed,
     LogLevelChanged,
+    OperatingSystemUnsupported,
     OrderFailed,
     OrderTimedOut,
     OutputFailed,

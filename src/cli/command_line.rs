@@ -6,12 +6,11 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use nix::sys::prctl::set_dumpable;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
 use crate::cli::inject::{InjectArgs, UninjectArgs};
-use crate::cli::kubectl::{KubectlCommandLine, kubectl_process};
+use crate::cli::kubectl::KubectlCommandLine;
 use crate::cli::new_cluster::NewClusterArgs;
 use crate::cli::orders::{ForgetOldTrustArgs, RenewArgs};
 use crate::cli::status::StatusArgs;
@@ -94,9 +93,6 @@ const MAX_TERMINATION_BYTES: usize = 4096;
 
 pub fn main() -> ExitCode {
     crash::print_backtraces();
-    if let Some(code) = kubectl_process::run_launcher(std::env::args_os()) {
-        return code;
-    }
     if let Some(candidates) = kubectl::complete(std::env::args_os()) {
         return print(&candidates).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
@@ -150,15 +146,31 @@ fn write_output(mut stdout: impl Write, bytes: &[u8]) -> Result<(), CommandError
     }
 }
 
-/// Disables core dumps, and access to the memory by other processes of the same user, because it contains keys.
-/// Sets the umask, so that new files have their planned mode from the start.
+/// Disables core dumps, and on Linux access to the memory by other processes of the same user, because it contains
+/// keys. Sets the umask, so that new files have their planned mode from the start.
 fn protect_process_memory() -> nix::Result<()> {
     umask(Mode::from_bits_truncate(0o022));
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
-    set_dumpable(false)
+    #[cfg(target_os = "linux")]
+    nix::sys::prctl::set_dumpable(false)?;
+    Ok(())
+}
+
+/// The programs of pods need Linux: they read `/proc`, and only there can they protect the keys in their memory.
+fn check_operating_system(command: &CliCommand, system: &str) -> Result<(), CommandError> {
+    let runs_in_pod = matches!(
+        command,
+        CliCommand::Init(_) | CliCommand::Sidecar(_) | CliCommand::Webhook(_) | CliCommand::Signer(_)
+    );
+    if runs_in_pod && system != "linux" {
+        let message = format!("this command runs in a pod, and the operating system is {system}; want linux");
+        return Err(CommandError::new(Exit::Usage, Reason::OperatingSystemUnsupported, message));
+    }
+    Ok(())
 }
 
 fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
+    check_operating_system(command, std::env::consts::OS)?;
     let text = match command {
         CliCommand::Init(args) => init::run(args)?.join("\n") + "\n",
         CliCommand::Sidecar(args) => sidecar::run(args).map(|()| String::new())?,
@@ -195,4 +207,27 @@ fn write_termination_log(failure: &CommandError) {
     text.truncate(text.floor_char_boundary(MAX_TERMINATION_BYTES));
     let file = std::fs::OpenOptions::new().write(true).truncate(true).open(TERMINATION_LOG);
     let _ = file.and_then(|mut file| file.write_all(text.as_bytes()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_programs_of_pods_need_linux() {
+        let refused = Some(Reason::OperatingSystemUnsupported);
+        for (line, want) in [
+            ("init", refused),
+            ("sidecar", refused),
+            ("webhook --image kraftlet", refused),
+            ("signer --identity signer-0", refused),
+            ("explain", None),
+            ("inject --image kraftlet -f -", None),
+            ("new-cluster", None),
+        ] {
+            let command = CommandLine::try_parse_from(format!("kraftlet {line}").split(' ')).unwrap().command;
+            assert_eq!(check_operating_system(&command, "macos").err().map(|error| error.reason()), want, "{line}");
+            assert!(check_operating_system(&command, "linux").is_ok(), "{line}");
+        }
+    }
 }

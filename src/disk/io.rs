@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg, OFlag};
+use nix::libc;
 use zeroize::Zeroizing;
 
 use crate::disk::step::{DiskStep, parent_dir};
@@ -125,6 +126,13 @@ pub fn lock_dir(dir: &Path) -> Result<Option<Flock<fs::File>>, DiskError> {
         Err((_, Errno::EWOULDBLOCK)) => Ok(None),
         Err((_, error)) => Err(disk_error("lock", dir)(error.into())),
     }
+}
+
+/// The `st_dev` of a file as `major:minor`, as in `/proc/self/mountinfo`.
+pub fn device_name(device: u64) -> String {
+    // The type has 32 bits on macOS.
+    let device = device as libc::dev_t;
+    format!("{}:{}", libc::major(device), libc::minor(device))
 }
 
 fn not_regular() -> io::Error {

@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use nix::sys::stat::{major, minor};
-
 use crate::cluster::{io as cluster_io, ssl_engine};
+use crate::disk::io::device_name;
 use crate::disk::step::FileContent;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::engine::EngineReport;
@@ -107,6 +106,5 @@ fn read_only_devices(node_files: &[NodeFiles<'_>]) -> BTreeSet<u64> {
         let LogDirState::Present(contents) = &dir.state else { return None };
         Some(contents.access.device)
     });
-    let name = |device: u64| format!("{}:{}", major(device), minor(device));
-    devices.filter(|device| log_dir_condition::is_read_only(&mounts, &name(*device))).collect()
+    devices.filter(|device| log_dir_condition::is_read_only(&mounts, &device_name(*device))).collect()
 }

@@ -8,11 +8,11 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use nix::errno::Errno;
-use nix::sys::stat::{major, minor};
 use nix::sys::statvfs::statvfs;
 use tokio::task::spawn_blocking;
 
 use crate::disk::io as disk_io;
+use crate::disk::io::device_name;
 use crate::health::log_dir_condition::{FreeSpaceHistory, is_read_only};
 use crate::health::snapshot::LogDirSnapshot;
 use crate::reason::Reason;
@@ -125,7 +125,7 @@ fn observe_log_dir(log_dir: &Path, mounts: &str) -> io::Result<LogDirSnapshot> {
         path: BoundedText::new(log_dir.display()),
         free_bytes: (space.blocks_available() as u64).saturating_mul(block_size),
         size_bytes: (space.blocks() as u64).saturating_mul(block_size),
-        read_only: is_read_only(mounts, &format!("{}:{}", major(device), minor(device))),
+        read_only: is_read_only(mounts, &device_name(device)),
     })
 }
 

@@ -1,7 +1,9 @@
 //! Tests `kubectl kraftlet` with a fake kubectl on the PATH.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command as StdCommand, Stdio};
@@ -816,6 +818,35 @@ fn features_are_finalized_only_after_a_confirmation() {
         let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
         assert_eq!((code, printed.as_str()), (2, ""));
         assert!(failed.ends_with("want the answer yes, or --yes [UpgradeNotConfirmed]\n"), "{failed}");
+    }
+}
+
+/// kubectl inherits standard input, so the other end of that socket is closed when both processes have ended.
+#[test]
+fn kubectl_ends_if_the_plugin_is_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("api");
+    let asked = folder.path().join("asked");
+    let proxied = FakeCluster { silence_marker: Some(asked.clone()), ..cluster() };
+    let _served = fake_kubectl_proxy::serve(&proxied, &socket);
+    let (input, mut other_end) = UnixStream::pair().unwrap();
+    let mut plugin =
+        plugin_command(&socket, folder.path(), PROXY_SCRIPT, "status").stdin(OwnedFd::from(input)).spawn().unwrap();
+    wait_for("the first request", || asked.exists().then_some(()));
+    plugin.kill().unwrap();
+    plugin.wait().unwrap();
+    other_end.set_read_timeout(Some(LONG_TIMEOUT)).unwrap();
+    assert_eq!(other_end.read(&mut [0]).expect("kubectl has ended"), 0);
+}
+
+#[test]
+fn missing_kubectl_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let want = "error: kubectl proxy is not running: cannot run kubectl: No such file or directory (os error 2) \
+                [KubectlFailed]\n";
+    for line in ["--kubernetes status", "--kubernetes status --namespace prod"] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
+        command.env("PATH", folder.path()).args(line.split(' ')).assert().code(2).stderr(want);
     }
 }
 

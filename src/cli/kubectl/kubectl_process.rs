@@ -1,33 +1,32 @@
 //! A `kubectl` process that ends together with this process.
 //!
 //! `kubectl proxy` must not outlive this process, because it keeps a person's login open. Ctrl-C reaches both
-//! processes, and other signals that this process can handle also end kubectl. But SIGKILL cannot be handled. So
-//! the kernel ends kubectl when its parent ends (PR_SET_PDEATHSIG). Only the child itself can request that, before
-//! it executes kubectl: it first runs this program under another name.
+//! processes, and other signals that this process can handle also end kubectl. But SIGKILL cannot be handled, and
+//! macOS has no signal for the end of a parent. So a shell reads from a pipe of this process, and ends kubectl when the
+//! kernel closes that pipe.
 
 use std::ffi::OsString;
 use std::io;
 use std::io::{ErrorKind, Read, Write};
-use std::os::unix::process::CommandExt;
-use std::process::{Child, ChildStderr, Command, ExitCode, Output, Stdio};
+use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::mpsc;
 use std::sync::mpsc::{Receiver, SyncSender};
 use std::time::{Duration, Instant};
 
-use nix::sys::prctl::set_pdeathsig;
-use nix::sys::signal::Signal;
-use nix::unistd::getppid;
-
-use crate::program::command_error::Exit;
-use crate::program::print_note;
-
 pub struct KubectlProcess {
-    child: Child,
+    /// The shell that ends kubectl. It is dropped first, while no other process can have the id of kubectl.
+    guard: Option<OwnedChild>,
+    kubectl: OwnedChild,
     /// The first lines that kubectl itself wrote to standard error. Disconnected at the end of standard error.
     error_lines: Receiver<String>,
 }
 
+/// A process that is killed when the value is dropped.
+struct OwnedChild(Child);
+
 /// Splits the standard error of kubectl into the lines of kubectl itself and the output of credential plugins.
+///
+/// Both write to the same stream. kubectl logs each connection that breaks, and has no flag against that.
 ///
 /// A plugin may prompt for a password without ending the line. So its output is passed on immediately. Only the
 /// first bytes of a line are held back, until they show whether the line is from kubectl.
@@ -46,11 +45,8 @@ struct SplitStderr {
     kubectl_lines: Vec<String>,
 }
 
-/// `argv[0]` of a child that executes kubectl. Its arguments are the process id of its parent and those of kubectl.
-const LAUNCHER_NAME: &str = "kraftlet-to-kubectl";
-
-/// The exit code of a shell if it cannot run a program.
-const NOT_FOUND: u8 = 127;
+/// Reads the process id of kubectl, waits for the end of its input, and ends kubectl.
+const GUARD_SCRIPT: &str = "read -r kubectl || exit; read -r rest; kill \"$kubectl\"";
 
 /// How long to wait for the rest of standard error after kubectl has ended. Normally it is already in the pipe.
 /// Only a credential plugin that still runs can keep the pipe open, and it does not explain why kubectl ended.
@@ -65,8 +61,8 @@ const CHUNK_BYTES: usize = 4 * 1024;
 /// The maximum length of a line that is kept. It may quote a message of the API server.
 const MAX_LINE_BYTES: usize = 2 * 1024;
 
-/// The prefixes of error messages: the first is kubectl's own, the second is kraftlet's if it cannot run kubectl.
-const ERROR_PREFIXES: [&[u8]; 2] = [b"error: ", b"cannot run kubectl: "];
+/// The prefix of kubectl's error messages.
+const ERROR_PREFIX: &[u8] = b"error: ";
 
 /// A klog header: `E0117 09:11:52.123456   12345 proxy_server.go:147] …`.
 const KLOG_SEVERITIES: &[u8] = b"IWEF";
@@ -74,39 +70,27 @@ const KLOG_SEVERITIES: &[u8] = b"IWEF";
 /// The digits of month and day, after the severity.
 const KLOG_DIGITS: usize = 4;
 
-/// If this is such a child, replaces it with kubectl, and returns only if that does not work. Otherwise returns `None`.
-pub fn run_launcher(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
-    arguments.next().filter(|name| name == LAUNCHER_NAME)?;
-    let parent = arguments.next().and_then(|number| number.to_str()?.parse::<i32>().ok());
-    // If the parent ended before this call, the kernel would never send the signal.
-    let ends_with_parent = set_pdeathsig(Signal::SIGTERM).is_ok() && parent == Some(getppid().as_raw());
-    if !ends_with_parent {
-        return Some(ExitCode::from(Exit::Retryable.code()));
-    }
-    let error = Command::new("kubectl").args(arguments).exec();
-    print_note(format_args!("cannot run kubectl: {error}"));
-    Some(ExitCode::from(NOT_FOUND))
-}
-
 impl KubectlProcess {
     /// Starts kubectl in the background. Standard error may have instructions for a login, so they are shown.
     pub fn start(arguments: &[OsString]) -> io::Result<Self> {
-        let mut child = command(arguments)?.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+        let mut guard = start_guard()?;
+        let kubectl = Command::new("kubectl").args(arguments).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+        let mut kubectl = OwnedChild(kubectl);
+        if let Some(pipe) = guard.as_mut().and_then(|guard| guard.0.stdin.as_mut()) {
+            writeln!(pipe, "{}", kubectl.0.id())?;
+        }
         let (lines, error_lines) = mpsc::sync_channel(MAX_LINES);
-        if let Some(stderr) = child.stderr.take() {
+        if let Some(stderr) = kubectl.0.stderr.take() {
             std::thread::spawn(move || forward_stderr(stderr, &lines));
         }
-        Ok(Self { child, error_lines })
-    }
-
-    /// Runs kubectl until it ends.
-    pub fn output(arguments: &[OsString]) -> io::Result<Output> {
-        command(arguments)?.stderr(Stdio::piped()).output()
+        Ok(Self { guard, kubectl, error_lines })
     }
 
     /// Why kubectl has ended; `None` if it still runs. Only the first message has the lines of kubectl.
     pub fn exit_message(&mut self) -> Option<String> {
-        let status = self.child.try_wait().ok()??;
+        let status = self.kubectl.0.try_wait().ok()??;
+        // From now on, another process may get the id of kubectl.
+        drop(self.guard.take());
         let deadline = Instant::now() + STDERR_TIMEOUT;
         let next_line = || self.error_lines.recv_timeout(deadline.saturating_duration_since(Instant::now()));
         let lines: Vec<String> = std::iter::from_fn(|| next_line().ok()).take(MAX_LINES).collect();
@@ -114,18 +98,23 @@ impl KubectlProcess {
     }
 }
 
-impl Drop for KubectlProcess {
+impl Drop for OwnedChild {
     fn drop(&mut self) {
-        // kubectl has nothing to clean up. Its process id cannot be reused before `wait`.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // Neither kubectl nor the guard has anything to clean up. A process id cannot be reused before `wait`.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
-fn command(arguments: &[OsString]) -> io::Result<Command> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.arg0(LAUNCHER_NAME).arg(std::process::id().to_string()).args(arguments);
-    Ok(command)
+/// Returns `None` on a system without a shell. That is a container, whose processes end together.
+fn start_guard() -> io::Result<Option<OwnedChild>> {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", GUARD_SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    match shell.spawn() {
+        Ok(guard) => Ok(Some(OwnedChild(guard))),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Shows the output of credential plugins, and keeps the lines of kubectl itself.
@@ -195,10 +184,10 @@ fn is_from_kubectl(line: &[u8]) -> Option<bool> {
     let klog = line.split_first().is_none_or(|(first, rest)| {
         KLOG_SEVERITIES.contains(first) && rest.iter().take(KLOG_DIGITS).all(u8::is_ascii_digit)
     });
-    if ERROR_PREFIXES.iter().any(|prefix| line.starts_with(prefix)) || klog && line.len() > KLOG_DIGITS {
+    if line.starts_with(ERROR_PREFIX) || klog && line.len() > KLOG_DIGITS {
         return Some(true);
     }
-    let may_follow = klog || ERROR_PREFIXES.iter().any(|prefix| prefix.starts_with(line));
+    let may_follow = klog || ERROR_PREFIX.starts_with(line);
     if may_follow { None } else { Some(false) }
 }
 
@@ -231,7 +220,6 @@ mod tests {
             ("", false),
             ("E1123 18:08:54.000000    4711 proxy_server.go:147] Error while proxying request", true),
             ("error: context \"moon\" does not exist", true),
-            ("cannot run kubectl: No such file or directory (os error 2)", true),
         ] {
             let want = if want {
                 (String::new(), vec![line.trim_start_matches("error: ").to_owned()])

@@ -2,11 +2,21 @@
 //!
 //! So contexts, credential plugins, proxies and client certificates work as in kubectl, without code in kraftlet.
 //! The proxy listens on a Unix socket in a folder that other users cannot access.
+//!
+//! kube can read a kubeconfig too, but in its release 5.0 these logins would break:
+//!
+//! - The auth provider `oidc`: kube does not write a new refresh token to the kubeconfig. If the issuer accepts each
+//!   token only once, kubectl itself is then logged out. kube also ignores `idp-certificate-authority`, and requires a
+//!   `client-secret`.
+//! - Credential plugins: kube runs them three times for one client, so a plugin without a cache prompts three times.
+//!   It does not renew their client certificates, which may expire during a restart or a drain.
+//! - A `proxy-url` with https: kube verifies the proxy with the CA of the cluster.
 
 use std::ffi::{OsStr, OsString};
-use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
+use std::{fs, io};
 
 use clap::Args;
 use nix::unistd::mkdtemp;
@@ -60,7 +70,7 @@ impl KubectlProxy {
             .map_err(|error| failure(format!("cannot create a folder for its socket: {error}")))?;
         let mut arguments = args.for_kubectl();
         arguments.extend(["proxy".into(), flag("--unix-socket=", folder.0.join(SOCKET))]);
-        let kubectl = KubectlProcess::start(&arguments).map_err(|error| failure(error.to_string()))?;
+        let kubectl = KubectlProcess::start(&arguments).map_err(|error| start_failure(&error))?;
         Ok(Self { kubectl, folder })
     }
 
@@ -96,7 +106,7 @@ impl KubeconfigArgs {
         let mut arguments = self.for_kubectl();
         let path = "--output=jsonpath={.contexts[0].context.namespace}";
         arguments.extend(["config", "view", "--minify", path].map(OsString::from));
-        let output = KubectlProcess::output(&arguments).map_err(|error| failure(error.to_string()))?;
+        let output = Command::new("kubectl").args(arguments).output().map_err(|error| start_failure(&error))?;
         if !output.status.success() {
             let error = String::from_utf8_lossy(&output.stderr);
             let error = error.trim().lines().next().unwrap_or_default().trim_start_matches("error: ");
@@ -136,6 +146,10 @@ impl Drop for SocketFolder {
 /// The name of a flag ends with `=`.
 fn flag(name: &str, value: impl AsRef<OsStr>) -> OsString {
     OsString::from_iter([OsStr::new(name), value.as_ref()])
+}
+
+fn start_failure(error: &io::Error) -> CommandError {
+    failure(format!("cannot run kubectl: {error}"))
 }
 
 fn failure(message: String) -> CommandError {
