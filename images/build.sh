@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Builds kraftlet's image without a container daemon. Builds it twice, to verify that the build is reproducible.
 set -euo pipefail
-# shellcheck source=../e2e/lib.sh
-. "$(dirname "${BASH_SOURCE[0]}")/../e2e/lib.sh"
+# shellcheck source=lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 MAX_BYTES=$((25 * 1000 * 1000))
 
@@ -53,8 +53,7 @@ main() {
     version="$(sed -n 's/^version = "\(.*\)"/\1/p' "$REPO_DIR/Cargo.toml" | head -n 1)"
     name="${2-docker.io/library/kraftlet:$version}"
     if [[ -z "${KRAFTLET-}" ]]; then
-        build_release
-        KRAFTLET="$RELEASE_BINARY"
+        KRAFTLET="$("$REPO_DIR/images/binary.sh")"
     fi
     check_build_paths
     CONTEXT="$(mktemp -d)"

@@ -2,14 +2,15 @@
 """The steps of a release, in their order. .github/workflows/release.yaml runs them; `e2e/test.sh --all --only release-steps`
 tests them.
 
-    images/release.py build FOLDER               images, their SBOMs, and the kubectl plugin, for amd64 and arm64;
-                                                 the jar of the SSL engine
+    images/release.py build FOLDER               images, their SBOMs, and the kubectl plugin for Linux and macOS, for amd64
+                                                 and arm64; the jar of the SSL engine
     images/release.py push FOLDER REPOSITORY     the images as REPOSITORY/kraftlet, the chart as REPOSITORY/charts/kraftlet;
                                                  writes install.yaml, and their digests to references.txt
     images/release.py describe FOLDER URL        krew's manifest and the checksums; URL is where the files will be
     images/release.py sign FOLDER [OPTION...]    signs references and checksums; the options are for cosign
 
-They need a cross compiler (gcc-aarch64-linux-gnu on amd64), and crane, helm and cosign, which must be logged in.
+They need cross compilers (gcc-aarch64-linux-gnu on amd64, zig for macOS), and crane, helm and cosign, which must be
+logged in.
 """
 
 import hashlib
@@ -31,6 +32,9 @@ VERSION = PACKAGE["version"]
 # The names of processors in images, and in `uname -m`.
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 
+# The operating systems of the plugin, as krew names them.
+SYSTEMS = ("linux", "darwin")
+
 
 def run(*command, **variables):
     """Returns the standard output. Ends the script if the command fails."""
@@ -50,8 +54,8 @@ def image_archive(folder, architecture):
     return folder / f"kraftlet-{VERSION}-{architecture}.tar"
 
 
-def plugin_archive(folder, architecture):
-    return folder / f"kubectl-kraftlet-{VERSION}-linux-{architecture}.tar.gz"
+def plugin_archive(folder, system, architecture):
+    return folder / f"kubectl-kraftlet-{VERSION}-{system}-{architecture}.tar.gz"
 
 
 def build(folder):
@@ -60,10 +64,16 @@ def build(folder):
     folder.mkdir(parents=True)
     shutil.copy(REPOSITORY / "images/ssl-engine/ssl-engine.jar", folder / f"kraftlet-ssl-engine-{VERSION}.jar")
     for architecture, machine in MACHINES.items():
-        binary = Path(run(REPOSITORY / "e2e/release.sh", KRAFTLET_MACHINE=machine))
-        run(REPOSITORY / "images/build.sh", image_archive(folder, architecture), KRAFTLET=binary, KRAFTLET_MACHINE=machine)
-        run("tar", "-czf", plugin_archive(folder, architecture), "--owner=0", "--group=0", "--mtime=@0",
-            "--transform=s/^kraftlet$/kubectl-kraftlet/", "-C", binary.parent, binary.name, "-C", REPOSITORY, "LICENSE")
+        binaries = {system: run(REPOSITORY / "images/binary.sh", system, KRAFTLET_MACHINE=machine) for system in SYSTEMS}
+        image = image_archive(folder, architecture)
+        run(REPOSITORY / "images/build.sh", image, KRAFTLET=binaries["linux"], KRAFTLET_MACHINE=machine)
+        for system, binary in binaries.items():
+            pack_plugin(Path(binary), plugin_archive(folder, system, architecture))
+
+
+def pack_plugin(binary, archive):
+    run("tar", "-czf", archive, "--owner=0", "--group=0", "--mtime=@0", "--transform=s/^kraftlet$/kubectl-kraftlet/",
+        "-C", binary.parent, binary.name, "-C", REPOSITORY, "LICENSE")
 
 
 def push(folder, repository):
@@ -90,11 +100,11 @@ def push(folder, repository):
 
 def describe(folder, url):
     platforms = [{
-        "selector": {"matchLabels": {"os": "linux", "arch": one}},
-        "uri": f"{url}/{plugin_archive(folder, one).name}",
-        "sha256": sha256(plugin_archive(folder, one)),
+        "selector": {"matchLabels": {"os": system, "arch": architecture}},
+        "uri": f"{url}/{plugin_archive(folder, system, architecture).name}",
+        "sha256": sha256(plugin_archive(folder, system, architecture)),
         "bin": "kubectl-kraftlet",
-    } for one in MACHINES]
+    } for system in SYSTEMS for architecture in MACHINES]
     spec = {"version": f"v{VERSION}", "shortDescription": "Operate Kafka clusters that run with kraftlet",
             "description": PACKAGE["description"], "platforms": platforms}
     plugin = {"apiVersion": "krew.googlecontainertools.github.com/v1alpha2", "kind": "Plugin",

@@ -19,7 +19,7 @@ jobs:
   publish:
     needs: test
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     permissions:
       contents: write
       # For signatures without a key, and for the provenance.
@@ -35,15 +35,19 @@ jobs:
         with:
           go-version-file: e2e/kubernetes/module/go.mod
           cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Install the tools
         run: |
           rustup toolchain install
-          rustup target add aarch64-unknown-linux-gnu
+          rustup target add aarch64-unknown-linux-gnu aarch64-apple-darwin x86_64-apple-darwin
+          micromamba create --yes --prefix "$RUNNER_TEMP/zig" --override-channels --channel conda-forge zig=0.15
           sudo apt-get update
           sudo apt-get install -y gcc-aarch64-linux-gnu libc6-dev-arm64-cross
           xargs -n 1 go install < images/release-tools.txt
           go install helm.sh/helm/v3/cmd/helm@v3.22.0
-      - run: images/release.py build dist
+      - run: PATH="$PATH:$RUNNER_TEMP/zig/bin" images/release.py build dist
       - name: Log in to the registry
         env:
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}

@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# Builds the benchmark of webhook and signer with the options of the release, and prints its path.
+set -euo pipefail
+# shellcheck source=lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+
+folder="$(release_build linux -p kraftlet-e2e --bin fleet)"
+printf '%s\n' "$folder/fleet"
