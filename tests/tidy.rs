@@ -25,7 +25,7 @@ const PROGRAMS: [&str; 10] = [
     "src/main.rs",
 ];
 
-/// A source file below src/ and its text.
+/// A source file and its text.
 struct Source {
     path: PathBuf,
     text: String,
@@ -67,7 +67,11 @@ fn root() -> PathBuf {
 }
 
 fn sources() -> Vec<Source> {
-    let mut folders = vec![root().join("src")];
+    sources_in("src")
+}
+
+fn sources_in(folder: &str) -> Vec<Source> {
+    let mut folders = vec![root().join(folder)];
     let mut sources = Vec::new();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).unwrap() {
@@ -182,6 +186,30 @@ fn modules_use_only_modules_listed_above() {
     }
     assert!(checked > 2000, "found only {checked} paths");
     assert_none(&violations, "uses a module that lib.rs or mod.rs lists later");
+}
+
+#[test]
+fn modules_of_e2e_use_only_modules_listed_above() {
+    let modules = listed_modules(&root().join("e2e/src/lib.rs"));
+    let position = |name: &str| modules.iter().position(|module| module == name);
+    let mut violations = Vec::new();
+    let mut checked = 0;
+    for source in sources_in("e2e/src") {
+        let name = source.name();
+        let Some(own) = name.split(['/', '.']).nth(2).and_then(position) else { continue };
+        for (number, line) in source.code() {
+            let used = line.strip_prefix("use crate::").unwrap_or_default();
+            let used = used.split("::").next().unwrap().split(['{', '}', ',', ' ', ';']);
+            for used in used.filter_map(position) {
+                checked += 1;
+                if used > own {
+                    violations.push(format!("{name}:{number}: {line}"));
+                }
+            }
+        }
+    }
+    assert!(checked > 200, "found only {checked} imports");
+    assert_none(&violations, "uses a module that e2e/src/lib.rs lists later");
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::harness::case::CaseContext;
 use crate::http_client::{AgentHttpResponse, BlockingHttpClient};
+use crate::testbed::context::CaseContext;
 use crate::wait;
 
 /// Serves probes, status and metrics.

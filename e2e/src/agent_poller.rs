@@ -17,8 +17,8 @@ use regex::Regex;
 use serde_json::Value;
 
 use crate::cluster::TestCluster;
-use crate::harness::case::CaseContext;
 use crate::http_client::{AgentHttpResponse, BlockingHttpClient};
+use crate::testbed::context::CaseContext;
 use crate::wait;
 
 const PROBES: [&str; 3] = ["livez", "readyz", "startupz"];

@@ -11,9 +11,9 @@ use anstream::adapter::strip_str;
 use anyhow::{Result, ensure};
 use kraftlet::cli::table::{Cell, render};
 
-use crate::harness::case::CaseContext;
 use crate::process::{BUILD_DEADLINE, output_within};
 use crate::repository;
+use crate::testbed::context::CaseContext;
 use crate::testbed::programs::{cargo_build, target_folder};
 use crate::wait::pause;
 
@@ -45,7 +45,11 @@ impl BenchmarkFigure {
         Self { name: name.into(), measured, bound: FigureBound::AtLeast, goal, limit }
     }
 
+    /// An infinite limit is never met, because no measurement could miss it.
     fn meets(&self, limit: f64) -> bool {
+        if !limit.is_finite() {
+            return false;
+        }
         match self.bound {
             FigureBound::AtMost => self.measured <= limit,
             FigureBound::AtLeast => self.measured >= limit,
@@ -79,9 +83,9 @@ pub fn report(context: &CaseContext<'_>, figures: &[BenchmarkFigure]) -> Result<
     Ok(())
 }
 
-/// Builds the release binary of kraftlet, or of `fleet`, and returns its path.
-pub fn build_release_binary(arguments: &[&str]) -> Result<PathBuf> {
-    let output = output_within(Command::new(repository().join("e2e/release.sh")).args(arguments), BUILD_DEADLINE)?;
+/// Builds the benchmark of webhook and signer with the options of the release, and returns its path.
+pub fn build_fleet() -> Result<PathBuf> {
+    let output = output_within(&mut Command::new(repository().join("e2e/build-fleet.sh")), BUILD_DEADLINE)?;
     Ok(output.trim().into())
 }
 
@@ -127,6 +131,12 @@ mod tests {
         let values: Vec<f64> = (1..=10).map(f64::from).collect();
         assert_eq!((percentile(&values, 50), percentile(&values, 99)), (5.0, 10.0));
         assert!(percentile(&[], 50).is_nan());
+    }
+
+    #[test]
+    fn infinite_limit_is_not_met() {
+        let figure = BenchmarkFigure::at_most("p99 ms", 2.0, 1.0, f64::INFINITY);
+        assert!(!figure.meets(figure.limit));
     }
 
     #[test]

@@ -8,9 +8,9 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 
 use crate::cluster::TestCluster;
-use crate::harness::case::CaseContext;
 use crate::java_client::ServedLeaf;
 use crate::process::output_of;
+use crate::testbed::context::CaseContext;
 use crate::workload::{ClientIdentities, Workload, WorkloadEvent, WorkloadSummary};
 use crate::{wait, workload};
 

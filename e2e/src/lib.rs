@@ -4,6 +4,8 @@
 //! a Kafka cluster, with a [`workload::Workload`], whose Java clients count what they send and receive, and with the
 //! programs and releases of `testbed`. Cases wait for conditions with [`wait::until`] and never sleep.
 //!
+//! A module uses only modules that `lib.rs` lists before it. `tests/tidy.rs` checks this.
+//!
 //! | module | content |
 //! |---|---|
 //! | [`wait`] | waits for conditions with a deadline |
@@ -11,18 +13,18 @@
 //! | [`cache`] | files that are slow to create |
 //! | [`machine`] | the prerequisites of the cases, and their installation |
 //! | [`supervisor`] | cleans up after a run, even if it is killed |
-//! | [`testbed`] | the programs under test, Kafka's releases |
+//! | [`testbed`] | the programs under test, Kafka's releases, the folder and log of a case |
 //! | [`http_client`], [`agent`] | clients for the sidecar's HTTP interface |
 //! | [`tls`], [`openssl`] | the leaf that a listener presents; certificates that openssl creates |
 //! | [`java_client`], [`kraftlet_client`] | Kafka's Java clients in one JVM; kraftlet's own Kafka client |
 //! | [`cluster`] | nodes with real init, sidecar and Kafka |
 //! | [`workload`], [`agent_poller`] | clients that count records and failures; the responses of all agents |
 //! | [`cluster_under_load`] | restarts and CA rotation while clients are running |
-//! | [`harness`] | definition, scheduling and reports of the cases |
 //! | [`kubernetes`] | a real Kubernetes, and Kafka in its pods |
+//! | [`harness`] | definition, scheduling and reports of the cases |
 //! | [`bench`](mod@bench) | benchmark figures with goals and limits |
-//! | [`cases`] | the test cases |
 //! | [`golden`] | the golden files in `tests/golden` |
+//! | [`cases`] | the test cases |
 
 pub mod wait;
 pub mod process;
@@ -40,11 +42,11 @@ pub mod cluster;
 pub mod workload;
 pub mod cluster_under_load;
 pub mod agent_poller;
+pub mod kubernetes;
 pub mod harness;
 pub mod bench;
-pub mod kubernetes;
-pub mod cases;
 pub mod golden;
+pub mod cases;
 
 use std::path::Path;
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::Parser;
+use kraftlet_e2e::cluster::training;
 use kraftlet_e2e::golden::{cases, config_names, storage_tool};
 use kraftlet_e2e::testbed::{RELEASES, Testbed, release};
 
@@ -33,7 +34,7 @@ fn main() -> ExitCode {
 
 fn run(mut arguments: GoldenArguments) -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let testbed = Testbed::new(folder.path().to_owned())?;
+    let testbed = Testbed::new(folder.path().to_owned(), training::train)?;
     if arguments.releases.is_empty() {
         let mut defined = Vec::new();
         for release in config_names::RELEASES {

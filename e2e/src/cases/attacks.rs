@@ -13,14 +13,16 @@ use crate::process::output_of;
 /// Three quarters of the memory limit of a sidecar, 64 MiB. Those of webhook and signer are higher.
 const MAX_MEMORY_KB: f64 = 48.0 * 1024.0;
 
+/// Half of the shortest time that the API server waits for the webhook (`timeoutSeconds: 5`).
+const MAX_P99_MS: f64 = 2500.0;
+
 pub fn cases() -> Vec<TestCase> {
     vec![TestCase::benchmark("bench/attacks", connections)]
 }
 
-/// During each attack, 99 of 100 valid requests must get a response. The response time depends on the machine and is
-/// only printed.
+/// During each attack, 99 of 100 valid requests must get a response in time.
 fn connections(context: &CaseContext<'_>) -> Result<()> {
-    let output = output_of(Command::new(bench::build_release_binary(&["fleet"])?).arg("attack"))?;
+    let output = output_of(Command::new(bench::build_fleet()?).arg("attack"))?;
     let mut figures = Vec::new();
     for line in output.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
@@ -28,7 +30,7 @@ fn connections(context: &CaseContext<'_>) -> Result<()> {
         let name = |figure: &str| format!("{server}, {attack}: {figure}");
         let percentage = 100.0 * succeeded.parse::<f64>()? / sent.parse::<f64>()?;
         figures.push(BenchmarkFigure::at_least(name("valid requests with a response, %"), percentage, 99.0, 99.0));
-        figures.push(BenchmarkFigure::at_most(name("p99 ms"), p99_ms.parse()?, 100.0, f64::INFINITY));
+        figures.push(BenchmarkFigure::at_most(name("p99 ms"), p99_ms.parse()?, 100.0, MAX_P99_MS));
         let peak_kb = peak_kb.parse().with_context(|| format!("the last field of {line:?} is not a number"))?;
         figures.push(BenchmarkFigure::at_most(name("memory, KB"), peak_kb, MAX_MEMORY_KB, MAX_MEMORY_KB));
     }

@@ -120,12 +120,10 @@ fn kafka_start(context: &CaseContext<'_>) -> Result<()> {
         }
     }
     let (with_s, without_s) = (percentile(&with_s, 50), percentile(&without_s, 50));
-    let figures = [
-        BenchmarkFigure::at_most("start of a node with a class archive, s", with_s, 4.0, f64::INFINITY),
-        BenchmarkFigure::at_most("start of a node without it, s", without_s, f64::INFINITY, f64::INFINITY),
-        BenchmarkFigure::at_least("times faster with the class archive", without_s / with_s, 1.3, 1.0),
-    ];
-    bench::report(context, &figures)
+    // The times depend on the machine, so only their ratio has a limit.
+    context.report(&format!("a node starts in {with_s:.2} s with a class archive, and in {without_s:.2} s without\n"));
+    let figure = BenchmarkFigure::at_least("times faster with the class archive", without_s / with_s, 1.3, 1.0);
+    bench::report(context, &[figure])
 }
 
 /// Runs the program `measure` and returns the median time in microseconds and the peak memory in kilobytes.
@@ -322,7 +320,7 @@ fn probe_figures(state: &str, output: &str) -> Result<Vec<BenchmarkFigure>> {
 /// Measures the duration of an admission review, and the memory of webhook and signer after 10,000 requests each. Their
 /// rates are only printed.
 fn fleet(context: &CaseContext<'_>) -> Result<()> {
-    let output = output_of(Command::new(bench::build_release_binary(&["fleet"])?).args(["10000", "10"]))?;
+    let output = output_of(Command::new(bench::build_fleet()?).args(["10000", "10"]))?;
     context.report(&output);
     let value = |name: &str| {
         let found = output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse::<f64>().ok());

@@ -12,7 +12,7 @@ use anyhow::Result;
 use crate::cache::hash_of;
 use crate::harness::case::{CaseContext, CaseTag, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
 use crate::machine::kubernetes_programs::KubernetesRelease;
-use crate::machine::{GO, Prerequisite, apt};
+use crate::machine::{GO, Prerequisite, ZIG, apt};
 use crate::process::{ChildProcess, output_of, retried};
 use crate::repository;
 
@@ -24,7 +24,7 @@ const HELM: KubernetesRelease = KubernetesRelease::V1_34;
 /// Each command must succeed in the folder of the case. `$SOURCE` is the checkout.
 const STEPS: &[(&str, &str)] = &[
     ("the workflows are valid", "cd $SOURCE && actionlint"),
-    ("both images are built", "$SOURCE/images/release.py build dist"),
+    ("the images and the plugins are built", "$SOURCE/images/release.py build dist"),
     ("images and chart are pushed", "$SOURCE/images/release.py push dist $REGISTRY/team"),
     ("the files are described", "$SOURCE/images/release.py describe dist https://example.com/v"),
     (
@@ -52,7 +52,19 @@ const STEPS: &[(&str, &str)] = &[
     ),
     (
         "the plugin for amd64 runs",
-        "tar -xf dist/kubectl-kraftlet-*-amd64.tar.gz && ./kubectl-kraftlet --help | grep 'kubectl kraftlet'",
+        "tar -xf dist/kubectl-kraftlet-*-linux-amd64.tar.gz && ./kubectl-kraftlet --help | grep 'kubectl kraftlet'",
+    ),
+    (
+        // The magic number and the CPU type of mach-o/loader.h.
+        "the plugins for macOS are Mach-O files for their processors",
+        "tar -xf dist/kubectl-kraftlet-*-darwin-amd64.tar.gz; od -N 8 -t x4 kubectl-kraftlet | grep 'feedfacf 01000007'
+         tar -xf dist/kubectl-kraftlet-*-darwin-arm64.tar.gz; od -N 8 -t x4 kubectl-kraftlet | grep 'feedfacf 0100000c'"
+    ),
+    (
+        "krew's manifest has each plugin with its checksum",
+        "for platform in {linux,darwin}-{amd64,arm64}; do
+             grep -A 1 -F $platform.tar.gz dist/kraftlet.yaml | grep $(sha256sum dist/*-$platform.tar.gz | cut -c 1-64)
+         done",
     ),
     (
         "images/build.sh pushes one image",
@@ -60,20 +72,17 @@ const STEPS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Only on request, because the build for arm64 and that of cosign take a quarter of an hour.
+/// Only on request, because it makes four release builds, and builds cosign.
 pub fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/release-steps", WHOLE_MACHINE, run);
-    let case = case.needs([GO, Prerequisite::Conda(HELM.environment())]);
+    let case = case.needs([GO, ZIG, Prerequisite::Conda(HELM.environment())]);
     let case = case.needs_programs(&[apt::PYTHON, apt::GCC_ARM64, apt::QEMU_ARM64]);
     vec![case.exclusive(RELEASE_BUILD).only_on_request()]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {
-    context.run(Command::new("rustup").current_dir(repository()).args([
-        "target",
-        "add",
-        "aarch64-unknown-linux-gnu",
-    ]))?;
+    let targets = ["aarch64-unknown-linux-gnu", "aarch64-apple-darwin", "x86_64-apple-darwin"];
+    context.run(Command::new("rustup").current_dir(repository()).args(["target", "add"]).args(targets))?;
     let tools = install_tools(context)?;
     let path = format!("{}:{}", tools.display(), HELM.programs(&context.testbed.cache)?.search_path());
     let registry = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
-use crate::machine::{GO, Prerequisite, apt};
+use crate::machine::{GO, Prerequisite, ZIG, apt};
 use crate::process::{output_of, retried};
 use crate::repository;
 use crate::testbed::programs::cargo;
@@ -39,11 +39,12 @@ pub fn build_cases() -> Vec<TestCase> {
 pub fn long_cases() -> Vec<TestCase> {
     vec![
         TestCase::background(CaseTag::Build, "build/benchmarks", |context| {
-            context.run_in_background(script(context, "release.sh").arg("fleet"))
+            context.run_in_background(&mut script(context, "build-fleet.sh"))
         }),
         TestCase::background(CaseTag::Source, "source/simulations", simulations),
         TestCase::background(CaseTag::Source, "source/bans-licences-advisories", deny),
         TestCase::background(CaseTag::Source, "source/arm64", arm64).needs_programs(&[apt::GCC_ARM64]),
+        TestCase::background(CaseTag::Source, "source/macos", macos).needs([ZIG]),
         // libFuzzer has a timeout for each input, so only its build can run in the background.
         TestCase::background(CaseTag::Build, "build/fuzz-targets", |context| {
             context.run_in_background(script(context, "fuzz.sh").arg("--build"))
@@ -129,4 +130,13 @@ fn arm64(context: &CaseContext<'_>) -> Result<()> {
     context.run(Command::new("rustup").current_dir(repository()).args(["target", "add", target]))?;
     let mut check = cargo(&["check", "-p", "kraftlet", "--target", target]);
     context.run_in_background(check.env("CC_aarch64_unknown_linux_gnu", "aarch64-linux-gnu-gcc"))
+}
+
+/// Checks that kraftlet and the C code of its dependencies compile for macOS on arm64.
+fn macos(context: &CaseContext<'_>) -> Result<()> {
+    let target = "aarch64-apple-darwin";
+    context.run(Command::new("rustup").current_dir(repository()).args(["target", "add", target]))?;
+    let mut check = Command::new(repository().join("images/macos-cargo.sh"));
+    check.args(["check", "--locked", "--target", target]).env("KRAFTLET_MACHINE", "aarch64");
+    context.run_in_background(check.current_dir(repository()))
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use anyhow::Result;
 
 use crate::cluster::TestCluster;
-use crate::harness::case::CaseContext;
+use crate::testbed::context::CaseContext;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SmallLayout {

@@ -12,8 +12,8 @@ use std::{fs, thread};
 use anyhow::Result;
 use libtest_mimic::{Arguments, Failed, Trial};
 
-use crate::cluster::TestCluster;
 use crate::cluster::spec::ClusterSpec;
+use crate::cluster::{TestCluster, training};
 use crate::harness::case::{CaseBody, CaseContext, CaseTag, TestCase};
 use crate::harness::options::RunOptions;
 use crate::harness::passed::PassedCases;
@@ -21,6 +21,7 @@ use crate::harness::report::CaseOutcome;
 use crate::harness::scheduler::{MachineCapacity, ScheduledJob};
 use crate::harness::shared::SharedCluster;
 use crate::harness::{report, scheduler};
+use crate::kubernetes::SharedKubernetes;
 use crate::machine;
 use crate::testbed::Testbed;
 
@@ -32,7 +33,7 @@ pub fn list(cases: &[TestCase]) {
 
 /// Runs the cases whose prerequisites are met, and returns the exit code.
 pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> Result<u8> {
-    let testbed = Testbed::new(run_folder)?;
+    let testbed = Testbed::new(run_folder, training::train)?;
     let passed = PassedCases::of_tree(&testbed.cache);
     // Outside a git checkout there is no tree hash, so a run cannot be resumed.
     let passed = if options.resume { Some(passed?) } else { passed.ok() };
@@ -53,7 +54,15 @@ pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> R
         started_at: Instant::now(),
     };
     let kubernetes_cases = remaining.iter().filter(|case| case.tag == CaseTag::Kubernetes).count().into();
-    let run = TestRun { options, testbed: &testbed, passed, senders, kubernetes_cases, progress: Mutex::new(progress) };
+    let run = TestRun {
+        options,
+        testbed: &testbed,
+        passed,
+        senders,
+        kubernetes: SharedKubernetes::default(),
+        kubernetes_cases,
+        progress: Mutex::new(progress),
+    };
     let arguments = Arguments { test_threads: Some(trials.len()), ..Arguments::default() };
     let conclusion = thread::scope(|scope| {
         scope.spawn(|| scheduler::run(run.jobs(remaining), MachineCapacity::of_machine(), scheduler::has_spare_cpu));
@@ -103,6 +112,7 @@ struct TestRun<'a> {
     testbed: &'a Testbed,
     passed: Option<PassedCases>,
     senders: BTreeMap<String, Sender<CaseOutcome>>,
+    kubernetes: SharedKubernetes,
     /// The number of cases on Kubernetes that have not ended.
     kubernetes_cases: AtomicUsize,
     progress: Mutex<RunProgress>,
@@ -114,7 +124,7 @@ impl<'a> TestRun<'a> {
         let mut groups: Vec<(Option<ClusterSpec>, Vec<TestCase>)> = Vec::new();
         for case in cases {
             let spec = match &case.body {
-                CaseBody::Standalone(_) => None,
+                CaseBody::Standalone(_) | CaseBody::Kubernetes(..) => None,
                 CaseBody::Shared(spec, _) => Some(spec.clone()),
             };
             let group = groups.iter_mut().find(|(other, _)| spec.is_some() && *other == spec);
@@ -139,7 +149,7 @@ impl<'a> TestRun<'a> {
             let failure = self.run_case(case, &mut shared).err().map(|error| format!("{error:#}"));
             // The control plane uses CPU also without a case.
             if case.tag == CaseTag::Kubernetes && self.kubernetes_cases.fetch_sub(1, Ordering::Relaxed) == 1 {
-                self.testbed.kubernetes.stop();
+                self.kubernetes.stop();
             }
             self.end(CaseOutcome { name: case.name.clone(), took: started_at.elapsed(), failure });
         }
@@ -171,6 +181,9 @@ impl<'a> TestRun<'a> {
         let result = catch_unwind(AssertUnwindSafe(|| match &case.body {
             CaseBody::Standalone(body) => body(&context),
             CaseBody::Shared(spec, body) => self.run_shared(&context, spec, case.breaks_cluster, shared, body),
+            CaseBody::Kubernetes(setup, body) => {
+                self.kubernetes.with(&context, *setup, |cluster| body(&context, cluster))
+            }
         }));
         let result = result.unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_message(&*panic))));
         let report = context.take_report();

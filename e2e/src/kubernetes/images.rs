@@ -10,9 +10,9 @@ use anyhow::Result;
 
 use crate::cache::hash_of;
 use crate::cluster::files::walk;
-use crate::harness::case::CaseContext;
 use crate::process::output_of;
 use crate::repository;
+use crate::testbed::context::CaseContext;
 use crate::testbed::release::KafkaRelease;
 
 pub const KRAFTLET_IMAGE: &str = "localhost/kraftlet:test";

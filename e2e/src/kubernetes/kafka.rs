@@ -8,12 +8,12 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::harness::case::CaseContext;
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
 use crate::kubernetes::{KubernetesCluster, SYSTEM_NAMESPACE};
 use crate::openssl::{KeyFormat, LeafValidity, OpensslPki, TWENTY_DAYS};
 use crate::process::{ProcessOutput, output_of, run_command, run_command_with_input};
 use crate::repository;
+use crate::testbed::context::CaseContext;
 use crate::wait;
 
 #[derive(Debug)]

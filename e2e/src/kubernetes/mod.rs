@@ -16,11 +16,11 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::harness::case::CaseContext;
 use crate::kubernetes::node::KubernetesNode;
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::{ProcessOutput, output_of, resident_kb, run_command_with_input, tail};
 use crate::repository;
+use crate::testbed::context::CaseContext;
 
 /// The namespace of webhook and signer.
 pub const SYSTEM_NAMESPACE: &str = "kraftlet-system";

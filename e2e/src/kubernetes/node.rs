@@ -9,7 +9,6 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::harness::case::CaseContext;
 use crate::kubernetes::{certificates, write_file};
 use crate::machine::cgroups::CgroupMounts;
 use crate::machine::kubernetes_programs::{KubernetesPrograms, KubernetesRelease};
@@ -17,6 +16,7 @@ use crate::openssl::OpensslPki;
 use crate::process::{ChildProcess, output_of, run_command};
 use crate::repository;
 use crate::supervisor::{release_kernel_objects, release_mounts, run_name};
+use crate::testbed::context::CaseContext;
 use crate::wait;
 
 const NODE_NAME: &str = "node1";

@@ -1,6 +1,5 @@
 //! The releases of Kubernetes that the cases run on, and where their programs are.
 
-use std::fmt;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -58,16 +57,6 @@ impl KubernetesRelease {
         let prefix = environment.find(cache).with_context(|| format!("{} is not installed", environment.name))?;
         folders.push(prefix.join("bin"));
         Ok(KubernetesPrograms { folders })
-    }
-}
-
-impl fmt::Display for KubernetesRelease {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::V1_30 => "1.30",
-            Self::V1_34 => "1.34",
-            Self::V1_37 => "1.37",
-        })
     }
 }
 

@@ -45,6 +45,8 @@ pub const KAFKA: [Prerequisite; 3] =
 
 pub const GO: Prerequisite = Prerequisite::Conda(conda::GO);
 
+pub const ZIG: Prerequisite = Prerequisite::Conda(conda::ZIG);
+
 /// The Java truststore of Debian and Ubuntu, which has the CAs that the owner of the machine has added.
 const SYSTEM_TRUSTSTORE: &str = "/etc/ssl/certs/java/cacerts";
 
@@ -81,10 +83,9 @@ impl Prerequisite {
     }
 }
 
-/// The prerequisites of Kafka in the pods of this release.
+/// What Kafka in the pods of this release needs in addition to [`KAFKA`].
 pub fn for_pods(release: KubernetesRelease) -> Vec<Prerequisite> {
     let mut all = vec![Prerequisite::Root, Prerequisite::Cgroups, Prerequisite::Conda(release.environment())];
-    all.extend(KAFKA);
     all.extend(apt::NODE_PROGRAMS.map(Prerequisite::Program));
     if release.is_built() {
         all.push(GO);
@@ -125,7 +126,7 @@ pub fn prepare<'a>(cache: &TestCache, cases: impl Iterator<Item = &'a [Prerequis
     run_environment(cache)
 }
 
-/// Makes `java`, `mvn` and `go` use the releases that were chosen.
+/// Makes `java`, `mvn`, `go` and `zig` use the releases that were chosen.
 fn run_environment(cache: &TestCache) -> Result<RunEnvironment> {
     let mut environment = RunEnvironment::new();
     let mut folders = Vec::from_iter(conda::GO.find(cache).map(|go| go.join("bin")));
@@ -133,6 +134,7 @@ fn run_environment(cache: &TestCache) -> Result<RunEnvironment> {
         folders.push(home.join("bin"));
         environment.push(("JAVA_HOME", home.into()));
     }
+    folders.extend(conda::ZIG.find(cache).map(|zig| zig.join("bin")));
     folders.extend(apt::search_folders());
     environment.push(("PATH", std::env::join_paths(folders)?));
     // A JDK from conda-forge has its own truststore, without the CA of a company's proxy.

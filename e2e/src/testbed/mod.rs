@@ -3,18 +3,16 @@
 pub mod release;
 pub mod programs;
 pub mod earlier_release;
-pub mod training;
+pub mod context;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{Result, anyhow};
 
-use crate::bench::build_release_binary;
 use crate::cache::TestCache;
-use crate::kubernetes::SharedKubernetes;
-use crate::testbed::programs::Programs;
+use crate::testbed::programs::{Programs, build_release_binary};
 use crate::testbed::release::{ClassArchive, KafkaRelease};
 
 /// The releases that have golden files. The demo offers the same.
@@ -26,23 +24,25 @@ pub struct Testbed {
     pub cache: TestCache,
     /// Each case has its own folder below it.
     pub run_folder: PathBuf,
-    /// The Kubernetes cluster that the cases share.
-    pub kubernetes: SharedKubernetes,
+    train: ArchiveTraining,
     programs: OnceLock<Result<Programs, String>>,
     release_binary: OnceLock<Result<PathBuf, String>>,
     releases: Mutex<BTreeMap<String, Arc<ReleaseSlot>>>,
 }
+
+/// Writes the class archives of a release to a folder. That takes a cluster, which itself needs the testbed.
+pub type ArchiveTraining = fn(&Testbed, &KafkaRelease, &Path) -> Result<()>;
 
 /// The result of preparing a release, which is done once.
 type ReleaseSlot = OnceLock<Result<KafkaRelease, String>>;
 
 impl Testbed {
     /// Builds nothing yet. Programs and releases are prepared when a case first needs them.
-    pub fn new(run_folder: PathBuf) -> Result<Self> {
+    pub fn new(run_folder: PathBuf, train: ArchiveTraining) -> Result<Self> {
         Ok(Self {
             cache: TestCache::of_user()?,
             run_folder,
-            kubernetes: SharedKubernetes::default(),
+            train,
             programs: OnceLock::new(),
             release_binary: OnceLock::new(),
             releases: Mutex::new(BTreeMap::new()),
@@ -59,7 +59,7 @@ impl Testbed {
 
     /// The path of kraftlet's release binary, built by the first call. A build error is returned by each call.
     pub fn release_binary(&self) -> Result<PathBuf> {
-        let path = self.release_binary.get_or_init(|| build_release_binary(&[]).map_err(|error| format!("{error:#}")));
+        let path = self.release_binary.get_or_init(|| build_release_binary().map_err(|error| format!("{error:#}")));
         path.clone().map_err(|error| anyhow!("{error}"))
     }
 
@@ -75,8 +75,8 @@ impl Testbed {
 
     fn prepare(&self, version: &str) -> Result<KafkaRelease> {
         let release = KafkaRelease::prepare(&self.cache, version, &self.run_folder)?;
-        let key = format!("kafka-{version}-class-archive-{}", training::archive_key(&release)?);
-        let archive = self.cache.entry(&key, |folder| training::train(self, &release, folder))?;
+        let key = format!("kafka-{version}-class-archive-{}", release.archive_key()?);
+        let archive = self.cache.entry(&key, |folder| (self.train)(self, &release, folder))?;
         Ok(release.with_archive(ClassArchive::Used(archive)))
     }
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::process::{output_of, run_with_log};
+use crate::process::{BUILD_DEADLINE, output_of, output_within, run_with_log};
 use crate::repository;
 
 /// The binary is a copy in the folder of the run, so that later builds do not change it.
@@ -35,6 +35,12 @@ impl Programs {
         let kraftlet = copy(&target_folder().join("debug/kraftlet"), &folder)?;
         Ok(Self { kraftlet })
     }
+}
+
+/// Builds the release binary of kraftlet, and returns its path.
+pub fn build_release_binary() -> Result<PathBuf> {
+    let output = output_within(&mut Command::new(repository().join("images/binary.sh")), BUILD_DEADLINE)?;
+    Ok(output.trim().into())
 }
 
 /// A cargo command in the checkout. It does not change Cargo.lock.

@@ -13,7 +13,7 @@ use anyhow::{Result, bail};
 
 use crate::cache::{TestCache, hash_of};
 use crate::machine::jdk::OLDEST_JAVA;
-use crate::process::{output_of, retried, run_with_log};
+use crate::process::{output_of, retried, run_command, run_with_log};
 use crate::repository;
 
 /// For small JVMs that start fast. Several share two cores, and none runs long enough for the second compiler.
@@ -72,6 +72,12 @@ impl KafkaRelease {
     #[must_use]
     pub fn with_archive(self, archive: ClassArchive) -> Self {
         Self { archive, ..self }
+    }
+
+    /// The cache key of an archive, which depends on the JVM and on the class path.
+    pub fn archive_key(&self) -> Result<String> {
+        let java = run_command(Command::new("java").arg("-version"))?.output();
+        Ok(hash_of(&[java.as_bytes(), self.class_path().as_bytes()]))
     }
 
     pub fn class_path(&self) -> String {

@@ -4,7 +4,7 @@ use anyhow::Result;
 use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
 use kraftlet_e2e::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
-use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesSetup};
+use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesSetup, SharedKubernetes};
 use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
 use kraftlet_e2e::wait;
 
@@ -19,7 +19,7 @@ const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 /// set, it then prints renewals until Ctrl-C.
 pub(crate) fn run_demo(context: &CaseContext<'_>, once: bool) -> Result<()> {
     print_event("starting Kubernetes and building the images, then kubectl apply -k manifests/install");
-    context.testbed.kubernetes.with(context, SETUP, |cluster| {
+    SharedKubernetes::default().with(context, SETUP, |cluster| {
         let kafka = KafkaPods::new(context, cluster, "demo", &PODS)?;
         print_event("kubectl apply -k manifests/examples/combined, with leaves that are valid for four minutes");
         let example = kafka.example("combined", KafkaVolumes::EmptyDir)?;

@@ -17,8 +17,8 @@ use clap::Parser;
 use jiff::{SignedDuration, Timestamp};
 use kraftlet::cli::table::{Cell, render};
 use kraftlet_e2e::cache::TestCache;
-use kraftlet_e2e::cluster::TestCluster;
 use kraftlet_e2e::cluster::spec::{ClusterSpec, NodeLayout, QuorumType, ReloadFlag};
+use kraftlet_e2e::cluster::{TestCluster, training};
 use kraftlet_e2e::cluster_under_load::{ClusterUnderLoad, RECORDS_PER_SECOND};
 use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::machine::RunEnvironment;
@@ -86,8 +86,10 @@ fn main() -> ExitCode {
 
 fn prepare_machine(arguments: &DemoArguments) -> Result<RunEnvironment> {
     let cache = TestCache::of_user()?;
-    let prerequisites =
-        if arguments.kubernetes { machine::for_pods(kubernetes::SETUP.release) } else { machine::KAFKA.to_vec() };
+    let mut prerequisites = machine::KAFKA.to_vec();
+    if arguments.kubernetes {
+        prerequisites.extend(machine::for_pods(kubernetes::SETUP.release));
+    }
     let environment = machine::prepare(&cache, [&prerequisites[..]].into_iter())?;
     match machine::advice(&cache, &prerequisites) {
         Some(advice) => bail!("the demo cannot run on this machine; {advice}"),
@@ -97,7 +99,7 @@ fn prepare_machine(arguments: &DemoArguments) -> Result<RunEnvironment> {
 
 fn run_demo(arguments: &DemoArguments, run_folder: &Path) -> Result<()> {
     let started_at = Timestamp::now();
-    let testbed = Testbed::new(run_folder.to_owned())?;
+    let testbed = Testbed::new(run_folder.to_owned(), training::train)?;
     let folder = run_folder.join("demo");
     let context = CaseContext::new(&testbed, folder.clone(), &run_folder.join("demo.log"), false)?;
     if arguments.kubernetes {

@@ -21,10 +21,9 @@ mod upgrade;
 
 use anyhow::Result;
 
-use crate::harness::case::{CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
+use crate::harness::case::{TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::{BuildProfile, KubernetesSetup, MemoryUse};
-use crate::machine;
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::machine::{GO, apt};
 
@@ -86,19 +85,14 @@ fn case(setup: KubernetesSetup, name: &'static str, pods: &'static [&'static str
     // All pods are in one cgroup, which gets one of two cores while another case is busy. Six JVMs that start at once
     // need about 1.4. That is the likely cause of a run in which their controllers did not respond for 15 s.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
-    TestCase::standalone(CaseTag::Kubernetes, format!("kubernetes/{name}"), weight, move |context| {
-        context.testbed.kubernetes.with(context, setup, |cluster| {
-            let mut kafka = KafkaPods::new(context, cluster, &namespace, pods)?;
-            if let Err(error) = body(&mut kafka).and_then(|()| verify_system_memory(&kafka)) {
-                context.note(kafka.cluster.pods_and_logs(&namespace));
-                return Err(error);
-            }
-            kafka.delete()
-        })
+    TestCase::on_kubernetes(format!("kubernetes/{name}"), weight, setup, move |context, cluster| {
+        let mut kafka = KafkaPods::new(context, cluster, &namespace, pods)?;
+        if let Err(error) = body(&mut kafka).and_then(|()| verify_system_memory(&kafka)) {
+            context.note(kafka.cluster.pods_and_logs(&namespace));
+            return Err(error);
+        }
+        kafka.delete()
     })
-    .needs(machine::for_pods(setup.release))
-    .exclusive(KUBERNETES)
-    .exclusive(RELEASE_BUILD)
 }
 
 fn verify_system_memory(kafka: &KafkaPods<'_>) -> Result<()> {

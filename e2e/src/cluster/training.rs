@@ -2,23 +2,13 @@
 //! classes that the cases need.
 
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::cache::hash_of;
 use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, ReloadFlag};
-use crate::process;
 use crate::testbed::Testbed;
 use crate::testbed::release::{ClassArchive, KafkaRelease};
-
-/// The cache key of an archive, which depends on the JVM and on the class path.
-pub fn archive_key(release: &KafkaRelease) -> Result<String> {
-    let java = process::run_command(Command::new("java").arg("-version"))?.output();
-    let class_path = release.class_path();
-    Ok(hash_of(&[java.as_bytes(), class_path.as_bytes()]))
-}
 
 /// Starts a node and a client, exchanges records over TLS, and stops both. They then write `node.jsa` and
 /// `client.jsa` to `folder`.
