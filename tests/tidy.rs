@@ -11,18 +11,27 @@ use kraftlet::reason::Reason;
 use syn::visit::{self, Visit};
 use syn::{ItemMod, ItemUse, UseTree};
 
-/// The programs, which may read the clock, start tasks and print. Their decisions are made in other, pure modules.
-const PROGRAMS: [&str; 10] = [
-    "src/program/",
-    "src/init/",
-    "src/sidecar/",
-    "src/webhook/mod.rs",
-    "src/signer/mod.rs",
-    "src/signer/server.rs",
-    "src/signer/pod_certificates.rs",
-    "src/signer/ca_maintenance.rs",
+/// What may use the clock, the disk and the network, beside the files named `io.rs`.
+const DOES_IO: &[&str] = &[
+    "src/certificates/sources/",
     "src/cli/",
+    "src/init/",
+    "src/kubernetes/response.rs",
     "src/main.rs",
+    "src/network/http_client.rs",
+    "src/program/",
+    "src/sidecar/",
+    "src/signer/ca_maintenance.rs",
+    "src/signer/ca_store.rs",
+    "src/signer/client_signing.rs",
+    "src/signer/lease_client.rs",
+    "src/signer/mod.rs",
+    "src/signer/pod_certificates.rs",
+    "src/signer/server.rs",
+    "src/signer/trust_publisher.rs",
+    "src/webhook/mod.rs",
+    "src/webhook/removal_checks.rs",
+    "src/webhook/serving_issuer.rs",
 ];
 
 /// A source file and its text.
@@ -56,8 +65,7 @@ impl Source {
     fn may_do_io(&self) -> bool {
         let name = self.name();
         name.ends_with("/io.rs")
-            || PROGRAMS.iter().any(|program| name.starts_with(program))
-            || name.starts_with("src/certificates/sources/")
+            || DOES_IO.iter().any(|path| name.starts_with(path))
             || name.starts_with("src/doctor/") && !name.starts_with("src/doctor/checks/")
     }
 }

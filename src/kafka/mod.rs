@@ -5,12 +5,12 @@
 pub mod uuid;
 pub mod node_id;
 pub mod version;
+pub mod wire;
+pub mod scram;
 pub mod config_names;
 pub mod properties;
 pub mod meta_properties;
-pub mod wire;
 pub mod record_batch;
-pub mod scram;
 pub mod metadata_records;
 pub mod features;
 pub mod checkpoint;

@@ -4,7 +4,7 @@
 //! request, because they are rotated. On a user's machine it connects through `kubectl proxy`, on a Unix socket that
 //! only this user can open, so that the whole kubeconfig works as in kubectl.
 //!
-//! Every response has a timeout, and all share a memory budget: see [`crate::kubernetes::response::io`].
+//! Every response has a timeout, and all share a memory budget: see [`crate::kubernetes::response`].
 //! `kube::Api` reads a response of any size, so this module uses only kube's `Client` and its parameter types.
 
 use std::io;
@@ -40,7 +40,7 @@ use crate::disk;
 use crate::disk::io::SymlinkHandling;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
-use crate::kubernetes::response::io::{
+use crate::kubernetes::response::{
     MAX_BUFFER_BYTES, MemoryBudget, RequestPermit, WATCH_SECONDS, WatchStream, with_timeout,
 };
 use crate::pki::{io as pki_io, pem};

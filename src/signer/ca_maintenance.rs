@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use crate::kubernetes::error::ApiResult;
 use crate::program::log::LoggedReasons;
 use crate::signer::ca_replacement::CaReplacementSchedule;
-use crate::signer::ca_store::io::CaStore;
-use crate::signer::election::io::Leadership;
+use crate::signer::ca_store::CaStore;
+use crate::signer::lease_client::Leadership;
 use crate::signer::objects::{CaOwner, SecretKeys};
 use crate::signer::{CA_CHECK_INTERVAL, RETRY_INTERVAL};
 

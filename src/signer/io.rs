@@ -26,9 +26,9 @@ use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY};
 use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 use crate::signer::ca_secret::IssuingCa;
-use crate::signer::ca_store::io::CaStore;
+use crate::signer::ca_store::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
-use crate::signer::election::io::Leadership;
+use crate::signer::lease_client::Leadership;
 use crate::signer::metrics::SignerMetrics;
 use crate::signer::objects::{SettingsConfigMap, SignerPod, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
@@ -404,7 +404,7 @@ mod tests {
 
     use super::*;
     use crate::kubernetes::io::ApiClient;
-    use crate::kubernetes::response::io::MAX_OBJECT_BYTES;
+    use crate::kubernetes::response::MAX_OBJECT_BYTES;
     use crate::pki::validity::RenewPoint;
     use crate::signer::ca_replacement::CaReplacementSchedule;
 

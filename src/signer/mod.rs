@@ -20,15 +20,18 @@ pub mod ca_recovery;
 pub mod lost_cas;
 pub mod pod_claim;
 pub mod settings_cache;
-pub mod ca_store;
 pub mod election;
 pub mod pod_certificate_request;
 pub mod metrics;
+pub mod trust_publisher;
+pub mod ca_store;
+pub mod lease_client;
 pub mod io;
 pub mod server;
 pub mod pod_certificates;
 pub mod client_certificates;
 pub mod ca_maintenance;
+pub mod client_signing;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -54,10 +57,11 @@ use crate::program::https_server::ServingCertificate;
 use crate::program::log::{LogFormat, LogLevelArgs, LoggedReasons};
 use crate::program::{block_on_server, https_server, log};
 use crate::reason::Reason;
+use crate::signer;
 use crate::signer::ca_replacement::CaReplacementSchedule;
-use crate::signer::ca_store::io::CaStore;
-use crate::signer::election::io::LeaseCandidate;
+use crate::signer::ca_store::CaStore;
 use crate::signer::io::{SignerRateLimits, SigningService};
+use crate::signer::lease_client::LeaseCandidate;
 
 /// Issue certificates to the pods of all clusters; runs in the cluster, with two replicas.
 #[derive(Debug, Args)]
@@ -118,7 +122,7 @@ pub struct SignerArgs {
 ///
 /// These bounds keep the signer below the 80Mi of manifests/chart/objects/signer.yaml, whatever tenants write: 10 MiB
 /// for the process, 7 for connections with their bodies, 16 for their buffers in the kernel, 29 to read and parse
-/// responses of the API server ([`crate::kubernetes::response::io`]), 6 for open requests of kubelets
+/// responses of the API server ([`crate::kubernetes::response`]), 6 for open requests of kubelets
 /// ([`pod_certificates`]), 5 for parsed settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
 pub const BOUNDS: ConnectionLimits =
     ConnectionLimits { connections: 128, body_bytes: csr::MAX_BYTES, all_body_bytes: 128 * csr::MAX_BYTES };
@@ -172,7 +176,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
             () = renew_serving_certificate(&ca_store, &service_names, first, serving) => {}
             () = ca_maintenance::run(&ca_store, leadership.clone(), schedule) => {}
             () = pod_certificates::serve(Arc::clone(&service)) => {}
-            () = client_certificates::io::serve(&service, leadership, args.max_client_lifetime) => {}
+            () = signer::client_signing::serve(&service, leadership, args.max_client_lifetime) => {}
             () = events_io::write_events(api, reporter, queued_events) => {}
         }
         candidate.release().await;

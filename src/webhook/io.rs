@@ -38,14 +38,14 @@ use crate::webhook::disruptions::io::DisruptionChecks;
 use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
-use crate::webhook::removal_checks::io::{REMOVAL_TIMEOUT, RemovalChecks};
+use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
 ///
 /// API servers keep a few connections each, and probes open short ones. With these bounds and the next three the
 /// webhook stays below the 128Mi of manifests/chart/objects/webhook.yaml: 10 MiB for itself, 12 for the connections
 /// (48 KiB each), 32 for their buffers in the kernel (128 KiB each), 24 for the reviews while their buffers grow, 24
-/// for the parsed reviews, 23 for the responses of the API server (see [`crate::kubernetes::response::io`]), 2 for the
+/// for the parsed reviews, 23 for the responses of the API server (see [`crate::kubernetes::response`]), 2 for the
 /// cached settings.
 pub const BOUNDS: ConnectionLimits =
     ConnectionLimits { connections: 256, body_bytes: 3 * 1024 * 1024, all_body_bytes: 12 * 1024 * 1024 };

@@ -7,6 +7,7 @@ pub mod check_slots;
 pub mod removal_checks;
 pub mod disruptions;
 pub mod io;
+pub mod serving_issuer;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use crate::program::{block_on_server, https_server, log};
 use crate::reason::Reason;
 use crate::webhook::io::{BOUNDS, Webhook};
 use crate::webhook::serving_certificate::CertificateRollover;
-use crate::webhook::serving_certificate::io::{WebhookCertificate, WebhookClientVerifier, client_verifier};
+use crate::webhook::serving_issuer::{WebhookCertificate, WebhookClientVerifier, client_verifier};
 
 /// Run the admission webhook that adds kraftlet to pods.
 #[derive(Debug, Args)]

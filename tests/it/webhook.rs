@@ -16,7 +16,7 @@ use kraftlet::network::http_server::io as http_server;
 use kraftlet::network::http_server::io::{HttpPort, PortTls};
 use kraftlet::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
 use kraftlet::webhook::io::{BOUNDS, REVIEW_PATH, Webhook};
-use kraftlet::webhook::serving_certificate::io::client_verifier;
+use kraftlet::webhook::serving_issuer::client_verifier;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

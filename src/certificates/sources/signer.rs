@@ -34,7 +34,7 @@ use crate::certificates::sources::{
 use crate::error_chain::error_chain;
 use crate::lock::lock;
 use crate::named_enum::NamedEnum;
-use crate::network::http_client::io as http_client;
+use crate::network::http_client;
 use crate::network::io::{connect_tcp, host_and_port};
 use crate::pki;
 use crate::pki::certificate::Certificate;

@@ -18,7 +18,7 @@ use crate::health::status_document::{DocumentError, StopReport};
 use crate::health::{peer_status, routes, status_document};
 use crate::kubernetes::error::ApiError;
 use crate::network::dial_error::DialError;
-use crate::network::http_client::io as http_client;
+use crate::network::http_client;
 use crate::network::http_server::io::RefusalBody;
 use crate::network::io::{ByteStream, connect_tcp};
 use crate::quorum::conditions::REMEDIES;

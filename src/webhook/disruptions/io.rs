@@ -30,7 +30,7 @@ use crate::webhook::disruptions::decision::{AgentVerdict, DisruptionTarget, Sibl
 use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet, PodMachine};
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 use crate::webhook::metrics::WebhookMetrics;
-use crate::webhook::removal_checks::io::not_queried;
+use crate::webhook::removal_checks::not_queried;
 
 #[derive(Debug)]
 pub struct DisruptionChecks {

@@ -24,7 +24,7 @@ use kraftlet::pki::io::crypto_provider;
 use kraftlet::pki::stores::certificate_pem;
 use kraftlet::pki::validity::RenewPoint;
 use kraftlet::signer::ca_replacement::CaReplacementSchedule;
-use kraftlet::signer::ca_store::io::CaStore;
+use kraftlet::signer::ca_store::CaStore;
 use kraftlet::signer::objects::CaOwner;
 use kraftlet_e2e::process::{ChildProcess, resident_kb};
 use kube::Client;

@@ -10,8 +10,8 @@ use kraftlet::pki::csr;
 use kraftlet::pki::io::generate_key;
 use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::signer::BOUNDS;
-use kraftlet::signer::election::io::Leadership;
 use kraftlet::signer::io::{SignerRateLimits, SigningService};
+use kraftlet::signer::lease_client::Leadership;
 use kraftlet::signer::server::handle_request;
 use serde_json::{Value, json};
 

@@ -4,8 +4,6 @@
 //! how long ago this replica saw the Lease change: a leader that has not renewed it for the lease duration is gone.
 //! A leader that cannot renew the Lease stops leading after a shorter time, before another replica may take over.
 
-pub mod io;
-
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::coordination::v1::LeaseSpec;

@@ -3,8 +3,6 @@
 //! Each replica creates its own CA in memory, and adds it to the `caBundle` before it serves. So no key is stored, no
 //! Secret has to be readable, and the replicas need no coordination.
 
-pub mod io;
-
 use std::time::SystemTime;
 
 use base64::prelude::{BASE64_STANDARD, Engine};

@@ -1,8 +1,6 @@
 //! The published trust anchors of a CA: in a ConfigMap beside each cluster, and in a ClusterTrustBundle if the API
 //! server has them. They outlive the CA's Secret, and so show that nodes and clients depend on that CA.
 
-pub mod io;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
@@ -65,14 +63,14 @@ impl PublishedTrust {
 }
 
 /// Namespace and name of the ConfigMap for a CA of this owner. `own` is the signer's namespace.
-fn config_map_name<'a>(owner: &'a CaOwner, own: &'a str) -> (&'a str, &'static str) {
+pub fn config_map_name<'a>(owner: &'a CaOwner, own: &'a str) -> (&'a str, &'static str) {
     match owner {
         CaOwner::Cluster { namespace, .. } => (namespace, annotations::TRUST_CONFIG_MAP),
         CaOwner::Signer => (own, annotations::SERVING_CA_CONFIG_MAP),
     }
 }
 
-fn config_map_data(owner: &CaOwner, ca_namespace: &str, anchors: &str, policy: &ClusterSigningPolicy) -> Value {
+pub fn config_map_data(owner: &CaOwner, ca_namespace: &str, anchors: &str, policy: &ClusterSigningPolicy) -> Value {
     let mut data = BTreeMap::new();
     data.insert(anchors_key(owner), anchors.to_owned());
     data.insert(namespace_key(owner), ca_namespace.to_owned());

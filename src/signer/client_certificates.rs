@@ -4,8 +4,6 @@
 //! permission `approve` for that name (admission plugin `CertificateApproval`), and `spec` cannot change. So the signer
 //! takes everything from `spec` and needs no authorization of its own.
 
-pub mod io;
-
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};

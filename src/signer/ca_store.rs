@@ -17,7 +17,7 @@ use crate::health::pod_events::EventType;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
-use crate::kubernetes::response::io::WatchStream;
+use crate::kubernetes::response::WatchStream;
 use crate::lock::lock;
 use crate::pki::hostname::Host;
 use crate::pki::io::{generate_key, random_serial};
@@ -32,7 +32,7 @@ use crate::signer::objects::{CaOwner, CaSecret, SecretKeys};
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
-use crate::signer::trust::io::TrustPublisher;
+use crate::signer::trust_publisher::TrustPublisher;
 use crate::signer::{ca_recovery, ca_replacement, ca_secret};
 
 #[derive(Debug)]

@@ -21,8 +21,8 @@ use crate::reason::Reason;
 use crate::reporting::text::BoundedText;
 use crate::signer::RETRY_INTERVAL;
 use crate::signer::client_certificates::ClientRequest;
-use crate::signer::election::io::Leadership;
 use crate::signer::io::{SigningService, invalid_csr};
+use crate::signer::lease_client::Leadership;
 use crate::signer::objects::CaOwner;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 

@@ -14,7 +14,7 @@ use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::ApiResource;
-use crate::kubernetes::response::io::with_timeout;
+use crate::kubernetes::response::with_timeout;
 use crate::program::log::LoggedReasons;
 use crate::reason::Reason;
 use crate::signer::election::{LeaseElection, RENEW_DEADLINE, RETRY_PERIOD};

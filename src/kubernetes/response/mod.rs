@@ -1,3 +1,0 @@
-//! Reads responses with limited memory.
-
-pub mod io;
