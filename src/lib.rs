@@ -70,9 +70,9 @@
 //! `init` has three parts:
 //!
 //! 1. **Observe**: [`storage::io::observe`] reads the log directories. It decides nothing.
-//! 2. **Plan**: [`storage::plan::plan`] returns a list of [`DiskStep`](disk::step::DiskStep)s, or all
+//! 2. **Plan**: [`storage::plan::plan`] returns a list of [`DiskStep`](base::disk::step::DiskStep)s, or all
 //!    refusals at once.
-//! 3. **Apply**: [`disk::io::apply`] executes the steps in their order. It decides nothing.
+//! 3. **Apply**: [`base::disk::io::apply`] executes the steps in their order. It decides nothing.
 //!
 //! Every step can be repeated, so the next run completes the work of a run that was killed. Processes that
 //! never end are state machines: [`certificates::renewal::step`] takes a state, an event and the time, and
@@ -94,7 +94,7 @@
 //! 7. During a CA rotation, every node trusts the leaves of all its peers ([`certificates::ca_rotation`]).
 //! 8. Kafka continues to run if the sidecar ends.
 //! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another
-//!    agent, which may have another release. There it permits nothing ([`reporting::open_enum`]).
+//!    agent, which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
 //!
 //! # From a changed Secret to the new leaf
 //!
@@ -107,7 +107,7 @@
 //!    - `Fetch`: [`certificates::sources::mounted`] reads key, chain and trust anchors.
 //!    - `Preflight`: [`certificates::preflight::preflight`] checks them against the requirements of Kafka.
 //!    - `CheckPeers`: [`certificates::ca_rotation::next_step`] decides whether the peers trust the new leaf.
-//!    - `Install`: [`certificates::install::install_steps`] plans the new files, [`disk::io::apply`] writes
+//!    - `Install`: [`certificates::install::install_steps`] plans the new files, [`base::disk::io::apply`] writes
 //!      them.
 //!    - `Reload`: nothing with `reload: engine`, because the engine in Kafka loads changed files itself. With
 //!      `adminApi`, [`sidecar::reload`] sends a request to Kafka.
@@ -124,7 +124,7 @@
 //! Two loops write what readiness depends on to the snapshot, independently of probes: [`sidecar::quorum_loop`]
 //! observes controllers and brokers, and [`sidecar::channel_loop`] makes handshakes with the listeners.
 //!
-//! 1. [`network::http_server::io::serve`] accepts the kubelet's connection and reads the request
+//! 1. [`base::network::http_server::io::serve`] accepts the kubelet's connection and reads the request
 //!    for `/readyz`.
 //! 2. [`health::io`]: `respond` calls [`health::routes::route`], which returns `HttpRoute::Probe`.
 //! 3. [`health::io`]: `probe_response` passes the latest snapshot to [`health::probe::readyz`], which returns
@@ -137,19 +137,12 @@
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests make and break files as they like"))]
 
-pub mod error_chain;
-pub mod named_enum;
-pub mod reason;
-pub mod lock;
-pub mod yaml_tree;
+pub mod base;
 pub mod deprecated;
-pub mod disk;
 pub mod pki;
-pub mod network;
 pub mod kafka;
 pub mod pod;
 pub mod kubernetes;
-pub mod reporting;
 pub mod cluster;
 pub mod storage;
 pub mod certificates;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use kraftlet::named_enum::NamedEnum;
-use kraftlet::reason::Reason;
+use kraftlet::base::named_enum::NamedEnum;
+use kraftlet::base::reason::Reason;
 use syn::visit::{self, Visit};
 use syn::{ItemMod, ItemUse, UseTree};
 
@@ -18,7 +18,7 @@ const DOES_IO: &[&str] = &[
     "src/init/",
     "src/kubernetes/response.rs",
     "src/main.rs",
-    "src/network/http_client.rs",
+    "src/base/network/http_client.rs",
     "src/program/",
     "src/sidecar/",
     "src/signer/ca_maintenance.rs",

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result};
-use kraftlet::error_chain::error_chain;
+use kraftlet::base::error_chain::error_chain;
 use kraftlet::kafka::connection_error::ConnectionError;
 use kraftlet::kafka::describe_cluster::EndpointType;
 use kraftlet::kafka::endpoint::{Endpoint, EndpointTls};

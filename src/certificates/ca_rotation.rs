@@ -28,11 +28,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
 use crate::certificates::renewal_task::{RenewalError, TaskResult};
 use crate::cluster::settings::ReloadSetting;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::chain;
-use crate::reason::Reason;
 
 pub type AnchorFingerprints = BTreeSet<Fingerprint>;
 

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::base::disk::step::{DiskStep, FileContent};
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::preflight;
@@ -11,10 +13,8 @@ use crate::certificates::renewal_task::StoreRole;
 use crate::certificates::requirements::CertificateRequirements;
 use crate::certificates::schedule::RenewalSchedule;
 use crate::certificates::sources::STORE_FOLDER_MODE;
-use crate::disk::step::{DiskStep, FileContent};
 use crate::pki::certificate::Certificate;
 use crate::pki::hostname::Host;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
 
@@ -232,7 +232,7 @@ mod tests {
         let folder = root.path().join("node");
         let first = install_steps(&bundle, &folder, &StoreFormat::Pem, &InstalledStores::default()).unwrap();
         assert_eq!(first, install_steps(&bundle, &folder, &StoreFormat::Pem, &InstalledStores::default()).unwrap());
-        crate::disk::io::apply(&first).unwrap();
+        crate::base::disk::io::apply(&first).unwrap();
         let mode = |name: &str| std::fs::metadata(folder.join(name)).unwrap().permissions().mode() & 0o7777;
         assert_eq!((mode("."), mode("truststore.pem"), mode("keystore.pem")), (0o750, 0o444, 0o440));
     }

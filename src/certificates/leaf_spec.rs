@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::certificate_names;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::pki::certificate::Certificate;
 use crate::pki::hostname::Host;
 use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::{chain, sign};
-use crate::reason::Reason;
 
 /// The certificate to fetch. A source that cannot issue (`mounted`) uses only the additional trust anchors.
 #[derive(Debug, Clone, PartialEq, Eq)]

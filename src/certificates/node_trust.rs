@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::requirements::PreflightFinding;
 use crate::certificates::truststore_check::subject_or_fingerprint;
@@ -13,7 +14,6 @@ use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::{Authorizer, ClientAuth, SecurityProtocol};
 use crate::pki::certificate::Certificate;
-use crate::reason::Reason;
 
 /// `bundles` has the certificates of this node by their names.
 pub fn warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<PreflightFinding> {

@@ -7,6 +7,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::requirements::{CertificateRequirements, PreflightFinding, PrincipalAuthorization};
 use crate::certificates::truststore_check::{
@@ -15,7 +16,6 @@ use crate::certificates::truststore_check::{
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::key_kind::KeyKind;
 use crate::pki::validity::timestamp;
-use crate::reason::Reason;
 
 /// All findings at `now`, in the order key, leaf, chain, trust anchors. If the first certificate is not the leaf of
 /// this node, that is the only finding about it.

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::node_jitter::NodeJitter;
 use crate::certificates::schedule::RenewalSchedule;
-use crate::error_chain::error_chain;
 use crate::pki::certificate::Fingerprint;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::validity::{Validity, timestamp};
-use crate::reason::Reason;
 
 /// The parameters of one [`RenewalState`](crate::certificates::renewal::RenewalState). They never change.
 #[derive(Debug, Clone, Copy)]

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::base::reason::Reason;
 use crate::pki::certificate::{ExtendedKeyUsage, Fingerprint};
 use crate::pki::hostname::Host;
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateRequirements {

@@ -2,12 +2,12 @@
 
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::requirements::{LeafAudience, PreflightFinding};
 use crate::pki::certificate::Certificate;
 use crate::pki::chain;
 use crate::pki::chain::ChainVerifyError;
-use crate::reason::Reason;
 
 pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: SystemTime) -> Vec<PreflightFinding> {
     let mut findings = Vec::from_iter(order_finding(bundle));

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use clap::Args;
 
+use crate::base::reason::Reason;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::template::TemplateError;
 use crate::health::address;
@@ -13,7 +14,6 @@ use crate::pod::io as pod_io;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::{inputs, print_note};
-use crate::reason::Reason;
 use crate::sidecar::local_agent;
 use crate::sidecar::local_agent::AttachedAgent;
 

@@ -1,9 +1,9 @@
 //! The manifests of a new cluster. They are those of `manifests/examples`, which the tests run on Kubernetes.
 
+use crate::base::yaml::write;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::{Pool, ProcessRoles};
 use crate::inject::annotations::{SECRETS, SETTINGS_KEY};
-use crate::inject::yaml::write;
 
 /// What the pods need to get their certificates.
 #[derive(Debug, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use clap_complete::Shell;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
+use crate::base::reason::Reason;
 use crate::cli::inject::{InjectArgs, UninjectArgs};
 use crate::cli::kubectl::KubectlCommandLine;
 use crate::cli::new_cluster::NewClusterArgs;
@@ -22,7 +23,6 @@ use crate::init::{InitArgs, explain};
 use crate::kafka::io as kafka_io;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::{crash, print_note};
-use crate::reason::Reason;
 use crate::sidecar::SidecarArgs;
 use crate::signer::SignerArgs;
 use crate::webhook::WebhookArgs;

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use clap::Args;
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
+use crate::base::yaml::write;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::manifests::{ManifestFileResult, ManifestInputs};
 use crate::inject::reinjection::Reinjection;
-use crate::inject::yaml::write;
 use crate::inject::{admission_policy, manifests};
 use crate::pki::{chain, stores};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::{inputs, print_note};
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::cli::cluster_manifests;
 use crate::cli::cluster_manifests::PodPermission;
 use crate::cluster::parse;
 use crate::kafka::io as kafka_io;
 use crate::kafka::uuid::ClusterId;
-use crate::pki::reported_error::ReportedError;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::print_note;
-use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

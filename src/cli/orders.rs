@@ -11,6 +11,9 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cli::agents;
 use crate::cli::agents::{AgentArgs, SelectedAgent};
 use crate::cluster::certificate::parse_duration;
@@ -18,9 +21,7 @@ use crate::health::client::io as client;
 use crate::health::client::io::AgentError;
 use crate::health::order::{OrderKind, OrderState, OrderStatus};
 use crate::program;
-use crate::program::command_error::{CommandError, Exit, error_chain};
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
+use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

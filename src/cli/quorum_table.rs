@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::time::SystemTime;
 
+use crate::base::reporting::text::pluralize;
 use crate::cli::table;
 use crate::cli::table::{Cell, NONE, date, span, style_of};
 use crate::health::page::node_status::{broker_label, controller_label};
@@ -12,7 +13,6 @@ use crate::health::snapshot::Snapshot;
 use crate::operations::cluster_health::{disagreements, reports};
 use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
 use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
-use crate::reporting::text::pluralize;
 
 pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
     let mut text = String::new();
@@ -84,9 +84,9 @@ fn node_row(snapshot: &Snapshot, is_ready: bool) -> [Cell; 4] {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::reporting::text::BoundedText;
     use crate::health::testing::{at, full_snapshot};
     use crate::quorum::status::{ControllerStatus, QuorumState};
-    use crate::reporting::text::BoundedText;
 
     fn named(pod: &str) -> Snapshot {
         let mut snapshot = full_snapshot();

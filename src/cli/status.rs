@@ -7,6 +7,8 @@ use anstyle::Style;
 use clap::Args;
 use serde_json::{Value as Json, json};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reporting::text::BoundedText;
 use crate::cli::agents::{AgentArgs, SelectedAgent};
 use crate::cli::table::{Cell, NONE, date, span, style_of};
 use crate::cli::{agents, quorum_table, table};
@@ -19,10 +21,9 @@ use crate::health::{probe, status_document};
 use crate::operations::cluster_health;
 use crate::operations::cluster_health::{MissingPods, missing_pods_unknown};
 use crate::program;
-use crate::program::command_error::{CommandError, CommandOutput, Exit, error_chain};
+use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
 use crate::reload::channel_status::LeafStatus;
-use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

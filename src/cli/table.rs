@@ -5,9 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use anstyle::Style;
 
+use crate::base::reporting::text::rfc3339;
 use crate::health::page::html::{DisplayLevel, StatusLabel};
 use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
-use crate::reporting::text::rfc3339;
 
 pub const NONE: &str = "-";
 

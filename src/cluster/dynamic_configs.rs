@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
 use crate::kafka::configs::MIN_INSYNC_REPLICAS;
 use crate::kafka::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
 use crate::kafka::node_id::NodeId;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 /// What a node reports, and the lines that it should use.
 pub struct ConfigComparison<'a> {

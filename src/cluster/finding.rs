@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::reason::Reason;
-use crate::yaml_tree::TextPosition;
+use crate::base::reason::Reason;
+use crate::base::yaml::tree::TextPosition;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingsFinding {

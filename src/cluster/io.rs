@@ -7,10 +7,10 @@ use std::sync::OnceLock;
 
 use zeroize::Zeroizing;
 
-use crate::disk;
-use crate::disk::io::SymlinkHandling;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
+use crate::base::disk;
+use crate::base::disk::io::SymlinkHandling;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 
 /// A ConfigMap or a Secret holds at most 1 MiB, and the engine's jar is smaller.
 const MAX_BYTES: u64 = 1024 * 1024;

@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::listener::Listener;
 use crate::cluster::pool::Pool;
@@ -17,10 +19,8 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::version::{KafkaVersion, MetadataVersion};
 use crate::pki::hostname::Host;
-use crate::pki::reported_error::ReportedError;
 use crate::pod::metadata::PodMetadata;
 use crate::pod::name::PodName;
-use crate::reason::Reason;
 
 #[derive(Debug, Clone)]
 pub struct Cluster {

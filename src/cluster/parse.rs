@@ -3,12 +3,12 @@
 use schemars::schema_for;
 use serde_json::Value as Json;
 
+use crate::base::yaml::tree::TextPosition;
 use crate::cluster::finding::{SettingsError, SettingsFinding};
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::ClusterSettings;
 use crate::cluster::{schema_check, settings_tree, validate};
 use crate::deprecated;
-use crate::yaml_tree::TextPosition;
 
 /// The JSON schema of the settings (draft 2020-12).
 pub fn schema() -> Json {

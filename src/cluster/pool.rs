@@ -2,10 +2,10 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use crate::base::named_enum::named_enum;
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{NodeRole, PoolSettings};
 use crate::kafka::node_id::NodeId;
-use crate::named_enum::named_enum;
 use crate::pod::name::{MAX_ORDINAL, PodName, is_dns_name};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

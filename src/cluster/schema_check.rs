@@ -9,8 +9,8 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value as Json;
 
+use crate::base::yaml::tree::{TextPosition, YamlEntry, YamlNode, YamlValue};
 use crate::cluster::finding::{MAX_FINDINGS, SettingsFinding};
-use crate::yaml_tree::{TextPosition, YamlEntry, YamlNode, YamlValue};
 
 /// The places where `node` differs from `schema`, a JSON schema made by schemars, up to [`MAX_FINDINGS`].
 ///

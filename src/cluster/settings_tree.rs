@@ -3,9 +3,9 @@
 //! The settings are parsed twice: here, to report all findings at once with their positions, and then by serde into
 //! the types of `settings`.
 
+use crate::base::yaml::tree;
+use crate::base::yaml::tree::{TextPosition, YamlLimits, YamlNode};
 use crate::cluster::finding::SettingsFinding;
-use crate::yaml_tree;
-use crate::yaml_tree::{TextPosition, YamlLimits, YamlNode};
 
 /// Settings have up to 10 KiB. The webhook and the signer parse those of all clusters with at least 64 MiB of memory each.
 const MAX_BYTES: usize = 256 * 1024;
@@ -22,8 +22,7 @@ pub fn parse(bytes: &[u8]) -> Result<YamlNode, SettingsFinding> {
         return Err(SettingsFinding::new(top, message));
     }
     let text = std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?;
-    let root =
-        yaml_tree::parse_within(text, LIMITS).map_err(|error| SettingsFinding::new(error.position, error.message))?;
+    let root = tree::parse_within(text, LIMITS).map_err(|error| SettingsFinding::new(error.position, error.message))?;
     root.ok_or_else(|| SettingsFinding::new(top, "the settings are empty; want a mapping with `apiVersion`, `kind`, …"))
 }
 
@@ -38,7 +37,7 @@ fn not_utf8(bytes: &[u8], valid_up_to: usize) -> SettingsFinding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::yaml_tree::YamlValue;
+    use crate::base::yaml::tree::YamlValue;
 
     fn finding(bytes: &[u8]) -> String {
         let finding = parse(bytes).unwrap_err();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
 
+use crate::base::yaml::tree::YamlNode;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::finding::{EntryFindings, MAX_FINDINGS, SettingsFinding};
 use crate::cluster::listener::Listener;
@@ -16,7 +17,6 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::version::{KafkaVersion, MetadataVersion};
 use crate::pod::name::{PodName, is_dns_name};
-use crate::yaml_tree::YamlNode;
 
 /// The cluster, or the findings, up to [`MAX_FINDINGS`]. `schema_check` has already limited the length of each list,
 /// so entries may be compared with each other here. `root` is the tree of the same settings.

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value as Json, json};
 
+use crate::base::reason::Reason;
 use crate::deprecated::reasons;
-use crate::reason::Reason;
 
 /// A key that was renamed.
 #[derive(Debug)]

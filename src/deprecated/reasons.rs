@@ -3,7 +3,7 @@
 //! They appear only in deprecated metrics and below deprecated keys. The reasons of a stalled CA rotation are not
 //! listed: the old rules exclude their former names from one alert, and would miss them in the other.
 
-use crate::reason::Reason;
+use crate::base::reason::Reason;
 
 /// Each former name with its reason.
 pub const REASONS: [(&str, Reason); 6] = [

@@ -4,7 +4,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::yaml_tree::{YamlEntry, YamlError, YamlNode, YamlValue};
+use crate::base::yaml::tree::{YamlEntry, YamlError, YamlNode, YamlValue};
 
 pub const OLD_KEY: &str = "renewAtPercent";
 pub const CURRENT_KEY: &str = "renewBeforePercentage";

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::reporting::text::BoundedText;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::node_files::DoctorNodes;
 use crate::health::address;
@@ -14,7 +15,6 @@ use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::program;
 use crate::program::command_error::CommandError;
-use crate::reporting::text::BoundedText;
 
 /// An agent responds from memory, so this time is for the network.
 pub const QUERY_TIMEOUT: Duration = Duration::from_secs(3);

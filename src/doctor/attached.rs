@@ -4,13 +4,13 @@
 
 use std::time::SystemTime;
 
+use crate::base::error_chain::error_chain;
 use crate::certificates::preflight::preflight;
 use crate::doctor::agents::{QUERY_TIMEOUT, query_agent};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorSeverity, NextCommand};
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{agents, listeners, recovery, stores};
 use crate::doctor::handshakes;
-use crate::error_chain::error_chain;
 use crate::health::client::agent_target::AgentTarget;
 use crate::reload::attached_node::AttachedNode;
 use crate::reload::io as reload_io;

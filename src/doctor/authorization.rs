@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::doctor::agents::MAX_CONCURRENT;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::node_files::NodeFiles;
-use crate::error_chain::error_chain;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::{access, io as kafka_io};
 use crate::program;
-use crate::reason::Reason;
 
 /// As for a round of queries to the quorum.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);

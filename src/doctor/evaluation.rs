@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
 use crate::cluster::model::ClusterNode;
 use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
@@ -12,7 +13,6 @@ use crate::doctor::checks::{
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::observation::ClusterObservation;
 use crate::doctor::quorum::ObservedQuorum;
-use crate::reason::Reason;
 
 impl ClusterObservation<'_> {
     /// Runs every check of every node.

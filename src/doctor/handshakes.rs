@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::reason::Reason;
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::ClusterNode;
@@ -17,7 +18,6 @@ use crate::pki::hostname::Host;
 use crate::pki::io as pki_io;
 use crate::program;
 use crate::program::command_error::CommandError;
-use crate::reason::Reason;
 use crate::reload::attached_certificate::AttachedCertificate;
 use crate::reload::attached_node::AttachedNode;
 use crate::reload::io as reload_io;

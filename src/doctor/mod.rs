@@ -22,6 +22,7 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, NextCommand};
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
@@ -32,7 +33,6 @@ use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::output_format::OutputFormat;
-use crate::reason::Reason;
 use crate::sidecar::local_agent::AttachedAgent;
 
 /// Check settings, files, certificates, handshakes, quorum, disks, clocks, engine and agents.

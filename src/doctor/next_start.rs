@@ -2,15 +2,15 @@
 
 use std::time::SystemTime;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::error_chain::error_chain;
 use crate::health::address;
 use crate::init::certificates::CertificateProvisioner;
 use crate::init::next_start;
 use crate::program::command_error::CommandError;
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::reason::Reason;
 use crate::sidecar::local_agent;
 
 pub struct NodeSettings {

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use crate::base::disk::io::device_name;
+use crate::base::disk::step::FileContent;
+use crate::base::reported_error::ReportedError;
 use crate::cluster::{io as cluster_io, ssl_engine};
-use crate::disk::io::device_name;
-use crate::disk::step::FileContent;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::finding::DoctorFinding;
@@ -17,7 +18,6 @@ use crate::doctor::quorum::ObservedQuorum;
 use crate::doctor::{agents, authorization, handshakes, quorum};
 use crate::health::log_dir_condition;
 use crate::init::engine;
-use crate::pki::reported_error::ReportedError;
 use crate::program::command_error::CommandError;
 use crate::quorum::status::QuorumState;
 use crate::reload::io as reload_io;

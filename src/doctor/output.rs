@@ -7,14 +7,14 @@ use anstyle::Style;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::{BoundedText, pluralize};
 use crate::deprecated::json_keys;
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
-use crate::reason::Reason;
-use crate::reporting::text::{BoundedText, pluralize};
 
 pub struct DoctorView<'a> {
     pub report: &'a DoctorReport,

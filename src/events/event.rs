@@ -5,11 +5,11 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text;
 use crate::health::pod_events::EventType;
 use crate::inject::annotations;
 use crate::kubernetes::fair_share;
-use crate::reason::Reason;
-use crate::reporting::text;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewEvent {

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use serde::de::IgnoredAny;
 use tokio::sync::mpsc;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
 use crate::events::event;
 use crate::events::event::{EventReporter, EventThrottle, NewEvent};
 use crate::kubernetes::io::ApiClient;

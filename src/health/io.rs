@@ -19,6 +19,13 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
+use crate::base::network::http_server::io as http_server;
+use crate::base::network::http_server::io::{
+    HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
+};
+use crate::base::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
+use crate::base::reason::Reason;
+use crate::base::reporting::text::{BoundedText, rfc3339};
 use crate::health::address::AgentListenAddresses;
 use crate::health::metrics::ProbeDurations;
 use crate::health::order::{AcceptedOrder, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, ScaleDownBody};
@@ -30,14 +37,7 @@ use crate::health::waiting_callers::WaitingCallers;
 use crate::health::watchdog::Watchdog;
 use crate::health::{metrics, page, prestop, probe, routes, status_document};
 use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
-use crate::network::http_server::io as http_server;
-use crate::network::http_server::io::{
-    HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
-};
-use crate::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
 use crate::quorum::status::StopDecision;
-use crate::reason::Reason;
-use crate::reporting::text::{BoundedText, rfc3339};
 
 #[derive(Debug)]
 pub struct AgentSockets {

@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::rfc3339;
 use crate::health::snapshot::LogDirSnapshot;
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::rfc3339;
 
 /// The free bytes of a log directory in the last hours, oldest first.
 #[derive(Debug, Default)]
@@ -86,8 +86,8 @@ impl FreeSpaceHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::reporting::text::BoundedText;
     use crate::health::testing::at;
-    use crate::reporting::text::BoundedText;
 
     const HOUR: u64 = 60 * 60;
 

@@ -2,12 +2,12 @@
 
 use std::time::SystemTime;
 
+use crate::base::named_enum::named_enum;
+use crate::base::reason::Reason;
 use crate::health::probe;
 use crate::health::probe::CheckResult;
 use crate::health::snapshot::Snapshot;
-use crate::named_enum::named_enum;
 use crate::quorum::status::QuorumState;
-use crate::reason::Reason;
 
 /// The health of several nodes is the greatest of theirs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

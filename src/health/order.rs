@@ -7,12 +7,12 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
+use crate::base::named_enum::{NamedEnum, named_enum};
+use crate::base::reason::Reason;
+use crate::base::reporting::open_enum::OpenEnum;
+use crate::base::reporting::text::{BoundedText, ReasonText};
+use crate::base::reporting::{json_format, open_enum};
 use crate::health::log_level::LogLevel;
-use crate::named_enum::{NamedEnum, named_enum};
-use crate::reason::Reason;
-use crate::reporting::open_enum::OpenEnum;
-use crate::reporting::text::{BoundedText, ReasonText};
-use crate::reporting::{json_format, open_enum};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcceptedOrder {

@@ -6,13 +6,13 @@
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use crate::base::reporting::text::BoundedText;
 use crate::deprecated::json_keys;
 use crate::health::snapshot::StatusApiVersion;
 use crate::health::status_document::{DocumentError, from_json_bytes};
 use crate::pki::certificate::Fingerprint;
 use crate::quorum::status::QuorumEvaluation;
 use crate::quorum::stop::PeerShutdownPhase;
-use crate::reporting::text::BoundedText;
 
 /// What an agent needs from a peer before its own node stops.
 #[derive(Debug, PartialEq, Eq)]

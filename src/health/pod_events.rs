@@ -9,10 +9,10 @@ use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::{BoundedText, ReasonText, rfc3339};
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, Snapshot};
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::{BoundedText, ReasonText, rfc3339};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodEvent {

@@ -15,6 +15,7 @@ use std::net::IpAddr;
 
 use hyper::{HeaderMap, Method, StatusCode, header};
 
+use crate::base::reason::Reason;
 use crate::deprecated::PRESTOP_HEADER_VALUE;
 use crate::health::order::{
     CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH, FINALIZE_FEATURES_PATH,
@@ -22,7 +23,6 @@ use crate::health::order::{
     UNBLOCK_FEATURES_PATH,
 };
 use crate::health::probe::Probe;
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgentPort {

@@ -8,22 +8,22 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::named_enum::named_enum;
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::open_enum::OpenEnum;
+use crate::base::reporting::text::{BoundedText, ReasonText};
+use crate::base::reporting::{json_format, open_enum};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::settings::ReloadSetting;
 use crate::health::order::OrderStatus;
 use crate::kafka::node_id::NodeId;
-use crate::named_enum::named_enum;
 use crate::pki::certificate::{Certificate as X509, Fingerprint};
 use crate::quorum::status::{
     BrokerEvaluation, ControllerEvaluation, ListenerPort, QuorumEvaluation, StartupProgress, StopDecision,
 };
-use crate::reason::Reason;
 use crate::reload::channel::{ChannelName, NodeClient};
 use crate::reload::channel_status::LeafStatus;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::open_enum::OpenEnum;
-use crate::reporting::text::{BoundedText, ReasonText};
-use crate::reporting::{json_format, open_enum};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -10,12 +10,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
+use crate::base::reporting::text::BoundedText;
 use crate::deprecated::json_keys;
 use crate::deprecated::json_keys::RenamedKey;
 use crate::health::order::OrderStatus;
 use crate::health::snapshot::Snapshot;
 use crate::quorum::status::StopDecision;
-use crate::reporting::text::BoundedText;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Mutex;
 
-use crate::lock::lock;
+use crate::base::lock::lock;
 
 /// The source address of each waiting caller.
 #[derive(Debug, Default)]

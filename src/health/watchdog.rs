@@ -6,9 +6,9 @@
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
+use crate::base::lock::lock;
+use crate::base::reason::Reason;
 use crate::health::probe::{ProbeCheck, ProbeResult};
-use crate::lock::lock;
-use crate::reason::Reason;
 
 /// Watches all loops of the agent. Clones share their state.
 #[derive(Debug, Clone, Default)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_chain::error_chain;
 use crate::init::peers;
 use crate::init::peers::{MAX_CONCURRENT, POLL_INTERVAL, Peer, RESPONSE_TIMEOUT};
 use crate::kafka::connection_error::ConnectionError;
@@ -16,7 +17,6 @@ use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::topics::TopicPage;
 use crate::program;
-use crate::program::command_error::error_chain;
 use crate::storage::broker_disk::{BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown};
 use crate::storage::quorum_query::LeaderResponse;
 

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use crate::base::disk::step::{DiskStep, FileContent};
+use crate::base::error_chain::error_chain;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::install::{InstalledStores, StoreFormat};
 use crate::certificates::leaf_spec::LeafSpec;
@@ -23,12 +26,10 @@ use crate::cluster::listener::Listener;
 use crate::cluster::settings::{Authorizer, SecurityProtocol, StoreType};
 use crate::cluster::source::{ConfiguredSource, mounted_folder};
 use crate::cluster::{certificate_names, derived_properties, io as cluster_io, principal_mapping};
-use crate::disk::step::{DiskStep, FileContent};
 use crate::pki::certificate::Certificate as PkiCertificate;
 use crate::pki::handshake::TlsClient;
 use crate::pki::io as pki_io;
-use crate::pki::reported_error::ReportedError;
-use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::NodeInputs;
 
 /// Fetches one certificate from its source, checks it against the settings, and plans its installation.
@@ -290,7 +291,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::disk::io as disk_io;
+    use crate::base::disk::io as disk_io;
     use crate::pki::key_kind::KeyAlgorithm;
     use crate::pki::validity::RenewPoint;
     use crate::pki::{stores, testing};

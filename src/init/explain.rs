@@ -7,6 +7,8 @@ use anstyle::{AnsiColor, Style};
 use clap::Args;
 use serde_json::{Value as Json, json};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reporting::text::rfc3339;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::property_line::{PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::cluster::{io as cluster_io, kafka_rules, property_line};
@@ -14,11 +16,10 @@ use crate::init::certificates::CertificateProvisioner;
 use crate::init::{certificates, engine, storage};
 use crate::kafka::properties;
 use crate::kafka::version::KafkaVersion;
-use crate::program::command_error::{CommandError, CommandOutput, error_chain};
+use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
-use crate::reporting::text::rfc3339;
 use crate::storage::metadata_dir;
 
 /// Print every line of server.properties with its origin, the changes to the file, and the plan for the log

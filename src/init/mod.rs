@@ -15,23 +15,23 @@ use std::time::Instant;
 use clap::Args;
 use nix::fcntl::Flock;
 
+use crate::base::disk::io as disk_io;
+use crate::base::disk::io::DiskError;
+use crate::base::disk::step::DiskStep;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::rfc3339;
+use crate::base::yaml::tree::YamlNode;
 use crate::certificates::node_trust;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::SECRETS_FILE;
 use crate::cluster::{kafka_rules, server_properties};
-use crate::disk::io as disk_io;
-use crate::disk::io::DiskError;
-use crate::disk::step::DiskStep;
 use crate::init::certificates::{CertificateProvisioner, CheckedCertificate};
 use crate::program::accepted_settings::AcceptedSettings;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::program::{accepted_settings, inputs};
-use crate::reason::Reason;
-use crate::reporting::text::rfc3339;
 use crate::storage::file_names::META_PROPERTIES;
 use crate::storage::plan::{LogDirOutcome, PlannedLogDir, StoragePlan};
-use crate::yaml_tree::YamlNode;
 
 /// Write server.properties, format the log directories and install the certificates of this pod.
 #[derive(Debug, Args)]

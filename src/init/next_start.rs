@@ -5,10 +5,10 @@
 
 use std::time::SystemTime;
 
+use crate::base::error_chain::error_chain;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::model::Cluster;
 use crate::cluster::source::ConfiguredSource;
-use crate::error_chain::error_chain;
 use crate::init::certificates::CertificateProvisioner;
 use crate::init::storage;
 use crate::program::command_error::CommandError;

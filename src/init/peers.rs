@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::cluster::derived_properties;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::ClusterNode;
@@ -15,9 +17,8 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::sasl::SaslLogin;
 use crate::pki::handshake::TlsClient;
 use crate::program;
-use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::NodeInputs;
-use crate::reason::Reason;
 use crate::storage::desired::ClusterFormation;
 use crate::storage::holders::Holders;
 use crate::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};

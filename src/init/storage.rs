@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::base::disk::io as disk_io;
+use crate::base::disk::step::DiskStep;
+use crate::base::reason::Reason;
 use crate::cluster::io as cluster_io;
 use crate::cluster::model::QuorumVoters;
-use crate::disk::io as disk_io;
-use crate::disk::step::DiskStep;
 use crate::init::broker_queries::BrokerQuery;
 use crate::init::certificates::CheckedCertificate;
 use crate::init::peers;
@@ -20,7 +21,6 @@ use crate::program;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::inputs::NodeInputs;
-use crate::reason::Reason;
 use crate::storage::broker_disk::LeaderUnknown;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::observed::{MetadataLog, ObservedStorage};

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::base::reason::Reason;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::parse;
 use crate::cluster::pool::Pool;
@@ -24,7 +25,6 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::scale::{ScaleDown, check_ordinals};
 use crate::inject::{annotations, injection_request, plan, reinjection};
-use crate::reason::Reason;
 
 /// The settings in a ConfigMap, or why no pod can use them.
 pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;

@@ -4,10 +4,10 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
 use crate::inject::plan::InjectionPlan;
 use crate::inject::refusal::InjectionRefusal;
 use crate::pod::name::is_dns_name;
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
 use crate::certificates::signer_api;
 use crate::certificates::sources::signer;
 use crate::cluster::certificate::CertificateConfig;
@@ -16,7 +17,6 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{annotations, entry_point, mount};
 use crate::kafka::version::KafkaVersion;
 use crate::kubernetes::io::SERVICE_ACCOUNT_DIR;
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InjectionConfig {

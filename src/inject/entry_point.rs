@@ -240,8 +240,8 @@ mod tests {
 
     use super::*;
 
+    use crate::base::named_enum::NamedEnum;
     use crate::cluster::parse;
-    use crate::named_enum::NamedEnum;
 
     const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: kafka\n\
         clusterId: q0vKzSbHQm6oXGrJv8mYmA\nkafkaVersion: 4.4.0\n\

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::base::reason::Reason;
 use crate::cluster::schema_check::nearest;
 use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation, list};
@@ -9,7 +10,6 @@ use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::kafka::sasl::LoginMechanism;
 use crate::kafka::version::KafkaVersion;
 use crate::pod::name::is_dns_name;
-use crate::reason::Reason;
 
 /// With `Manage`, kraftlet configures Kafka, with the settings in the ConfigMap `cluster`.
 #[derive(Debug, Clone, PartialEq, Eq)]

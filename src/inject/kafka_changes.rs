@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::{AgentSettings, ReloadSetting};
 use crate::cluster::ssl_engine;
@@ -13,7 +14,6 @@ use crate::inject::kafka_container::{KafkaContainer, text};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::{agent_containers, annotations, mount};
-use crate::reason::Reason;
 
 pub const CLASS_PATH: &str = "CLASSPATH";
 

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::base::reason::Reason;
+use crate::base::yaml::tree;
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
 use crate::inject::admission::SettingsResult;
@@ -19,8 +21,6 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::yaml::{edit, remove, rewrite};
 use crate::inject::{admission, annotations, entry_point, injection_request, plan, reinjection, removal};
-use crate::reason::Reason;
-use crate::yaml_tree;
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -174,7 +174,7 @@ struct ManifestDocument<'a> {
     /// The number of lines before it in its file.
     lines_before: usize,
     text: &'a str,
-    value: Result<Option<Value>, yaml_tree::YamlError>,
+    value: Result<Option<Value>, tree::YamlError>,
 }
 
 /// An object in a document, and the JSON pointer to it: a `List` has several.
@@ -198,8 +198,8 @@ const SIGNER_CA_WARNING: &str =
 impl<'a> ManifestDocument<'a> {
     fn read_all(file_name: &'a str, file: &'a str) -> Vec<Self> {
         let (mut documents, mut lines_before) = (Vec::new(), 0);
-        for text in yaml_tree::documents(file) {
-            let mut value = yaml_tree::parse(text).map(|tree| tree.map(|node| node.value()));
+        for text in tree::documents(file) {
+            let mut value = tree::parse(text).map(|tree| tree.map(|node| node.value()));
             if let Err(error) = &mut value {
                 error.position.line += lines_before;
             }

@@ -5,11 +5,11 @@ use std::ptr;
 
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
 use crate::cluster::model::Cluster;
 use crate::cluster::source::ConfiguredSource;
 use crate::inject::kafka_container::{KafkaContainer, text};
 use crate::inject::refusal::InjectionRefusal;
-use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct AgentMounts {

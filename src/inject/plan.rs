@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::AgentSettings;
@@ -16,7 +17,6 @@ use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::inject::{agent_containers, annotations, entry_point, injection_request, kafka_changes, repair};
-use crate::reason::Reason;
 
 /// The changes for a pod, and warnings for its owner.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Why a pod cannot be injected. Each message has to be clear by itself: for a denied pod, it is the only output.
 
-use crate::reason::Reason;
+use crate::base::reason::Reason;
 
 /// A Pod, a StatefulSet or settings that are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

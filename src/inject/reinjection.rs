@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
 use crate::inject::kafka_container::{KafkaContainer, annotation, has_named, list, text};
 use crate::inject::plan::{InjectionPlan, PlanResult, VERSION};
 use crate::inject::pod_patch::{PatchOperation, PodPatch, escaped};
 use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::inject::{agent_containers, annotations, pod_patch, removal, user_additions};
-use crate::reason::Reason;
 
 /// What happens to an injection of this release. That of an earlier release is always replaced, with its image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

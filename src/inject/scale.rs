@@ -6,6 +6,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::base::reason::Reason;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::MembershipMode;
@@ -14,7 +15,6 @@ use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation_lists, lists, object_name};
 use crate::inject::refusal::InjectionRefusal;
 use crate::pod::name::is_dns_name;
-use crate::reason::Reason;
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas.
 #[derive(Debug)]

@@ -8,11 +8,11 @@
 use std::error::Error;
 use std::fmt;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::metadata_records::{ControlRecord, InitialVoter, MetadataRecord, MetadataRecordError};
 use crate::kafka::record_batch::{BatchKind, Record, RecordBatch, RecordBatchError};
 use crate::kafka::wire::WireReader;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// The file with the bootstrap records up to Kafka 4.3, in every log directory.
 pub const BOOTSTRAP_CHECKPOINT: &str = "bootstrap.checkpoint";

@@ -2,11 +2,11 @@
 
 use std::io;
 
+use crate::base::network::dial_error::DialError;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::requests::{ErrorCode, ResponseError};
-use crate::network::dial_error::DialError;
 use crate::pki::handshake::PresentedCertificates;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {

@@ -2,8 +2,8 @@
 
 use rustls_pki_types::ServerName;
 
+use crate::base::network::io::host_and_port;
 use crate::kafka::sasl::SaslLogin;
-use crate::network::io::host_and_port;
 use crate::pki::handshake::TlsClient;
 
 #[derive(Debug, Clone)]

@@ -13,7 +13,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::network::io::{ByteStream, connect_tcp};
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::access::KafkaPrincipal;
 use crate::kafka::config_batches::{ConfigUpdate, ConfigValues};
 use crate::kafka::configs::ConfigResource;
@@ -41,10 +44,7 @@ use crate::kafka::wire::{WireReader, WireWriter};
 use crate::kafka::{
     config_batches, configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics,
 };
-use crate::network::io::{ByteStream, connect_tcp};
 use crate::pki::handshake::PresentedCertificates;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 pub struct KafkaConnection {
     address: String,

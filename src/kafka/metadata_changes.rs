@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::record_batch::{BatchKind, RecordBatch, RecordBatchError};
 use crate::kafka::requests::{ResponseError, check_error_code, read_node_id};

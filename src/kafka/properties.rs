@@ -6,8 +6,8 @@
 use std::fmt::Write;
 use std::iter::Peekable;
 
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 
 /// Far above any real configuration file. The limit keeps a mounted file from filling the memory.
 pub const MAX_BYTES: usize = 1024 * 1024;

@@ -7,9 +7,9 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
-use crate::reason::Reason;
 
 /// The longest response that is read. DescribeQuorum has about 60 bytes for each node.
 pub const MAX_RESPONSE_BYTES: usize = 1024 * 1024;

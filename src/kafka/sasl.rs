@@ -9,11 +9,11 @@ use std::str::FromStr;
 
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::scram::ScramMechanism;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// `Debug` omits the password, and drop wipes it.
 #[derive(Clone, PartialEq, Eq)]

@@ -14,11 +14,11 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use zeroize::Zeroizing;
 
+use crate::base::named_enum::{NamedEnum, named_enum};
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::uuid::ClusterId;
 use crate::kafka::wire::sanitize_peer_text;
-use crate::named_enum::{NamedEnum, named_enum};
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// The numbers are those in a UserScramCredentialRecord.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

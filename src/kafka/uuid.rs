@@ -9,8 +9,9 @@ use std::str::FromStr;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
 
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
+use crate::base::reporting::json_format::impl_serde_as_string;
 
 /// Kafka's `Uuid`: any 16 bytes, the most significant byte first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -142,6 +143,8 @@ impl FromStr for Uuid {
         })
     }
 }
+
+impl_serde_as_string!(Uuid);
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kube::core::Status;
 use serde::Deserialize;
 
-use crate::reason::Reason;
+use crate::base::reason::Reason;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {

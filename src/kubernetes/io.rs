@@ -36,8 +36,8 @@ use tokio::time::timeout;
 use tower::BoxError;
 use zeroize::Zeroizing;
 
-use crate::disk;
-use crate::disk::io::SymlinkHandling;
+use crate::base::disk;
+use crate::base::disk::io::SymlinkHandling;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::kubernetes::response::{

@@ -15,10 +15,10 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::list_items::{ListMeta, ListSplitter, object_name};
 use crate::kubernetes::resource::ResourcePath;
-use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct MemoryBudget {

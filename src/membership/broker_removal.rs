@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use crate::base::reporting::text::pluralize;
 use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::describe_log_dirs::PartitionSet;
 use crate::kafka::node_id::NodeId;
@@ -14,7 +15,6 @@ use crate::kafka::reassignments::{OngoingReassignment, OngoingReassignments, Rep
 use crate::kafka::topics::{TopicPage, TopicPartitionInfo};
 use crate::membership::disk_space::DiskSpace;
 use crate::membership::portion::{MAX_MOVES, MovePortion};
-use crate::reporting::text::pluralize;
 
 /// The next moves of a broker's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]

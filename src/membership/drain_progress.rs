@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::reporting::text::pluralize;
+use crate::base::reporting::text::pluralize;
 
 #[derive(Debug, Default)]
 pub struct DrainProgress {

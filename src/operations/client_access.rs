@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::cluster::derived_properties::{host_port, super_users};
 use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
@@ -12,9 +14,7 @@ use crate::cluster::settings::{Authorizer, ClientAuth};
 use crate::cluster::source::{ConfiguredSource, Issuer};
 use crate::cluster::template::TemplateError;
 use crate::operations::pods::ClusterPod;
-use crate::pki::reported_error::ReportedError;
 use crate::pod::metadata;
-use crate::reason::Reason;
 
 /// The first listener that takes certificates from clients.
 pub fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {

@@ -2,15 +2,15 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::health::client::io::AgentError;
 use crate::health::node_health::NodeHealth;
 use crate::health::snapshot::Snapshot;
 use crate::kubernetes::error::ApiError;
 use crate::quorum::evaluator::describe_disagreement;
 use crate::quorum::status::{BrokerStatus, QuorumEvaluation, QuorumState};
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 /// A message for each StatefulSet that has too few pods.
 pub type MissingPods = Result<Vec<String>, ApiError>;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Deserialize;
 
+use crate::base::reporting::text::BoundedText;
 use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::operations::container_exit::{ContainerExit, ExitSequel};
 use crate::pod::name::PodName;
-use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]

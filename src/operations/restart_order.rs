@@ -10,15 +10,15 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::health::probe;
 use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::inject::kafka_container::{list, text};
 use crate::kubernetes::error::ApiError;
 use crate::operations::pods::ClusterPod;
 use crate::quorum::status::{ControllerStatus, QuorumState};
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 /// A pod, and the status that its agent reports.
 #[derive(Debug, Clone)]
@@ -169,13 +169,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::base::reporting::condition::HealthCondition;
+    use crate::base::reporting::text::ReasonText;
     use crate::cluster::pool::ProcessRoles;
     use crate::health::testing::{at, full_snapshot};
     use crate::operations::pods::tests::{pod, ready};
     use crate::quorum::status::BrokerStatus;
     use crate::quorum::testing::node;
-    use crate::reporting::condition::HealthCondition;
-    use crate::reporting::text::ReasonText;
 
     fn found(name: &str, node_id: i32, roles: ProcessRoles, is_leader: bool) -> ObservedPod {
         let mut snapshot = full_snapshot();

@@ -1,5 +1,7 @@
 //! Plans another number of replicas for a pool: the new text of the settings, and when a node is complete.
 
+use crate::base::reason::Reason;
+use crate::base::yaml::tree;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::parse;
 use crate::cluster::pool::Pool;
@@ -8,8 +10,6 @@ use crate::health::probe;
 use crate::health::snapshot::Snapshot;
 use crate::inject::admission::check_voters;
 use crate::quorum::status::ControllerStatus;
-use crate::reason::Reason;
-use crate::yaml_tree;
 
 #[derive(Debug)]
 pub struct ScalePlan {
@@ -68,7 +68,7 @@ fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Res
 
 /// Keeps comments and format, because the settings are probably in git too.
 fn with_replicas(text: &str, pool: usize, replicas: u32) -> Option<String> {
-    let tree = yaml_tree::parse(text).ok()??;
+    let tree = tree::parse(text).ok()??;
     let bytes = &tree.child("pools")?.child(&pool.to_string())?.child("replicas")?.bytes;
     Some(format!("{}{replicas}{}", text.get(..bytes.start)?, text.get(bytes.end..)?))
 }

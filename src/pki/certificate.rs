@@ -10,12 +10,13 @@ use rustls_pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::named_enum::named_enum;
+use crate::base::named_enum::named_enum;
+use crate::base::reason::Reason;
+use crate::base::reported_error::{ReportedError, check_size};
+use crate::base::reporting::json_format::impl_serde_as_string;
 use crate::pki::key_kind::KeyKind;
-use crate::pki::reported_error::{ReportedError, check_size};
 use crate::pki::subject;
 use crate::pki::validity::Validity;
-use crate::reason::Reason;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificate {
@@ -207,6 +208,8 @@ impl FromStr for Fingerprint {
         bytes.map(Self).ok_or("a fingerprint has 64 hex digits in lower case")
     }
 }
+
+impl_serde_as_string!(Fingerprint);
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

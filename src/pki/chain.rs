@@ -6,11 +6,11 @@ use std::time::{Duration, SystemTime};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, ExtendedKeyUsageValidator, KeyPurposeIdIter, KeyUsage};
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::pem;
 use crate::pki::pem::{PemBlock, PemLabel};
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// Why a chain does not verify. All errors that no caller handles are in `Other`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

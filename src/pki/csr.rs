@@ -10,14 +10,14 @@ use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::error::X509Error;
 use x509_parser::prelude::FromDer;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::{ReportedError, check_size};
 use crate::pki::hostname::Host;
 use crate::pki::key_kind::KeyKind;
 use crate::pki::pem::PemLabel;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::{ReportedError, check_size};
 use crate::pki::sign::SignError;
 use crate::pki::{pem, sign};
-use crate::reason::Reason;
 
 /// A public key whose owner has proved the possession of the private key.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,9 +18,9 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::chain;
-use crate::pki::reported_error::ReportedError;
 
 /// The configuration of the agent's own handshakes: the leaf that it presents and its trust anchors. Cheap to clone.
 #[derive(Debug, Clone)]

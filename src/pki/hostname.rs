@@ -9,9 +9,9 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::Certificate;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// The DNS name or IP address of a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

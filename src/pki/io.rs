@@ -13,13 +13,13 @@ use rustls::{ALL_VERSIONS, ClientConfig, RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::handshake::{ShortChainVerifier, TlsClient};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::CertificateSerial;
-use crate::reason::Reason;
 
 /// No random bytes, or a key, a chain or trust anchors that rustls rejects. Callers only report it.
 #[derive(Debug, thiserror::Error)]

@@ -7,10 +7,10 @@ use aws_lc_rs::digest::{Context, Digest, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_L
 use x509_parser::der_parser::parse_der;
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JksStore {

@@ -7,9 +7,9 @@ use x509_parser::asn1_rs::Tag;
 use x509_parser::public_key::PublicKey;
 use x509_parser::x509::{AlgorithmIdentifier, SubjectPublicKeyInfo};
 
-use crate::named_enum::{NamedEnum, named_enum};
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
+use crate::base::named_enum::{NamedEnum, named_enum};
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 
 /// The kind of an existing key, in a file or in a certificate. An unknown curve or algorithm has its OID as its name.
 #[derive(Debug, Clone, PartialEq, Eq)]

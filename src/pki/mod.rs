@@ -4,7 +4,6 @@
 //! causes a panic. Key generation, and everything else that needs random numbers or a crypto provider, is in [`io`].
 //! Signing and PKCS12 encoding get their nonces and salts inside their crates, and no decision depends on them.
 
-pub mod reported_error;
 pub mod pem;
 pub mod subject;
 pub mod validity;

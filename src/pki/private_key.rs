@@ -18,12 +18,12 @@ use x509_parser::oid_registry::OID_KEY_TYPE_EC_PUBLIC_KEY;
 use x509_parser::x509::AlgorithmIdentifier;
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::{ReportedError, check_size};
 use crate::pki::certificate::Certificate;
 use crate::pki::key_kind::{KeyKind, significant_bits};
 use crate::pki::pem;
 use crate::pki::pem::{PemLabel, PrivateKeyFormat};
-use crate::pki::reported_error::{ReportedError, check_size};
-use crate::reason::Reason;
 
 /// A private key: never printed, never serialized, wiped on drop.
 #[derive(Clone)]

@@ -14,12 +14,12 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::chain;
 use crate::pki::hostname::Host;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 #[derive(Debug)]
 pub struct CertificateAuthority {
@@ -250,7 +250,7 @@ fn parse_created(certificate: &rcgen::Certificate) -> Result<Certificate, SignEr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error_chain::error_chain;
+    use crate::base::error_chain::error_chain;
     use crate::pki::key_kind::KeyAlgorithm;
     use crate::pki::testing;
 

@@ -13,11 +13,11 @@ use p12_keystore::{
 };
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::{chain, pem};
-use crate::reason::Reason;
 
 /// The password of a PKCS12 store: never printed, wiped on drop.
 #[derive(Clone, PartialEq, Eq)]

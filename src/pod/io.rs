@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use crate::disk;
-use crate::disk::io::SymlinkHandling;
+use crate::base::disk;
+use crate::base::disk::io::SymlinkHandling;
 
 /// A label value has at most 63 characters and a name 253 (Kubernetes, "Labels and Selectors", "Object Names"). A
 /// larger file does not come from the downward API.

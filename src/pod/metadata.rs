@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::pki::reported_error::ReportedError;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pod::name::PodName;
-use crate::reason::Reason;
 
 /// The metadata of one pod. Only the name is always present: outside Kubernetes there is no namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,9 +9,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::inject::yaml::write;
+use crate::base::yaml::tree::{YamlEntry, YamlNode, YamlValue};
+use crate::base::yaml::write;
 use crate::pki::certificate::Fingerprint;
-use crate::yaml_tree::{YamlEntry, YamlNode, YamlValue};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::cluster::template::TemplateError;
-pub use crate::error_chain::error_chain;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {

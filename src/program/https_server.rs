@@ -12,18 +12,18 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::network::http_server::io as http_server;
-pub use crate::network::http_server::io::response;
-use crate::network::http_server::io::{HttpPort, HttpResponse, PortTls};
-use crate::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
-use crate::network::http_server::table::ConnectionLimits;
+use crate::base::network::http_server::io as http_server;
+pub use crate::base::network::http_server::io::response;
+use crate::base::network::http_server::io::{HttpPort, HttpResponse, PortTls};
+use crate::base::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
+use crate::base::network::http_server::table::ConnectionLimits;
+use crate::base::reason::Reason;
 use crate::pki::certificate::Certificate;
 use crate::pki::hostname::Host;
 use crate::pki::io::{PkiError, generate_key, random_serial, tls_server};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::sign::{CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, SignError, public_key_info};
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 #[derive(Debug, Clone)]
 pub struct ServingCertificate {

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::yaml::tree::YamlNode;
 use crate::cluster::derived_properties::RenderContext;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
@@ -23,8 +25,6 @@ use crate::pki::stores::StorePassword;
 use crate::pod::metadata::PodMetadata;
 use crate::pod::{io as pod_io, metadata};
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
-use crate::yaml_tree::YamlNode;
 
 #[derive(Debug, Clone, Args)]
 pub struct InputArgs {

@@ -16,8 +16,8 @@ use tokio::runtime::Builder;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::base::reason::Reason;
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 /// Prints a line on standard error. Unlike `eprintln!`, it does not panic if that is a closed pipe.
 pub fn print_note(line: impl Display) {

@@ -4,7 +4,7 @@ use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
 use serde_json::Value as Json;
 
-use crate::inject::yaml::write;
+use crate::base::yaml::write;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {

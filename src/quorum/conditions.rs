@@ -5,14 +5,14 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::BoundedText;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
 use crate::quorum::voters::join_ids;
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::BoundedText;
 
 /// Every command that a condition may name.
 pub const REMEDIES: [&str; 3] = [DOCTOR, STATUS, PODS];

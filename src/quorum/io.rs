@@ -9,7 +9,9 @@ use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::network::dial_error::DialError;
+use crate::base::network::io::connect_tcp;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::describe_quorum::QuorumInfo;
@@ -17,8 +19,6 @@ use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::ApiVersions;
-use crate::network::dial_error::DialError;
-use crate::network::io::connect_tcp;
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
@@ -304,9 +304,9 @@ fn classify_controller(result: Result<QuorumInfo, ConnectionError>, is_own: bool
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::network::dial_error::classify_lookup_error;
     use crate::kafka::requests::{check_error_code, decode_api_versions};
     use crate::kafka::wire::WireReader;
-    use crate::network::dial_error::classify_lookup_error;
 
     #[test]
     fn controllers_that_rejected_the_agent_are_queried_again() {

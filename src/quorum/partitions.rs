@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
 use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::topics::{TopicDescription, TopicPartitionInfo};
 use crate::quorum::status::StopFinding;
-use crate::reason::Reason;
 
 /// The partitions with a replica on one broker, by how a stop would affect them.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,11 +5,11 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::pluralize;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::status::StopFinding;
-use crate::reason::Reason;
-use crate::reporting::text::pluralize;
 
 /// A move to a broker that began just before it left the settings shows in the metadata within this time.
 const MOVE_START_TIME: Duration = Duration::from_secs(5);

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::pluralize;
 use crate::kafka::describe_log_dirs::PartitionSet;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::conditions::{STATUS, condition};
 use crate::quorum::partitions::PartitionSample;
 use crate::quorum::status::BrokerStatus;
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::pluralize;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicationObservation {

@@ -6,9 +6,9 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::base::reason::Reason;
 use crate::quorum::observation::ListenerState;
 use crate::quorum::status::StopFinding;
-use crate::reason::Reason;
 
 /// The same moment by both clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

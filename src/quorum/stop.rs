@@ -24,6 +24,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::settings::QuorumKind;
 use crate::kafka::node_id::NodeId;
@@ -34,7 +35,6 @@ use crate::quorum::status::{BrokerStatus, QuorumState, QuorumVoter, StopDecision
 use crate::quorum::timeline::format_seconds;
 use crate::quorum::visibility::MAX_ELECTION_TIME;
 use crate::quorum::voters::{count_caught_up, majority};
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, Copy)]
 pub struct StopInputs<'a> {

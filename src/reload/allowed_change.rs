@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::preflight::host_names;
 use crate::pki::certificate::Certificate;
 use crate::pki::chain;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::NodeProperties;
 

@@ -9,16 +9,16 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::sources::small_file::{ReadFile, SmallFileError};
-use crate::error_chain::error_chain;
 use crate::pki::certificate::Certificate;
 use crate::pki::jks::JksStore;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
-use crate::reason::Reason;
 use crate::reload::channel::{ChannelStore, ChannelStoreFormat, ChannelStores, FileStore};
 use crate::reload::node_properties::{ListenerName, PropertySecret};
 

@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::requirements::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
 use crate::certificates::sources::small_file::ReadFile;
 use crate::cluster::settings::SecurityProtocol;
 use crate::kafka::version::KafkaVersion;
 use crate::pki::certificate::Certificate;
 use crate::pki::hostname::Host;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::attached_certificate::AttachedCertificate;
 use crate::reload::channel::{ChannelName, ChannelStores, NodeChannels, TlsChannel};
 use crate::reload::listener::{ListenerPurpose, NodeListener};

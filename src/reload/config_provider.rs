@@ -10,10 +10,10 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::sources::small_file::ReadFile;
 use crate::kafka::properties;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::node_properties::NodeProperties;
 
 /// Twenty listeners with six properties each.

@@ -14,10 +14,10 @@ use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::pki::certificate::Fingerprint;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::start_note::StoreFingerprint;
 
 /// The state of one or more instances of the engine.

@@ -9,10 +9,12 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use crate::base::disk;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::sources::small_file;
 use crate::certificates::sources::small_file::MAX_READS;
-use crate::disk;
-use crate::error_chain::error_chain;
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
@@ -21,14 +23,11 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::{ErrorCode, ResponseError};
 use crate::kafka::version::KafkaVersion;
 use crate::pki::handshake::PresentedCertificates;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::attached_node::AttachedNode;
-use crate::reload::engine;
 use crate::reload::engine::EngineState;
 use crate::reload::node_properties::ListenerName;
-use crate::reload::verify;
 use crate::reload::verify::{ExpectedLeaf, ListenerHandshake, ListenerReport, ListenerVerdict};
+use crate::reload::{engine, verify};
 
 #[derive(Debug, Clone)]
 pub struct ListenerCheck {

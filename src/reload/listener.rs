@@ -5,13 +5,13 @@
 
 use std::time::SystemTime;
 
+use crate::base::named_enum::NamedEnum;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::settings::{ClientAuth, SecurityProtocol};
 use crate::kafka::node_id::NodeId;
-use crate::named_enum::NamedEnum;
 use crate::pki::hostname::Host;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::node_properties::{ListenerName, NodeProperties, invalid_property, missing_property};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::properties;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// The properties of one file. Some hold passwords, so values are never printed.
 #[derive(Clone, PartialEq, Eq)]

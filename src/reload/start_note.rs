@@ -11,10 +11,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::node_properties::ListenerName;
 
 /// Identifies a leaf or a set of trust anchors.

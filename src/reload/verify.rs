@@ -9,12 +9,12 @@ use std::fmt;
 
 use rustls::Error as TlsError;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::network::dial_error::DialError;
+use crate::base::reason::Reason;
 use crate::kafka::connection_error::ConnectionError;
-use crate::network::dial_error::DialError;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::handshake::PresentedCertificates;
-use crate::reason::Reason;
 
 /// The result of one handshake. A listener may present a leaf although the handshake fails, because the leaf has
 /// expired or because the listener rejects the agent's own leaf.

@@ -12,7 +12,10 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::BoundedText;
 use crate::health::order::{OrderState, RebalanceStep};
 use crate::health::snapshot::UnfinishedChanges;
 use crate::kafka::connection_error::ConnectionError;
@@ -22,9 +25,6 @@ use crate::kafka::topics::TopicPage;
 use crate::membership::broker_removal::{DrainPlan, StoppedBrokers};
 use crate::membership::drain_progress::DrainProgress;
 use crate::quorum::status::BrokerStatus;
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::BoundedText;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
 use crate::sidecar::orders::RebalanceOrder;
@@ -301,8 +301,8 @@ async fn unregister_stopped(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::network::dial_error::DialError;
     use crate::health::testing::full_snapshot;
-    use crate::network::dial_error::DialError;
     use crate::quorum::testing::node;
 
     #[test]

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::RenewalError;
 use crate::cluster::io as cluster_io;
@@ -24,7 +25,6 @@ use crate::pki::hostname::Host;
 use crate::program::inputs::NodeInputs;
 use crate::quorum::shutdown::ShutdownTimeouts;
 use crate::quorum::startup::tracker::OwnListenerObservation;
-use crate::reason::Reason;
 use crate::reload::channel::{NodeChannels, TlsChannel};
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::ListenerName;

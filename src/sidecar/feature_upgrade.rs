@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::health::order::{FeatureUpgrade, OrderResult, OrderState};
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
@@ -19,7 +20,6 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::{ErrorCode, NodeFeatures, ResponseError};
 use crate::kafka::version::{KafkaVersion, MetadataVersion};
 use crate::program::run_concurrently;
-use crate::reason::Reason;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::config_loop::config_tool;
 use crate::sidecar::context::SidecarContext;

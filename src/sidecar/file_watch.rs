@@ -13,8 +13,8 @@ use notify::{Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
+use crate::base::reason::Reason;
 use crate::certificates::sources::small_file::ContentHash;
-use crate::reason::Reason;
 
 pub const POLL_INTERVAL: Duration = Duration::from_secs(30);
 

@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Command, FromArgMatches};
 
+use crate::base::reason::Reason;
 use crate::health::address::AgentListenAddresses;
 use crate::inject::annotations;
 use crate::kafka::version::KafkaVersion;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::reason::Reason;
 use crate::sidecar::setup::AttachArgs;
 use crate::sidecar::{setup, start_inputs};
 

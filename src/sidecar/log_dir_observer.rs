@@ -11,12 +11,12 @@ use nix::errno::Errno;
 use nix::sys::statvfs::statvfs;
 use tokio::task::spawn_blocking;
 
-use crate::disk::io as disk_io;
-use crate::disk::io::device_name;
+use crate::base::disk::io as disk_io;
+use crate::base::disk::io::device_name;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::{BoundedText, ReasonText};
 use crate::health::log_dir_condition::{FreeSpaceHistory, is_read_only};
 use crate::health::snapshot::LogDirSnapshot;
-use crate::reason::Reason;
-use crate::reporting::text::{BoundedText, ReasonText};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::storage::topic_sizes::TopicSizes;

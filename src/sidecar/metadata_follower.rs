@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::endpoint::Endpoint;
 use crate::kafka::io::KafkaConnection;
 use crate::kafka::metadata_changes::MetadataChange;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 #[derive(Default)]
 pub struct MetadataFollower {

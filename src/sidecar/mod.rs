@@ -56,6 +56,7 @@ use tokio::sync::{Notify, mpsc, watch as watch_channel};
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
+use crate::base::reason::Reason;
 use crate::health::io as health_io;
 use crate::health::io::AgentServerContext;
 use crate::inject::annotations;
@@ -63,7 +64,6 @@ use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{https_server, log};
-use crate::reason::Reason;
 use crate::sidecar::setup::{AttachArgs, SidecarSetup};
 
 /// Renew this pod's certificates while Kafka runs, and serve status and metrics.

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
 use crate::health::order::{OrderResult, OrderState};
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -7,18 +7,17 @@ use std::time::SystemTime;
 
 use tokio::sync::mpsc;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::certificates::ca_rotation::AnchorFingerprints;
 use crate::certificates::renewal::RenewalState;
 use crate::certificates::renewal_task::{LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult};
 use crate::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus, RebalanceStep};
 use crate::program::log;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::feature_upgrade;
-use crate::sidecar::publish_renewal;
 use crate::sidecar::renewal_executor::RenewalExecutor;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
+use crate::sidecar::{feature_upgrade, publish_renewal};
 
 /// An order for one certificate.
 pub struct CertificateOrder {

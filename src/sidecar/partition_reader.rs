@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
 use crate::kafka::config_batches::{ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 use crate::kafka::configs::{ConfigResource, MIN_INSYNC_REPLICAS};
 use crate::kafka::connection_error::ConnectionError;

@@ -5,15 +5,15 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
+use crate::base::error_chain::error_chain;
+use crate::base::network::dial_error::DialError;
 use crate::cluster::model::ClusterNode;
 use crate::cluster::pool::ProcessRoles;
-use crate::error_chain::error_chain;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as agent_client;
 use crate::health::client::io::AgentError;
 use crate::health::peer_status::PeerStatus;
 use crate::kafka::node_id::NodeId;
-use crate::network::dial_error::DialError;
 use crate::program::run_concurrently;
 use crate::quorum::status::QuorumEvaluation;
 use crate::quorum::stop::PeerShutdown;

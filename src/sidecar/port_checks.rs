@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::error_chain::error_chain;
+use crate::base::network::io::connect_tcp;
+use crate::base::reporting::text::BoundedText;
 use crate::cluster::settings::SecurityProtocol;
-use crate::error_chain::error_chain;
-use crate::network::io::connect_tcp;
 use crate::program::run_concurrently;
 use crate::quorum::status::ListenerPort;
 use crate::quorum::visibility::AccessObstacles;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::ListenerName;
-use crate::reporting::text::BoundedText;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 

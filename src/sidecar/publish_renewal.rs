@@ -3,6 +3,9 @@
 use std::iter::once;
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::BoundedText;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::ca_rotation;
 use crate::certificates::renewal::RenewalState;
@@ -11,9 +14,6 @@ use crate::health::pod_events;
 use crate::health::snapshot::{AnchorSnapshot, InstalledLeaf, RenewalOutcome, RenewalPhase};
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::program::log::LoggedReasons;
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::BoundedText;
 use crate::sidecar::renewal_executor::RenewalExecutor;
 
 /// The failures since the last successful renewal.

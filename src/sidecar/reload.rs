@@ -10,6 +10,8 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::{RenewalError, TaskResult};
 use crate::cluster::settings::ReloadSetting;
@@ -17,8 +19,6 @@ use crate::kafka::endpoint::Endpoint;
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
 use crate::pki::handshake::TlsClient;
 use crate::pki::{chain as pki_chain, io as pki_io};
-use crate::program::command_error::error_chain;
-use crate::reason::Reason;
 use crate::reload::channel::ReloadMethod;
 use crate::reload::engine::EngineState;
 use crate::reload::io as reload_io;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::network::io::{connect_tcp, host_and_port};
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_cluster::{EndpointType, ListedBroker};
 use crate::kafka::endpoint::Endpoint;
@@ -19,7 +20,6 @@ use crate::kafka::registrations::UnlimitedRegistration;
 use crate::kafka::version::MetadataVersion;
 use crate::membership::removed_controllers;
 use crate::membership::removed_controllers::{RELEASED_HOST, is_released};
-use crate::network::io::{connect_tcp, host_and_port};
 use crate::sidecar::context::SidecarContext;
 
 /// What [`release_controllers`] has found and done, in one sentence for each controller.

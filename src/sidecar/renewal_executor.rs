@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::ca_rotation::AnchorFingerprints;
 use crate::certificates::renewal_task::{
     FetchedContent, LeafIdentity, RenewalError, RenewalTask, StoreRole, TaskResult,
 };
 use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::reason::Reason;
 use crate::reload::channel::ReloadMethod;
 use crate::sidecar::certificate_stores::CertificateStores;
 use crate::sidecar::context::SidecarContext;

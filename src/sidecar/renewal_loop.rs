@@ -152,15 +152,14 @@ mod tests {
     use tokio::time::{Instant, advance, timeout};
 
     use super::*;
+    use crate::base::reason::Reason;
+    use crate::base::reporting::text::{BoundedText, ReasonText};
     use crate::certificates::renewal_task::{RenewalError, StoreRole};
     use crate::health::order::{OrderKind, OrderState, OrderStatus};
-    use crate::health::snapshot::CertificateSnapshot as Shown;
     use crate::health::snapshot::RenewalPhase::Verifying;
-    use crate::health::snapshot::Snapshot;
+    use crate::health::snapshot::{CertificateSnapshot as Shown, Snapshot};
     use crate::health::testing::full_snapshot;
     use crate::pki::testing::{TestCertificate, leaf_params, now, root};
-    use crate::reason::Reason;
-    use crate::reporting::text::{BoundedText, ReasonText};
     use crate::sidecar::orders::OrderProgress;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;
     use crate::sidecar::testing;

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::pluralize;
 use crate::health::order::{OrderResult, OrderState, RebalanceStep};
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_cluster::ListedBroker;
@@ -22,8 +24,6 @@ use crate::membership::disk_space::DiskSpace;
 use crate::membership::preferred_leaders::PreferredElections;
 use crate::membership::rebalance::RebalancePlanner;
 use crate::program::run_concurrently;
-use crate::reason::Reason;
-use crate::reporting::text::pluralize;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::cordon::BrokerCordon;

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::config_batches::{ConfigUpdate, ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 use crate::kafka::configs::ConfigResource;
 use crate::kafka::connection_error::ConnectionError;
@@ -16,8 +18,6 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::reassignments::{OngoingReassignment, OngoingReassignments, ReplicaAssignment};
 use crate::kafka::topics::{TopicDescription, TopicReference};
 use crate::membership::throttled_replicas;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 

@@ -5,6 +5,10 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep_until};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::BoundedText;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::ca_rotation;
 use crate::certificates::ca_rotation::{
@@ -13,7 +17,6 @@ use crate::certificates::ca_rotation::{
 use crate::certificates::renewal_task::{RenewalError, RenewalEvent};
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::{Cluster, ClusterNode};
-use crate::error_chain::error_chain;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
 use crate::health::peer_status::PeerCertificate;
@@ -21,11 +24,8 @@ use crate::kafka::endpoint::{Endpoint, EndpointTls};
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
 use crate::program::run_concurrently;
-use crate::reason::Reason;
 use crate::reload::io as reload_io;
 use crate::reload::io::PeerProbe;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::BoundedText;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::reload::{agent_tls_client, tls_client};
 use crate::sidecar::renewal_executor::{RenewalExecutor, read_source};

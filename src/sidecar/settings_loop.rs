@@ -14,19 +14,19 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::BoundedText;
 use crate::cluster::io as cluster_io;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::property_line::differences;
-use crate::error_chain::error_chain;
 use crate::init::next_start;
 use crate::kafka::properties;
 use crate::membership::pool_size::{PoolSize, ScaleDownPolicy};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::status::QuorumEvaluation;
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::BoundedText;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 

@@ -8,11 +8,11 @@ use std::time::SystemTime;
 
 use tokio::sync::watch;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::{BoundedText, ReasonText};
 use crate::health::snapshot::{AgentEvent, CertificateSnapshot, Snapshot};
 use crate::kafka::node_id::NodeId;
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::{BoundedText, ReasonText};
 
 /// The snapshot's only writer; each loop has a clone.
 #[derive(Clone)]

@@ -5,20 +5,21 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
+use crate::base::yaml::tree;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::server_properties::{SECRETS_FILE, ServerProperties};
 use crate::cluster::settings::default_run_folder;
 use crate::cluster::template::{Template, TemplateVariable};
 use crate::cluster::{io as cluster_io, parse};
 use crate::kafka::properties;
-use crate::pki::reported_error::ReportedError;
 use crate::pod::metadata::PodMetadata;
 use crate::program::accepted_settings::AcceptedSettings;
-use crate::program::command_error::{CommandError, error_chain};
+use crate::program::command_error::CommandError;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::program::{accepted_settings, inputs};
-use crate::reason::Reason;
-use crate::yaml_tree;
 
 const SERVER_PROPERTIES: &str = "server.properties";
 
@@ -112,7 +113,7 @@ fn run_folder_in(settings: &str, pod: &PodMetadata) -> Option<PathBuf> {
 
 /// The text of a key in a YAML document. If the document cannot be parsed, the line with the key is parsed alone.
 fn top_level_text(document: &str, key: &str) -> Option<String> {
-    let parse = |text: &str| Some(yaml_tree::parse(text).ok()??.value().get(key)?.as_str()?.to_owned());
+    let parse = |text: &str| Some(tree::parse(text).ok()??.value().get(key)?.as_str()?.to_owned());
     parse(document).or_else(|| document.lines().filter(|line| line.starts_with(key)).find_map(parse))
 }
 

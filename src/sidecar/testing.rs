@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::{LeafIssuance, RenewalError, StoreRole};
 use crate::certificates::schedule::RenewalSchedule;
@@ -19,7 +20,6 @@ use crate::pki::validity::RenewPoint;
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::shutdown::ShutdownTimeouts;
-use crate::reason::Reason;
 use crate::reload::channel::NodeChannels;
 use crate::reload::node_properties::NodeProperties;
 use crate::sidecar::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 
+use crate::base::reason::Reason;
 use crate::health::snapshot::UnfinishedChanges;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_quorum::QuorumInfo;
@@ -19,7 +20,6 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::requests::NodeFeatures;
 use crate::kafka::version::MetadataVersion;
 use crate::membership::removed_controllers::is_released;
-use crate::reason::Reason;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::removed_nodes::{find_removed, release_controllers};

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tokio::task::spawn_local;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::condition::HealthCondition;
 use crate::kafka::connection_error::ConnectionError;
 use crate::kafka::describe_quorum::QuorumInfo;
 use crate::kafka::endpoint::Endpoint;
@@ -20,8 +22,6 @@ use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
 use crate::program::inputs::NodeInputs;
 use crate::quorum::conditions::{STATUS, condition};
-use crate::reason::Reason;
-use crate::reporting::condition::HealthCondition;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;

@@ -16,8 +16,8 @@
 //! An order is a Secret in the place of the lost one, with `replace-ca` as its only key. So it needs the permission
 //! to write CAs, it ends with the write of a new or a restored CA, and a copy of it does not fit the next CA.
 
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::signer::ca_secret;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::objects::{CaOwner, CaSecret};

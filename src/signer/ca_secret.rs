@@ -22,13 +22,13 @@ use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::events::event::whole_time;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::CertificateAuthority;
 use crate::pki::{chain, stores};
-use crate::reason::Reason;
 use crate::signer::ca_replacement::{CaReplacementState, NextCa};
 use crate::signer::objects::{CaSecret, SecretBytes, SecretMetadata};
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};

@@ -9,11 +9,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::inject::annotations;
 use crate::pki::csr::KeyOnlyRequest;
-use crate::pki::reported_error::ReportedError;
 use crate::pod::name::is_dns_name;
-use crate::reason::Reason;
 use crate::signer::objects::{CaOwner, SecretBytes};
 
 #[derive(Debug, Default, Deserialize)]

@@ -1,5 +1,6 @@
 //! The certificate that the settings describe for a pod.
 
+use crate::base::reason::Reason;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::cluster::model::Cluster;
 use crate::cluster::source::ConfiguredSource;
@@ -7,7 +8,6 @@ use crate::pki::csr::KeyOnlyRequest;
 use crate::pki::validity::RenewPoint;
 use crate::pod::metadata::PodMetadata;
 use crate::pod::name::PodName;
-use crate::reason::Reason;
 use crate::signer::objects::{CaOwner, SignerPod};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 

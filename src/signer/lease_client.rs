@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout_at};
 
+use crate::base::reason::Reason;
 use crate::inject::annotations::SIGNER_LEASE;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
@@ -16,7 +17,6 @@ use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::ApiResource;
 use crate::kubernetes::response::with_timeout;
 use crate::program::log::LoggedReasons;
-use crate::reason::Reason;
 use crate::signer::election::{LeaseElection, RENEW_DEADLINE, RETRY_PERIOD};
 
 /// For one read and one write of the Lease: a call without a response must not cost the leader its leadership.

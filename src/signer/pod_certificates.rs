@@ -13,7 +13,7 @@ use tokio::task;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::fair_share;
 use crate::kubernetes::io::TENANT_PAGE_SIZE;

@@ -11,10 +11,10 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use k8s_openapi::api::authentication::v1::{TokenReviewStatus, UserInfo};
 use serde::Deserialize;
 
+use crate::base::reason::Reason;
 use crate::certificates::signer_api::TOKEN_AUDIENCE;
 use crate::inject::annotations;
 use crate::pod::name::PodName;
-use crate::reason::Reason;
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::reason::Reason;
 use crate::pki::hostname::Host;
-use crate::reason::Reason;
 use crate::signer::configured_certificate::ConfiguredCertificate;
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};

@@ -4,11 +4,11 @@ use std::error::Error;
 
 use http::StatusCode;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kubernetes::error::ApiError;
 use crate::pki::io::PkiError;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::SignError;
-use crate::reason::Reason;
 
 /// A refused request. The message and its causes are sent to the caller and written into Events: they contain no
 /// secret, and nothing that the caller could not know.

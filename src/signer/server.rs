@@ -8,12 +8,12 @@ use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, header};
 use serde::Serialize;
 
+use crate::base::error_chain::error_chain;
+use crate::base::network::http_server::io::{HttpCaller, HttpResponse};
+use crate::base::reason::Reason;
 use crate::certificates::signer_api::{SIGN_PATH, SignerApiRefusal, TRUST_PATH};
-use crate::error_chain::error_chain;
 use crate::health::metrics;
-use crate::network::http_server::io::{HttpCaller, HttpResponse};
 use crate::program::https_server::{response, text_response};
-use crate::reason::Reason;
 use crate::signer::io::SigningService;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 

@@ -8,12 +8,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
+use crate::base::lock::lock;
+use crate::base::reason::Reason;
 use crate::inject::annotations;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
-use crate::lock::lock;
-use crate::reason::Reason;
 use crate::signer::objects::CaOwner;
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::SignerRefusal;

@@ -39,10 +39,10 @@
 //! * Two dynamic quorums were formed with different voters. Before the first start, `plan` compares the voters in the
 //!   first snapshot with the settings.
 
+use crate::base::reason::Reason;
 use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::DirectoryId;
-use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::holders::Holders;
 use crate::storage::quorum_query::{

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use crate::base::reason::Reason;
 use crate::kafka::checkpoint;
 use crate::kafka::checkpoint::Checkpoint;
 use crate::kafka::meta_properties::MetaProperties;
-use crate::reason::Reason;
 use crate::storage::desired::DesiredStorage;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedLogDir, ObservedStorage,

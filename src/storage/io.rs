@@ -10,13 +10,13 @@ use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, faccessat, getegid, geteuid};
 
-use crate::disk;
-use crate::disk::io::SymlinkHandling;
-use crate::disk::step::{FileContent, parent_dir};
+use crate::base::disk;
+use crate::base::disk::io::SymlinkHandling;
+use crate::base::disk::step::{FileContent, parent_dir};
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::checkpoint;
 use crate::kafka::version::MetadataVersion;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::storage::file_names::SubDirectoryType;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,

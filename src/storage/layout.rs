@@ -11,7 +11,7 @@
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::disk::step::{DiskStep, FileContent, parent_dir};
+use crate::base::disk::step::{DiskStep, FileContent, parent_dir};
 use crate::kafka::checkpoint;
 use crate::kafka::meta_properties::MetaProperties;
 use crate::kafka::metadata_records::InitialVoter;

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use crate::base::reason::Reason;
 use crate::kafka::checkpoint::{Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION};
 use crate::kafka::meta_properties::MetaProperties;
 use crate::kafka::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{DirectoryId, Uuid};
-use crate::reason::Reason;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::empty_disk::{EmptyDiskStart, FormationEvidence};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};

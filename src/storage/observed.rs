@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::disk::step::FileContent;
+use crate::base::disk::step::FileContent;
+use crate::base::reported_error::ReportedError;
 use crate::kafka::version::MetadataVersion;
-use crate::pki::reported_error::ReportedError;
 
 /// The state of all directories, in the order of the request.
 #[derive(Debug, Clone)]

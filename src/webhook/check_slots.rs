@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use crate::lock::lock;
+use crate::base::lock::lock;
 
 #[derive(Debug)]
 pub struct CheckSlots {

@@ -19,14 +19,14 @@ use rustls::server::WebPkiClientVerifier;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::error_chain::error_chain;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::kubernetes::io::ApiClient;
 use crate::pki::hostname::Host;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{block_on_server, https_server, log};
-use crate::reason::Reason;
 use crate::webhook::io::{BOUNDS, Webhook};
 use crate::webhook::serving_certificate::CertificateRollover;
 use crate::webhook::serving_issuer::{WebhookCertificate, WebhookClientVerifier, client_verifier};

@@ -10,9 +10,9 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use serde_json::Value;
 
-use crate::disk;
-use crate::disk::io::SymlinkHandling;
-use crate::error_chain::error_chain;
+use crate::base::disk;
+use crate::base::disk::io::SymlinkHandling;
+use crate::base::error_chain::error_chain;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::ApiResource;

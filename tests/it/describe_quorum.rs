@@ -9,13 +9,13 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
+use kraftlet::base::network::dial_error::DialError;
 use kraftlet::kafka::connection_error::ConnectionError;
 use kraftlet::kafka::describe_quorum::QuorumInfo;
 use kraftlet::kafka::endpoint::{Endpoint, EndpointTls};
 use kraftlet::kafka::io::{describe_quorum, random_cluster_id, random_directory_id};
 use kraftlet::kafka::sasl::{LoginMechanism, SaslLogin};
 use kraftlet::kafka::scram::ScramMechanism;
-use kraftlet::network::dial_error::DialError;
 
 use crate::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, run, serve};
 

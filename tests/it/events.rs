@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use kraftlet::base::reason::Reason;
+use kraftlet::base::reporting::text::BoundedText;
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::status_document;
 use kraftlet::kubernetes::io::ApiClient;
-use kraftlet::reason::Reason;
-use kraftlet::reporting::text::BoundedText;
 use kraftlet::sidecar::events_loop::publish_events;
 use serde_json::{Value, json};
 use tokio::sync::watch;

@@ -14,6 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use kraftlet::base::reporting::text::{BoundedText, ReasonText};
 use kraftlet::health::client::agent_target::AgentTarget;
 use kraftlet::health::client::io as client;
 use kraftlet::health::io::{AgentServerContext, AgentSockets};
@@ -23,7 +24,6 @@ use kraftlet::health::snapshot::{RecentItems, Snapshot};
 use kraftlet::health::watchdog::Watchdog;
 use kraftlet::health::{io as health_io, status_document};
 use kraftlet::quorum::status::ControllerStatus;
-use kraftlet::reporting::text::{BoundedText, ReasonText};
 
 use crate::program::{assert_exit, text};
 

@@ -3,6 +3,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kraftlet::base::reason::Reason;
+use kraftlet::base::yaml::tree;
 use kraftlet::cluster::model::Cluster;
 use kraftlet::cluster::parse;
 use kraftlet::inject::admission_review::AdmissionRequest;
@@ -13,8 +15,6 @@ use kraftlet::inject::plan::{ControllingOwner, InjectionPlan};
 use kraftlet::inject::refusal::InjectionRefusal;
 use kraftlet::inject::yaml::edit;
 use kraftlet::inject::{admission, admission_review, manifests, plan};
-use kraftlet::reason::Reason;
-use kraftlet::yaml_tree;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -119,7 +119,7 @@ fn uninjected_manifests_can_be_injected_again() {
     let given = ManifestInputs { namespace: Some("prod".to_owned()), config: injection_config(), ..Default::default() };
     let injected = |manifest: &str| manifests::inject_files(&[manifest], &given).remove(0).unwrap().0;
     let values = |text: &str| -> Vec<Value> {
-        yaml_tree::documents(text).into_iter().filter_map(|one| Some(yaml_tree::parse(one).unwrap()?.value())).collect()
+        tree::documents(text).into_iter().filter_map(|one| Some(tree::parse(one).unwrap()?.value())).collect()
     };
     let own_class_path = MANIFEST.replace("KAFKA_HEAP_OPTS", "CLASSPATH");
     let dedicated = example("dedicated/settings") + "---\n" + &example("dedicated/kafka");
@@ -294,15 +294,15 @@ fn api_server_token_is_mounted_only_where_needed() {
 /// Injecting a template gives the same result as injecting a pod of that template.
 #[test]
 fn text_edit_and_json_patch_have_equal_results() {
-    let documents: Vec<Value> = yaml_tree::documents(INJECTED)
+    let documents: Vec<Value> = tree::documents(INJECTED)
         .into_iter()
-        .filter_map(|text| yaml_tree::parse(text).unwrap())
+        .filter_map(|text| tree::parse(text).unwrap())
         .map(|node| node.value())
         .collect();
     let set = documents.iter().find(|one| one["kind"] == "StatefulSet").unwrap();
-    let before: Vec<Value> = yaml_tree::documents(MANIFEST)
+    let before: Vec<Value> = tree::documents(MANIFEST)
         .into_iter()
-        .filter_map(|text| yaml_tree::parse(text).unwrap())
+        .filter_map(|text| tree::parse(text).unwrap())
         .map(|node| node.value())
         .collect();
     let template = &before.iter().find(|one| one["kind"] == "StatefulSet").unwrap()["spec"]["template"];
@@ -978,10 +978,10 @@ proptest! {
             // The same for a manifest as text.
             let mut text = String::from("---\n");
             for (key, value) in pod.as_object().unwrap() {
-                kraftlet::inject::yaml::write::entry(&mut text, 0, key, value);
+                kraftlet::base::yaml::write::entry(&mut text, 0, key, value);
             }
             let text = edit::apply(&text, "", &plan.operations).unwrap();
-            prop_assert_eq!(yaml_tree::parse(&text).unwrap().unwrap().value(), patched, "{}", text);
+            prop_assert_eq!(tree::parse(&text).unwrap().unwrap().value(), patched, "{}", text);
         }
     }
 
@@ -989,15 +989,15 @@ proptest! {
     #[test]
     fn a_written_value_is_read_again(value in any_json()) {
         let mut text = String::new();
-        kraftlet::inject::yaml::write::entry(&mut text, 0, "key", &value);
-        let read = yaml_tree::parse(&text).unwrap().unwrap().value();
+        kraftlet::base::yaml::write::entry(&mut text, 0, "key", &value);
+        let read = tree::parse(&text).unwrap().unwrap().value();
         prop_assert_eq!(&read["key"], &value, "{}", text);
     }
 
     /// Text that is not YAML causes no panic.
     #[test]
     fn any_text_is_read_or_refused(text in "[ a-c:{}\\[\\],\\-\\n#&*!|>'\"0-9\\x00-\\x1f]{0,60}") {
-        let _ = yaml_tree::parse(&text);
+        let _ = tree::parse(&text);
         let _ = manifests::inject_files(&[&text], &ManifestInputs::default());
         for pointer in ["/a", "/0", "/1", "/a/b", "/a/0"] {
             let _ = kraftlet::inject::yaml::remove::remove(&text, pointer);

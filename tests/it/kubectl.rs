@@ -14,6 +14,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value as Json, json};
 
+use kraftlet::base::reason::Reason;
+use kraftlet::base::reporting::condition::HealthCondition;
+use kraftlet::base::reporting::text::BoundedText;
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::status_document;
 use kraftlet::kafka::properties;
@@ -25,9 +28,6 @@ use kraftlet::pki::private_key::PrivateKey;
 use kraftlet::pki::sign::CertificateAuthority;
 use kraftlet::pki::stores::{StorePassword, certificate_pem, read_keystore_pkcs12, read_truststore_pkcs12};
 use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, ListenerPort, QuorumState, StopFinding};
-use kraftlet::reason::Reason;
-use kraftlet::reporting::condition::HealthCondition;
-use kraftlet::reporting::text::BoundedText;
 use kraftlet::signer::ca_secret::new_ca_secret;
 use kraftlet::signer::objects::CaSecret;
 

@@ -10,8 +10,8 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 
+use kraftlet::base::reason::Reason;
 use kraftlet::health::{metrics, status_document};
-use kraftlet::reason::Reason;
 use kraftlet::signer::lost_cas::LostCas;
 use kraftlet::signer::metrics::SignerMetrics;
 use kraftlet::signer::objects::CaOwner;

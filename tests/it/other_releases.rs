@@ -6,6 +6,8 @@ use std::time::SystemTime;
 
 use serde_json::{Value as Json, json};
 
+use kraftlet::base::named_enum::NamedEnum;
+use kraftlet::base::reason::Reason;
 use kraftlet::cluster::parse;
 use kraftlet::cluster::pool::ProcessRoles;
 use kraftlet::cluster::settings::ReloadSetting;
@@ -14,9 +16,7 @@ use kraftlet::health::node_health::NodeHealth;
 use kraftlet::health::order::OrderState;
 use kraftlet::health::snapshot::{AgentMode, RenewalPhase, Snapshot};
 use kraftlet::health::{metrics, probe, status_document};
-use kraftlet::named_enum::NamedEnum;
 use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, VoterStatus};
-use kraftlet::reason::Reason;
 use kraftlet::reload::channel_status::LeafStatus;
 
 use crate::health::healthy_snapshot;

@@ -6,6 +6,9 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use kraftlet::base::reason::Reason;
+use kraftlet::base::reporting::condition::HealthCondition;
+use kraftlet::base::reporting::text::{BoundedText, ReasonText};
 use kraftlet::health::page::{CONTENT_SECURITY_POLICY, cluster_page};
 use kraftlet::health::snapshot::{
     AgentEvent, ChannelKind, ChannelSnapshot, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot,
@@ -15,10 +18,7 @@ use kraftlet::quorum::status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, LogRecovery, QuorumEvaluation, QuorumState,
     QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,
 };
-use kraftlet::reason::Reason;
 use kraftlet::reload::channel_status::LeafStatus;
-use kraftlet::reporting::condition::HealthCondition;
-use kraftlet::reporting::text::{BoundedText, ReasonText};
 
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 const DAY: i64 = 86_400;

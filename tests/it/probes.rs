@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use kraftlet::base::reason::Reason;
 use kraftlet::health::client::agent_target::AgentTarget;
 use kraftlet::health::client::io as client;
 use kraftlet::health::io as health_io;
@@ -23,7 +24,6 @@ use kraftlet::quorum::status::{
     ControllerStatus, LogRecovery, QuorumState, StartupProgress, StopDecision, StopFinding,
 };
 use kraftlet::quorum::stop::PeerShutdownPhase;
-use kraftlet::reason::Reason;
 
 use crate::fake_kafka::{LONG_TIMEOUT, TestCa};
 use crate::health::{ORDER_HEADER, SHORT_TIMEOUT, healthy_snapshot, request, run, send_raw, serving};

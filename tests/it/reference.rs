@@ -8,11 +8,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use kraftlet::base::named_enum::NamedEnum;
+use kraftlet::base::reason::Reason;
 use kraftlet::deprecated::json_keys::RenamedKey;
 use kraftlet::deprecated::{PRESTOP_HEADER_VALUE, json_keys, metrics, reasons, settings};
 use kraftlet::inject::annotations;
-use kraftlet::named_enum::NamedEnum;
-use kraftlet::reason::Reason;
 use serde_json::Value;
 
 use crate::monitoring::all_metrics;
@@ -233,7 +233,7 @@ fn annotations_are_in_the_reference() {
 #[test]
 fn http_paths_are_in_the_reference() {
     let page = fs::read_to_string("docs/reference/http.md").unwrap().replace("<number>", "");
-    let servers = ["src/health", "src/network", "src/webhook/io.rs", "src/signer/server.rs"];
+    let servers = ["src/health", "src/base/network", "src/webhook/io.rs", "src/signer/server.rs"];
     let paths = &literals(&servers, "/") | &literals(&["src/certificates/signer_api.rs"], "/");
     let listed = page.split('`').filter_map(|part| part.strip_prefix("GET ").or(part.strip_prefix("POST ")));
     let paths: BTreeSet<&str> = paths.iter().map(String::as_str).filter(|path| !path.starts_with("/proc/")).collect();

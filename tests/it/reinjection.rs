@@ -3,12 +3,12 @@
 use std::fs;
 use std::sync::Arc;
 
+use kraftlet::base::yaml::tree;
 use kraftlet::inject::admission_review::AdmissionRequest;
 use kraftlet::inject::agent_containers::InjectionConfig;
 use kraftlet::inject::injection_request::InjectionRequest;
 use kraftlet::inject::manifests::ManifestInputs;
 use kraftlet::inject::{admission, manifests};
-use kraftlet::yaml_tree;
 use serde_json::{Value, json};
 
 use crate::program::{LocalCluster, assert_exit, text};
@@ -43,7 +43,7 @@ fn injected(manifest: &str) -> String {
 
 /// The pod template of the StatefulSet, which is the last document.
 fn template(manifest: &str) -> Value {
-    let set = yaml_tree::parse(yaml_tree::documents(manifest).last().unwrap()).unwrap().unwrap();
+    let set = tree::parse(tree::documents(manifest).last().unwrap()).unwrap().unwrap();
     set.value()["spec"]["template"].take()
 }
 

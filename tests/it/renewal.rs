@@ -2,6 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
+use kraftlet::base::named_enum::NamedEnum;
+use kraftlet::base::reason::Reason;
 use kraftlet::certificates::node_jitter::NodeJitter;
 use kraftlet::certificates::renewal::{RenewalState, step};
 use kraftlet::certificates::renewal_task::{
@@ -9,10 +11,8 @@ use kraftlet::certificates::renewal_task::{
     RenewalPolicy, RenewalResult, RollbackSupport, TaskResult,
 };
 use kraftlet::certificates::schedule::RenewalSchedule;
-use kraftlet::named_enum::NamedEnum;
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::pki::validity::{RenewPoint, Validity};
-use kraftlet::reason::Reason;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -208,13 +208,13 @@ impl SignerTestBench {
 
     pub(crate) fn fetch(&self) -> Result<CertificateBundle, String> {
         let fetched = self.source(FETCH_RETRY_TIMEOUT).fetch(&request(), SystemTime::now());
-        fetched.map_err(|error| kraftlet::error_chain::error_chain(&error))
+        fetched.map_err(|error| kraftlet::base::error_chain::error_chain(&error))
     }
 
     /// The error of one attempt.
     pub(crate) fn fetch_error(&self) -> String {
         let refused = self.source(Duration::ZERO).fetch(&request(), SystemTime::now()).unwrap_err();
-        kraftlet::error_chain::error_chain(&refused)
+        kraftlet::base::error_chain::error_chain(&refused)
     }
 
     pub(crate) fn create_pod_certificate_request(&self, name: &str, uid: &str) {
@@ -370,7 +370,8 @@ fn invalid_tokens_cause_few_token_reviews() {
         source.token = bench.home.path().join(name);
         std::fs::write(&source.token, token).unwrap();
         for _ in 0..5 {
-            let found = kraftlet::error_chain::error_chain(&source.fetch(&request(), SystemTime::now()).unwrap_err());
+            let found =
+                kraftlet::base::error_chain::error_chain(&source.fetch(&request(), SystemTime::now()).unwrap_err());
             assert!(found.contains("[TokenInvalid]") && found.contains(want), "{found}");
         }
     };

@@ -6,8 +6,8 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use kraftlet::base::reason::Reason;
 use kraftlet::doctor::checks::kafka_log;
-use kraftlet::reason::Reason;
 use serde_json::Value;
 
 use crate::cluster::TestCluster;

@@ -23,12 +23,12 @@ mod task_results;
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
 use crate::certificates::renewal_task::{
     FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent,
     RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, StoreRole, UnverifiedLeaf, UnverifiedTruststore,
 };
 use crate::certificates::schedule::{MAX_INSTALL_DELAY, RETRY_PERIOD, retry_delay};
-use crate::reason::Reason;
 
 /// A CA rotation waits for the slowest node, and the other nodes should continue soon after it is ready.
 const PEER_RETRY_DELAY: Duration = Duration::from_secs(5);

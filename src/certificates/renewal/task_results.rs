@@ -2,12 +2,12 @@
 
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
 use crate::certificates::renewal::{PEER_RETRY_DELAY, RenewalState};
 use crate::certificates::renewal_task::{
     FetchedContent, LeafIdentity, LeafIssuance, RenewalError, RenewalOrderState, RenewalPolicy, RenewalResult,
     RenewalTask, RollbackSupport, StoreRole, TaskResult, UnverifiedLeaf, UnverifiedTruststore,
 };
-use crate::reason::Reason;
 
 impl RenewalState {
     /// The next task, if it starts immediately.

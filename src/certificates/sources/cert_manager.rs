@@ -22,6 +22,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use crate::base::disk;
+use crate::base::disk::io::SymlinkHandling;
+use crate::base::disk::step::DiskStep;
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api::SignerApiResponse;
@@ -30,16 +34,13 @@ use crate::certificates::sources::{
     key_error, runtime_error, small_file,
 };
 use crate::cluster::source::Issuer;
-use crate::disk::io::SymlinkHandling;
-use crate::disk::step::DiskStep;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::{ApiClient, SERVICE_ACCOUNT_DIR};
 use crate::kubernetes::resource::ApiResource;
+use crate::pki;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::{chain, csr};
-use crate::reason::Reason;
-use crate::{disk, pki};
 
 /// A cert-manager issuer as the source for one certificate of one pod.
 #[derive(Debug, Clone)]

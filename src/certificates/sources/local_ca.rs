@@ -12,21 +12,22 @@ use std::time::{Duration, SystemTime};
 use nix::fcntl::Flock;
 use tokio::time::{sleep, timeout};
 
+use crate::base::disk;
+use crate::base::disk::step::DiskStep;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::sources::small_file::SmallFileError;
 use crate::certificates::sources::{BundleSource, SourceError, block_on, disk_error, small_file};
-use crate::disk::step::DiskStep;
-use crate::error_chain::error_chain;
+use crate::pki;
 use crate::pki::certificate::Certificate;
 use crate::pki::io::PkiError;
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::{CertificateAuthority, LeafRequest, SignError};
 use crate::pki::{chain, sign, stores};
-use crate::reason::Reason;
-use crate::{disk, pki};
 
 #[derive(Debug, Clone)]
 pub struct LocalCa {

@@ -10,17 +10,17 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
+use crate::base::disk;
+use crate::base::disk::io::{DiskError, SymlinkHandling};
+use crate::base::disk::step::DiskStep;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api::SignerApiResponse;
-use crate::disk;
-use crate::disk::io::{DiskError, SymlinkHandling};
-use crate::disk::step::DiskStep;
 use crate::pki::certificate::Certificate;
 use crate::pki::io::PkiError;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::sign::SignError;
-use crate::reason::Reason;
 
 /// Why a source provides no certificate.
 pub type SourceError = ReportedError;

@@ -4,15 +4,15 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::sources::small_file::{MAX_READS, ReadFile, SmallFileError, SmallFileResult};
 use crate::certificates::sources::{BundleSource, SourceError, small_file};
-use crate::error_chain::error_chain;
 use crate::pki::chain;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// The additional trust anchors of a specification are added to those in `ca.crt`.
 #[derive(Debug, Clone)]
@@ -121,8 +121,8 @@ mod tests {
     use std::thread;
 
     use super::*;
-    use crate::disk::io::apply;
-    use crate::disk::step::DiskStep;
+    use crate::base::disk::io::apply;
+    use crate::base::disk::step::DiskStep;
     use crate::pki::key_kind::KeyAlgorithm;
     use crate::pki::stores::{certificate_pem, keystore_pem};
     use crate::pki::testing;

@@ -24,6 +24,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
+use crate::base::error_chain::error_chain;
+use crate::base::lock::lock;
+use crate::base::named_enum::NamedEnum;
+use crate::base::network::http_client;
+use crate::base::network::io::{connect_tcp, host_and_port};
+use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api;
@@ -31,15 +37,9 @@ use crate::certificates::signer_api::{SignerApiRefusal, SignerApiResponse};
 use crate::certificates::sources::{
     BundleSource, SourceError, block_on, cache_anchors, cached_anchors, csr_error, key_error, runtime_error, small_file,
 };
-use crate::error_chain::error_chain;
-use crate::lock::lock;
-use crate::named_enum::NamedEnum;
-use crate::network::http_client;
-use crate::network::io::{connect_tcp, host_and_port};
 use crate::pki;
 use crate::pki::certificate::Certificate;
 use crate::pki::{chain, csr};
-use crate::reason::Reason;
 
 /// The signer as the source for one certificate of the settings.
 #[derive(Debug, Clone)]

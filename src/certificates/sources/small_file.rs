@@ -6,11 +6,11 @@ use std::{fs, io};
 
 use zeroize::Zeroizing;
 
-use crate::disk;
-use crate::disk::io::SymlinkHandling;
+use crate::base::disk;
+use crate::base::disk::io::SymlinkHandling;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
 use crate::pki::certificate::Fingerprint;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 
 /// A Secret or ConfigMap has at most 1 MiB. A larger file does not come from one.
 pub(crate) const MAX_BYTES: u64 = 1024 * 1024;

@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use serde_json::{Value as Json, json};
 
+use crate::base::reason::Reason;
 use crate::cli::kubectl::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
 use crate::cli::status::StatusView;
 use crate::cli::table::{Cell, span};
@@ -13,7 +14,6 @@ use crate::health::page::health_label;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::{OutputFormat, RED};
-use crate::reason::Reason;
 
 struct ClusterSummary {
     session: ClusterSession,

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::base::reason::Reason;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::doctor::checks::installation;
@@ -19,7 +20,6 @@ use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
-use crate::reason::Reason;
 use crate::signer::ca_secret::COMPONENT;
 
 #[derive(Debug, Args)]

@@ -10,6 +10,9 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use zeroize::Zeroizing;
 
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
+use crate::base::yaml::write;
 use crate::cli::kubectl::client_signing::{SignedCertificate, WantedCertificate, signing_failure};
 use crate::cli::kubectl::kubectl_arguments;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
@@ -19,7 +22,6 @@ use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::listener::Listener;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::inject::annotations::CLUSTER;
-use crate::inject::yaml::write;
 use crate::kafka::properties;
 use crate::operations::client_access::{
     CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
@@ -29,12 +31,10 @@ use crate::pki::certificate::Certificate;
 use crate::pki::io::{generate_key, random_hex};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::reported_error::ReportedError;
 use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::print_note;
-use crate::reason::Reason;
 use crate::signer::client_certificates::parse_client_name;
 
 #[derive(Debug, Args)]

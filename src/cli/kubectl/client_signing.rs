@@ -4,6 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::session::{ClusterSession, CommandAccess};
 use crate::cli::kubectl::signer;
 use crate::kubernetes::error::ApiError;
@@ -14,8 +16,6 @@ use crate::pki::private_key::PrivateKey;
 use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY, public_key_info};
 use crate::pki::{chain, csr};
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 use crate::signer::ca_secret;
 use crate::signer::client_certificates::{ClientRequest, new_request};
 use crate::signer::objects::CaSecret;

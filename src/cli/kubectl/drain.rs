@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::base::reason::Reason;
 use crate::cli::kubectl::scale::{PoolScaling, read_settings};
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::cli::orders::parse_timeout;
@@ -16,7 +17,6 @@ use crate::membership::pool_size::REQUEST_LIFETIME;
 use crate::operations::object_name::ObjectName;
 use crate::pod::name::PodName;
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde_json::{Value as Json, json};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::cli::kubectl::settings::SettingsConfigMap;
 use crate::cluster::kafka_rules;
@@ -23,8 +25,6 @@ use crate::pod::metadata;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs;
 use crate::program::output_format::{BOLD, OutputFormat};
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -19,18 +19,17 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use crate::base::error_chain::error_chain;
+use crate::base::network::http_server::io as http_server;
+use crate::base::network::http_server::io::{HttpPort, HttpResponse};
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
-use crate::error_chain::error_chain;
 use crate::health::page;
 use crate::health::page::cluster_page;
-use crate::network::http_server::io as http_server;
-use crate::network::http_server::io::{HttpPort, HttpResponse};
 use crate::pki;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::https_server;
-use crate::program::print_note;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
+use crate::program::{https_server, print_note};
 
 /// How long a page is cached, so that several browsers cause no more requests to the agents than one.
 const CACHE_TIME: Duration = Duration::from_secs(2);

@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use crate::base::reason::Reason;
 use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::session::{ClusterSession, OrdersPortArgs};
 use crate::deprecated::flags::PodsFlag;
@@ -9,7 +10,6 @@ use crate::kubernetes::resource::ApiResource;
 use crate::operations::object_name::ObjectName;
 use crate::operations::pods::ClusterPod;
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 #[derive(Debug, Clone, Args)]
 #[group(multiple = false)]

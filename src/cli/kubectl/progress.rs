@@ -5,12 +5,13 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::cli::kubectl::session::CommandAccess;
 use crate::cli::orders::{print_line, progress_bar};
 use crate::cli::table::span;
 use crate::kubernetes::error::ApiError;
-use crate::program::command_error::{CommandError, Exit, error_chain};
-use crate::reason::Reason;
+use crate::program::command_error::{CommandError, Exit};
 
 pub struct CommandProgress {
     pub bar: ProgressBar,

@@ -23,11 +23,11 @@ use nix::unistd::mkdtemp;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
+use crate::base::reason::Reason;
 use crate::cli::kubectl::kubectl_process::KubectlProcess;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::kubernetes::io::ApiClient;
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 /// The flags that are passed to kubectl, with the same names.
 #[derive(Debug, Clone, Default, Args)]

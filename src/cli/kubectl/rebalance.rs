@@ -9,6 +9,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use tokio::time::Instant;
 
+use crate::base::reason::Reason;
 use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
@@ -17,7 +18,6 @@ use crate::cli::orders;
 use crate::health::order::{OrderKind, OrderStatus, RebalanceStep};
 use crate::operations::pods::ClusterPod;
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 
+use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
@@ -11,7 +12,6 @@ use crate::cli::orders::parse_timeout;
 use crate::deprecated::flags::PodsFlag;
 use crate::health::order::OrderKind;
 use crate::program::command_error::CommandError;
-use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -13,6 +13,9 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::pluralize;
 use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
 use crate::cli::kubectl::rebalance::elect_leaders;
@@ -31,10 +34,8 @@ use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods::ClusterPod;
 use crate::operations::restart_order;
 use crate::operations::restart_order::ObservedPod;
-use crate::program::command_error::{CommandError, Exit, error_chain};
+use crate::program::command_error::{CommandError, Exit};
 use crate::quorum::status::StopDecision;
-use crate::reason::Reason;
-use crate::reporting::text::pluralize;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

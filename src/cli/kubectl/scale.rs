@@ -10,6 +10,8 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
 use crate::cli::kubectl::rebalance::rebalance;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
@@ -26,8 +28,7 @@ use crate::operations::pods::ClusterPod;
 use crate::operations::scaling;
 use crate::operations::scaling::{ScalePlan, ScaleRefusal};
 use crate::pod::name::PodName;
-use crate::program::command_error::{CommandError, Exit, error_chain};
-use crate::reason::Reason;
+use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -9,6 +9,9 @@ use serde::Deserialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::proxy::{KubeconfigArgs, KubectlProxy};
 use crate::cli::status;
@@ -28,9 +31,7 @@ use crate::operations::pod_owner::PodOwner;
 use crate::operations::pods;
 use crate::operations::pods::ClusterPod;
 use crate::program;
-use crate::program::command_error::{CommandError, Exit, error_chain};
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
+use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Clone, Args)]
 pub struct ClusterArgs {

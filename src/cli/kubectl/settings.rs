@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::base::reason::Reason;
 use crate::cli::kubectl::session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
@@ -10,7 +11,6 @@ use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods::ClusterPod;
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 pub struct SettingsConfigMap {
     pub name: String,

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::cli::table::span;
 use crate::inject::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::output_format::OutputFormat;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
 
 #[derive(Debug, Subcommand)]

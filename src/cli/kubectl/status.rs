@@ -2,6 +2,7 @@
 
 use clap::{Args, ValueEnum};
 
+use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::all_clusters;
 use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
@@ -10,7 +11,6 @@ use crate::cli::{status, table};
 use crate::operations::pods::ClusterPod;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
-use crate::reporting::text::BoundedText;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

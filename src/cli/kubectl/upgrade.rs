@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::task::spawn_blocking;
 
+use crate::base::reason::Reason;
 use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
@@ -14,7 +15,6 @@ use crate::cli::table::span;
 use crate::health::order::{FeatureUpgrade, OrderKind};
 use crate::operations::cluster_health::healthy_for;
 use crate::program::command_error::{CommandError, Exit};
-use crate::reason::Reason;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

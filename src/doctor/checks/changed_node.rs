@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::snapshot::Snapshot;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 /// A node that does not start.
 pub struct DownNode {

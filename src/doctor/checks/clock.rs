@@ -5,9 +5,9 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::rfc3339;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::reason::Reason;
-use crate::reporting::text::rfc3339;
 
 /// A query to the leader. Two times are by this machine's clock.
 #[derive(Debug, Clone, PartialEq, Eq)]

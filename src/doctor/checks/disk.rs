@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::health::log_dir_condition::MIN_FREE_BYTES;
-use crate::reason::Reason;
 use crate::storage::desired::DesiredStorage;
 use crate::storage::inspect::{LogDirStatus, StorageCheck};
 use crate::storage::observed::{DirectoryAccess, LogDirState, ObservedLogDir, ObservedStorage};
@@ -86,8 +86,8 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
+    use crate::base::disk::step::FileContent;
     use crate::cluster::pool::ProcessRoles;
-    use crate::disk::step::FileContent;
     use crate::kafka::node_id::NodeId;
     use crate::storage::desired::ClusterFormation;
     use crate::storage::observed::{LogDirContents, MetadataLog, NameSummary, ObservedFile, ProcessUser, WriteAccess};

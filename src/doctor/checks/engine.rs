@@ -3,15 +3,15 @@
 
 use std::path::Path;
 
+use crate::base::disk::step::FileContent;
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reported_error::ReportedError;
+use crate::base::reporting::text::rfc3339;
 use crate::certificates::bundle::CertificateBundle;
-use crate::disk::step::FileContent;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::CheckedFile;
-use crate::error_chain::error_chain;
-use crate::pki::reported_error::ReportedError;
-use crate::reason::Reason;
 use crate::reload::engine::EngineState;
-use crate::reporting::text::rfc3339;
 
 /// The states that the engines of a node have reported; `None` if there is no report.
 pub type EngineReport = Result<Option<Vec<EngineState>>, ReportedError>;

@@ -2,10 +2,10 @@
 
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::rfc3339;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::snapshot::{AnchorSnapshot, CertificateSnapshot};
-use crate::reason::Reason;
-use crate::reporting::text::rfc3339;
 
 pub fn evaluate(pod: &str, certificate: &CertificateSnapshot, now: SystemTime) -> Option<DoctorFinding> {
     let anchors = &certificate.trust.anchors;

@@ -4,8 +4,8 @@ use FaultStage::{
     Absent, Agent, Certificates, Changed, Cluster, Disk, Down, Ended, Engine, Files, Isolated, Leaf, NotReady, Renewal,
 };
 
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::DoctorArea;
-use crate::reason::Reason;
 
 /// Findings with the same causes and the same consequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,9 +7,9 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::named_enum::named_enum;
-use crate::reporting::json_format;
-use crate::reporting::text::{BoundedText, ReasonText};
+use crate::base::named_enum::named_enum;
+use crate::base::reporting::json_format;
+use crate::base::reporting::text::{BoundedText, ReasonText};
 
 /// Ordered from the most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -190,7 +190,7 @@ impl DoctorFinding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::reason::Reason;
+    use crate::base::reason::Reason;
 
     #[test]
     fn evidence_is_limited_and_counts_omitted_lines() {

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::health::snapshot::Snapshot;
 use crate::quorum::status::QuorumState;
-use crate::reason::Reason;
 use crate::storage::desired::ClusterFormation;
 
 /// A new cluster must have `formed: false`, and a trial does not need the protection.

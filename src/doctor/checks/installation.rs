@@ -9,13 +9,13 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::error_chain::error_chain;
 use crate::inject::kafka_container::{list, object_name, text};
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::operations::pods::ClusterPod;
 use crate::pki::chain;
-use crate::reason::Reason;
 
 /// The Deployments in manifests/chart.
 pub const WEBHOOK: &str = "kraftlet-webhook";

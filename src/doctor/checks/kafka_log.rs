@@ -3,9 +3,9 @@
 //! An entry of the log begins with a line that has a level. The stack trace of an exception follows it. Kafka logs many
 //! lines while it shuts down, and errors that it survives, so the last fatal entry counts.
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::cluster::property_keys;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 /// The error with which Kafka has ended. Its texts have no passwords.
 #[derive(Debug, Clone, PartialEq, Eq)]

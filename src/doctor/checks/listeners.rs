@@ -8,10 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::stores::describe_leaf;
 use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::reason::Reason;
 use crate::reload::verify::{HandshakeOutcome, ListenerHandshake};
 
 /// The result of one handshake, with a listener of another node or of the same one.

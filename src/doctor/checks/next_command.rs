@@ -4,8 +4,8 @@
 
 use std::fmt;
 
+use crate::base::reporting::text::BoundedText;
 use crate::doctor::checks::finding::NextCommand;
-use crate::reporting::text::BoundedText;
 
 /// Where the doctor runs. The commands depend on it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::difference_reason;
-use crate::error_chain::error_chain;
 use crate::health::probe;
 use crate::health::snapshot::{NodeInfo, Snapshot};
 use crate::kubernetes::error::ApiError;
 use crate::operations::cluster_health;
 use crate::operations::pods::ClusterPod;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.
 const START_DURATION: Duration = Duration::from_mins(5);

@@ -3,13 +3,13 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use crate::base::disk::step::FileContent;
+use crate::base::reason::Reason;
 use crate::cluster::property_line;
 use crate::cluster::property_line::PropertyDifference;
-use crate::disk::step::FileContent;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::snapshot::Snapshot;
 use crate::kafka::properties;
-use crate::reason::Reason;
 
 /// The result of reading a file. `Debug` does not print the content.
 #[derive(Debug, Clone, PartialEq, Eq)]

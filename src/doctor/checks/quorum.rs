@@ -10,16 +10,16 @@
 
 use std::time::Duration;
 
+use crate::base::named_enum::NamedEnum;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::ReasonText;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::named_enum::NamedEnum;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::RejectingController;
 use crate::quorum::observation::ListenerState;
 use crate::quorum::quorum_state::describe_voter;
 use crate::quorum::status::{ControllerEvaluation, ControllerStatus, QuorumState};
 use crate::quorum::voters::majority;
-use crate::reason::Reason;
-use crate::reporting::text::ReasonText;
 
 /// Whether a further observation would add nothing. `first` is the high watermark of the first response, `elapsed` the
 /// time since the first observation.

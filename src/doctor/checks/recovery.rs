@@ -1,10 +1,10 @@
 //! Tells a broker that recovers its logs from one that is down. Both refuse connections, but a restart would begin
 //! the recovery again.
 
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::snapshot::Snapshot;
 use crate::quorum::status::LogRecovery;
-use crate::reason::Reason;
 
 /// What every broker shows until it has recovered its logs.
 const EXPECTED: [Reason; 9] = [

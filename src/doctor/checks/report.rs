@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use crate::base::reason::Reason;
+use crate::base::reporting::text::{BoundedText, ReasonText};
 use crate::doctor::checks::fault_stage::{CHAINS, FaultStage, is_direct_cause};
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
-use crate::reason::Reason;
-use crate::reporting::text::{BoundedText, ReasonText};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DoctorReport {
@@ -132,8 +132,8 @@ fn fold(reason: &ReasonText, group: &[&DoctorFinding]) -> Option<DoctorFinding> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::named_enum::NamedEnum;
     use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
-    use crate::named_enum::NamedEnum;
 
     fn report(lines: &[&str]) -> DoctorReport {
         let mut report = DoctorReport::default();

@@ -4,6 +4,9 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use crate::base::error_chain::error_chain;
+use crate::base::reason::Reason;
+use crate::base::reporting::text::rfc3339;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::ca_rotation::verifying_anchors;
 use crate::certificates::requirements::PreflightFinding;
@@ -11,11 +14,8 @@ use crate::certificates::schedule::RenewalSchedule;
 use crate::certificates::truststore_check::subject_or_fingerprint;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::properties::{CheckedFile, exposed_secret};
-use crate::error_chain::error_chain;
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
-use crate::reason::Reason;
-use crate::reporting::text::rfc3339;
 
 pub struct CheckedStores {
     pub name: String,
@@ -119,9 +119,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::base::disk::step::FileContent;
     use crate::certificates::preflight;
     use crate::certificates::requirements::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
-    use crate::disk::step::FileContent;
     use crate::pki::testing;
     use crate::pki::validity::RenewPoint;
 

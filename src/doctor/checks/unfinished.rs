@@ -1,9 +1,9 @@
 //! Names the changes of a cluster that were begun and are not finished. Kafka still serves, so each is a warning.
 
+use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::snapshot::{CertificateSnapshot, Snapshot, UnfinishedChanges};
 use crate::quorum::voters::join_ids;
-use crate::reason::Reason;
 
 /// The findings in the status of the agent of `pod`.
 pub fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
+use crate::base::reporting::text::BoundedText;
 use crate::cluster::certificate_names;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::health::address;
 use crate::kafka::endpoint::EndpointTls;
 use crate::kubernetes::io::ApiClient;
 use crate::pki::handshake::TlsClient;
-use crate::reporting::text::BoundedText;
 
 /// The address of one port of an agent, and how to connect to it.
 #[derive(Debug, Clone)]

@@ -9,6 +9,12 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
+use crate::base::network::dial_error::DialError;
+use crate::base::network::http_client;
+use crate::base::network::http_server::io::RefusalBody;
+use crate::base::network::io::{ByteStream, connect_tcp};
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus, SCALE_DOWN_PATH, ScaleDownBody};
 use crate::health::peer_status::{PeerCertificate, PeerStatus};
@@ -17,14 +23,8 @@ use crate::health::snapshot::Snapshot;
 use crate::health::status_document::{DocumentError, StopReport};
 use crate::health::{peer_status, routes, status_document};
 use crate::kubernetes::error::ApiError;
-use crate::network::dial_error::DialError;
-use crate::network::http_client;
-use crate::network::http_server::io::RefusalBody;
-use crate::network::io::{ByteStream, connect_tcp};
 use crate::quorum::conditions::REMEDIES;
 use crate::quorum::stop::PeerShutdownPhase;
-use crate::reason::Reason;
-use crate::reporting::text::BoundedText;
 
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]

@@ -2,10 +2,10 @@
 
 use std::time::SystemTime;
 
+use crate::base::reporting::text::BoundedText;
 use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::page::{channels, health_label, node_status, page_start, quorum_tile, tile};
 use crate::health::snapshot::Snapshot;
-use crate::reporting::text::BoundedText;
 
 /// The name of a pod, and the snapshot of its agent or an error message.
 pub type PodResponse = (BoundedText, Result<Snapshot, BoundedText>);

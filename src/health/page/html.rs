@@ -9,7 +9,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::reporting::text::rfc3339;
+use crate::base::reporting::text::rfc3339;
 
 #[derive(Debug, Default)]
 pub struct Html(String);

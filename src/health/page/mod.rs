@@ -13,6 +13,7 @@ pub mod cluster_page;
 use std::fmt;
 use std::time::SystemTime;
 
+use crate::base::reporting::text::BoundedText;
 use crate::cluster::settings::ReloadSetting;
 use crate::health::node_health::NodeHealth;
 use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
@@ -21,7 +22,6 @@ use crate::health::probe::ProbeResult;
 use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumEvaluation;
-use crate::reporting::text::BoundedText;
 
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 

@@ -2,13 +2,13 @@
 
 use std::time::SystemTime;
 
+use crate::base::reporting::condition::HealthCondition;
+use crate::base::reporting::text::BoundedText;
 use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::probe;
 use crate::health::probe::ProbeResult;
 use crate::health::snapshot::{AgentEvent, Snapshot};
 use crate::quorum::status::{BrokerStatus, ControllerStatus, StartupProgress};
-use crate::reporting::condition::HealthCondition;
-use crate::reporting::text::BoundedText;
 
 /// A person cannot deal with more at once. Those with the earliest deadline come first.
 const MAX_CONDITIONS: usize = 20;

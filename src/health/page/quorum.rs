@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::time::SystemTime;
 
+use crate::base::reporting::text::BoundedText;
 use crate::health::page::html::{DisplayLevel, Html, StatusLabel, readable_duration};
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::{QuorumEvaluation, QuorumState, QuorumVoter, VoterStatus};
-use crate::reporting::text::BoundedText;
 
 /// A quorum normally has three or five voters. If there are more than this, the least healthy ones are shown.
 const MAX_VOTERS: usize = 15;

@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
+use crate::base::yaml::tree::{YamlError, YamlNode, YamlValue};
+use crate::base::yaml::{tree, write};
 use crate::inject::pod_patch;
 use crate::inject::pod_patch::{PatchOperation, unescaped};
-use crate::inject::yaml::write;
-use crate::yaml_tree;
-use crate::yaml_tree::{YamlError, YamlNode, YamlValue};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EditError {
@@ -20,7 +19,7 @@ pub enum EditError {
 /// Applies the operations in order. Their paths are relative to `root`, a JSON pointer. The result is parsed again
 /// and has to be the value that the operations produce; otherwise it is an error.
 pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
-    let mut wanted = yaml_tree::parse(text)?.map(|tree| tree.value()).unwrap_or_default();
+    let mut wanted = tree::parse(text)?.map(|tree| tree.value()).unwrap_or_default();
     pod_patch::apply(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;
     let mut text = text.to_owned();
     for operation in operations {
@@ -31,7 +30,7 @@ pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<St
 }
 
 pub(super) fn read(text: &str) -> Result<YamlNode, EditError> {
-    yaml_tree::parse(text).ok().flatten().ok_or(EditError::NotEditable)
+    tree::parse(text).ok().flatten().ok_or(EditError::NotEditable)
 }
 
 /// Adds or replaces the value at `path`. Of a collection that keeps all its keys or items, only those that differ are
@@ -159,7 +158,7 @@ mod tests {
 
     /// The operations have the same effect on the text as on the value.
     fn check(text: &str, change: impl FnOnce(&mut PodPatch<'_>), want: &str) {
-        let mut value = yaml_tree::parse(text).unwrap().unwrap().value();
+        let mut value = tree::parse(text).unwrap().unwrap().value();
         let mut pod_patch = PodPatch::new(&value);
         change(&mut pod_patch);
         let operations = pod_patch.operations;
@@ -167,7 +166,7 @@ mod tests {
         json_patch::patch(&mut value, &patch).unwrap();
         let found = apply(text, "", &operations).unwrap();
         assert_eq!(found, want);
-        assert_eq!(yaml_tree::parse(&found).unwrap().unwrap().value(), value, "{found}");
+        assert_eq!(tree::parse(&found).unwrap().unwrap().value(), value, "{found}");
     }
 
     #[test]
@@ -298,7 +297,7 @@ mod tests {
     fn an_ambiguous_document_is_refused() {
         // Of two keys with the same name, JSON keeps the last.
         let text = "a:\n  b: 1\na:\n  c: 1\n";
-        let value = yaml_tree::parse(text).unwrap().unwrap().value();
+        let value = tree::parse(text).unwrap().unwrap().value();
         let mut pod_patch = PodPatch::new(&value);
         pod_patch.set("/a", "d", json!(1));
         let error = apply(text, "", &pod_patch.operations).unwrap_err();
@@ -307,7 +306,7 @@ mod tests {
 
     #[test]
     fn unsupported_yaml_is_reported() {
-        let error = |text: &str| yaml_tree::parse(text).unwrap_err().to_string();
+        let error = |text: &str| tree::parse(text).unwrap_err().to_string();
         assert_eq!(error("a: &x 1\nb: *x\n"), "line 1: anchors and aliases are not supported; write the value out");
         assert_eq!(error("a: !!int 1\n"), "line 1: tags are not supported");
         assert!(error("a: [1").starts_with("line 1: not YAML"), "{}", error("a: [1"));

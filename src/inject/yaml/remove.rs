@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use serde_json::Value;
 
+use crate::base::yaml::tree::{YamlNode, YamlValue};
 use crate::inject::pod_patch::unescaped;
 use crate::inject::yaml::edit::{EditError, line_start, read};
-use crate::yaml_tree::{YamlNode, YamlValue};
 
 /// Removes the value at a JSON pointer, and the collections that contained nothing else. The result is parsed again
 /// and has to be the same value without it; otherwise it is an error.

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 
-use crate::disk::io as disk_io;
+use crate::base::disk::io as disk_io;
 use crate::quorum::startup::tracker::{LogDir, LogDirLock, OngoingRecovery};
 use crate::quorum::status::LogRecovery;
 

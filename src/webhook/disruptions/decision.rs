@@ -9,6 +9,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::reason::Reason;
 use crate::cluster::model::Cluster;
 use crate::health::status_document::StopReport;
 use crate::inject::annotations;
@@ -17,7 +18,6 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::node_id::NodeId;
 use crate::pod::name::PodName;
 use crate::quorum::status::StopFinding;
-use crate::reason::Reason;
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
 use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet};
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
@@ -195,10 +195,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::base::reporting::text::rfc3339;
     use crate::cluster::parse;
     use crate::health::status_document::{parse_stop_report, render_stop};
     use crate::health::testing::{at, full_snapshot};
-    use crate::reporting::text::rfc3339;
 
     const NOW: u64 = 1000;
     const OBSERVED: u64 = 990;

@@ -7,11 +7,11 @@ use std::time::SystemTime;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use crate::base::reporting::json_format;
 use crate::inject::annotations;
 use crate::inject::kafka_container::KAFKA_CONTAINER;
 use crate::kubernetes::object_meta::OwnerReference;
 use crate::pod::name::PodName;
-use crate::reporting::json_format;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]

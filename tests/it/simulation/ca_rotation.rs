@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
+use kraftlet::base::reason::Reason;
 use kraftlet::certificates::ca_rotation;
 use kraftlet::certificates::ca_rotation::{
     AnchorFingerprints, CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep,
@@ -16,7 +17,6 @@ use kraftlet::certificates::ca_rotation::{
 };
 use kraftlet::cluster::settings::ReloadSetting;
 use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::reason::Reason;
 
 use super::{SeededRandom, is_full_size, seeds};
 

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use kraftlet::base::reason::Reason;
 use kraftlet::certificates::node_jitter::NodeJitter;
 use kraftlet::certificates::renewal;
 use kraftlet::certificates::renewal::RenewalState;
@@ -15,7 +16,6 @@ use kraftlet::certificates::renewal_task::{
 use kraftlet::certificates::schedule::RenewalSchedule;
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::pki::validity::{RenewPoint, Validity};
-use kraftlet::reason::Reason;
 
 use super::{SeededRandom, is_full_size, seeds};
 

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use proptest::prelude::*;
 
+use kraftlet::base::disk;
+use kraftlet::base::disk::step::DiskStep;
 use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::disk;
-use kraftlet::disk::step::DiskStep;
 use kraftlet::storage::desired::{DesiredStorage, InitialVoters};
 use kraftlet::storage::plan::LogDirOutcome;
 

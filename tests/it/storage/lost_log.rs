@@ -1,7 +1,7 @@
 //! A formatted directory whose metadata log is gone while other files of Kafka are still there.
 
+use kraftlet::base::error_chain::error_chain;
 use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::error_chain::error_chain;
 use kraftlet::storage::desired::{ClusterFormation, InitialVoters};
 use kraftlet::storage::metadata_dir::needs_quorum_query;
 use kraftlet::storage::refusal::StorageRefusal;

@@ -13,8 +13,8 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use kraftlet::base::disk;
 use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::disk;
 use kraftlet::kafka::checkpoint::decode_checkpoint;
 use kraftlet::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use kraftlet::kafka::features::feature_levels;

@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime};
 
+use kraftlet::base::reporting::text::BoundedText;
 use kraftlet::cluster::pool::ProcessRoles;
 use kraftlet::cluster::settings::QuorumKind;
 use kraftlet::health::client::io::AgentError;
@@ -22,7 +23,6 @@ use kraftlet::quorum::partitions::BrokerPartitions;
 use kraftlet::quorum::startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};
 use kraftlet::quorum::stop::StopInputs;
 use kraftlet::quorum::visibility::AccessObstacles;
-use kraftlet::reporting::text::BoundedText;
 use kraftlet::sidecar::peer_queries::PeerReports;
 use tokio::net::TcpListener;
 

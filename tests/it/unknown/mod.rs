@@ -176,7 +176,7 @@ fn restarted(status: Result<Snapshot, AgentError>) -> Verdict {
         "metadata": {"name": "demo-0", "uid": "new"},
         "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
     });
-    let status = status.map_err(|error| kraftlet::error_chain::error_chain(&error));
+    let status = status.map_err(|error| kraftlet::base::error_chain::error_chain(&error));
     let found = ObservedPod { pod: serde_json::from_value(pod).unwrap(), status };
     restart_order::check_restarted(&found, "old", false, SystemTime::now())
 }

@@ -5,7 +5,7 @@ mod model;
 use std::net::TcpListener;
 use std::time::{Duration, SystemTime};
 
-use kraftlet::error_chain::error_chain;
+use kraftlet::base::error_chain::error_chain;
 use kraftlet::kafka::endpoint::Endpoint;
 use kraftlet::kafka::io::KafkaConnection;
 use kraftlet::quorum::partitions::BrokerPartitions;

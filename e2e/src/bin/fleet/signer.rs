@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use http::{Request, request};
 use hyper::body::Bytes;
-use kraftlet::network::http_server::rate_limiter::RateLimiter;
+use kraftlet::base::network::http_server::rate_limiter::RateLimiter;
 use kraftlet::pki::csr;
 use kraftlet::pki::io::generate_key;
 use kraftlet::pki::key_kind::KeyAlgorithm;

@@ -10,8 +10,8 @@ use std::time::SystemTime;
 
 use jiff::Timestamp;
 
-use crate::named_enum::NamedEnum;
-use crate::reason::Reason;
+use crate::base::named_enum::NamedEnum;
+use crate::base::reason::Reason;
 
 /// One line of printable text, truncated to [`BoundedText::MAX_CHARS`].
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,8 +14,8 @@ use nix::fcntl::{Flock, FlockArg, OFlag};
 use nix::libc;
 use zeroize::Zeroizing;
 
-use crate::disk::step::{DiskStep, parent_dir};
-use crate::reason::Reason;
+use crate::base::disk::step::{DiskStep, parent_dir};
+use crate::base::reason::Reason;
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {}", path.display())]

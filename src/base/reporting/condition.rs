@@ -4,9 +4,9 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::reason::Reason;
-use crate::reporting::json_format;
-use crate::reporting::text::{BoundedText, ReasonText};
+use crate::base::reason::Reason;
+use crate::base::reporting::json_format;
+use crate::base::reporting::text::{BoundedText, ReasonText};
 
 /// A lasting state that needs attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

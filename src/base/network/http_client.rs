@@ -13,8 +13,8 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tower::BoxError;
 
-use crate::network::http_server::io::{MAX_HEADER_BYTES, MAX_HEADERS};
-use crate::network::io::ByteStream;
+use crate::base::network::http_server::io::{MAX_HEADER_BYTES, MAX_HEADERS};
+use crate::base::network::io::ByteStream;
 
 /// Returns the status and the body. It is an error if the response is not HTTP, is incomplete, or has a body of more
 /// than `max_bytes`.

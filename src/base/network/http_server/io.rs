@@ -1,7 +1,7 @@
 //! The HTTP/1.1 server used by all ports, with optional TLS.
 //!
 //! Clients are not trusted. The size of headers and bodies, the number of connections and their duration are limited,
-//! and a request is processed only after it has arrived completely: see [`crate::network::http_server::table`].
+//! and a request is processed only after it has arrived completely: see [`crate::base::network::http_server::table`].
 
 use std::convert::Infallible;
 use std::io;
@@ -25,11 +25,11 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::lock::lock;
-use crate::network::http_server::rate_limiter::HandshakeLimiter;
-use crate::network::http_server::table::{ConnectionLimits, ConnectionTable};
-use crate::network::io::ByteStream;
-use crate::reason::Reason;
+use crate::base::lock::lock;
+use crate::base::network::http_server::rate_limiter::HandshakeLimiter;
+use crate::base::network::http_server::table::{ConnectionLimits, ConnectionTable};
+use crate::base::network::io::ByteStream;
+use crate::base::reason::Reason;
 
 pub type HttpResponse = Response<Full<Bytes>>;
 
@@ -369,7 +369,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::network::http_server::rate_limiter::TokenBucketRate;
+    use crate::base::network::http_server::rate_limiter::TokenBucketRate;
     use crate::pki::io::crypto_provider;
 
     #[tokio::test]

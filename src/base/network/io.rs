@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-use crate::network::dial_error::{DialError, classify_lookup_error};
+use crate::base::network::dial_error::{DialError, classify_lookup_error};
 
 /// A connection with or without TLS. With one type for both, its users are compiled only once.
 pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}

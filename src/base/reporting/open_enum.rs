@@ -4,8 +4,8 @@
 
 use serde::{Deserialize, Deserializer};
 
-use crate::named_enum::NamedEnum;
-pub use crate::reporting::json_format::serialize;
+use crate::base::named_enum::NamedEnum;
+pub use crate::base::reporting::json_format::serialize;
 
 pub trait OpenEnum: NamedEnum {
     /// What an unknown name is read as. No decision may be more permissive for it than for any other value.

@@ -6,7 +6,7 @@
 
 use serde::{Serialize, Serializer};
 
-use crate::named_enum::named_enum;
+use crate::base::named_enum::named_enum;
 
 macro_rules! reasons {
     ($($name:ident,)+) => {

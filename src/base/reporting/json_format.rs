@@ -9,10 +9,8 @@ use jiff::Timestamp;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::kafka::uuid::Uuid;
-use crate::named_enum::NamedEnum;
-use crate::pki::certificate::Fingerprint;
-use crate::reporting::text::{BoundedText, ReasonText, rfc3339};
+use crate::base::named_enum::NamedEnum;
+use crate::base::reporting::text::{BoundedText, ReasonText, rfc3339};
 
 /// A type that is written in JSON as a value of another type.
 pub trait JsonFormat: Sized {
@@ -99,18 +97,21 @@ impl JsonFormat for String {
 /// Implements serde's traits for types whose `FromStr` parses the output of their `Display`.
 macro_rules! impl_serde_as_string {
     ($($type:ty),+) => {
-        $(impl Serialize for $type {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        $(impl serde::Serialize for $type {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.collect_str(self)
             }
         }
 
-        impl<'de> Deserialize<'de> for $type {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
+        impl<'de> serde::Deserialize<'de> for $type {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let text: String = serde::Deserialize::deserialize(deserializer)?;
+                text.parse().map_err(serde::de::Error::custom)
             }
         })+
     };
 }
 
-impl_serde_as_string!(BoundedText, Fingerprint, ReasonText, Uuid);
+pub(crate) use impl_serde_as_string;
+
+impl_serde_as_string!(BoundedText, ReasonText);
