@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result};
 use kraftlet::base::error_chain::error_chain;
-use kraftlet::kafka::connection_error::ConnectionError;
-use kraftlet::kafka::describe_cluster::EndpointType;
-use kraftlet::kafka::endpoint::{Endpoint, EndpointTls};
-use kraftlet::kafka::io::{KafkaConnection, describe_quorum};
 use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::sasl::{LoginMechanism, SaslLogin};
+use kraftlet::kafka::protocol::connection_error::ConnectionError;
+use kraftlet::kafka::protocol::describe_cluster::EndpointType;
+use kraftlet::kafka::protocol::endpoint::{Endpoint, EndpointTls};
+use kraftlet::kafka::protocol::io::{KafkaConnection, describe_quorum};
+use kraftlet::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::pki::chain::parse_pem;
 use kraftlet::pki::handshake::TlsClient;

@@ -10,8 +10,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kraftlet::kafka::checkpoint;
-use kraftlet::kafka::meta_properties::MetaProperties;
+use kraftlet::kafka::formats::checkpoint;
+use kraftlet::kafka::formats::meta_properties::MetaProperties;
 use kraftlet::pki::stores;
 use kraftlet::program::accepted_settings;
 use kraftlet::program::accepted_settings::AcceptedSettings;

@@ -7,7 +7,7 @@ use std::io::{BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use kraftlet::kafka::properties;
+use kraftlet::kafka::formats::properties;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 

@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::kafka::checkpoint::decode_checkpoint;
+use kraftlet::kafka::formats::checkpoint::decode_checkpoint;
 use kraftlet::storage::finalized_level::levels;
 
 fuzz_target!(|bytes: &[u8]| {

@@ -4,24 +4,24 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::kafka::config_batches;
-use kraftlet::kafka::configs::{
+use kraftlet::kafka::node_id::NodeId;
+use kraftlet::kafka::protocol::config_batches;
+use kraftlet::kafka::protocol::configs::{
     ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs,
     parse_min_insync_replicas,
 };
-use kraftlet::kafka::describe_cluster::decode_describe_cluster;
-use kraftlet::kafka::describe_log_dirs::decode_describe_log_dirs;
-use kraftlet::kafka::describe_quorum::decode_describe_quorum;
-use kraftlet::kafka::metadata_changes::decode_fetch;
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::raft_voters::decode_voter_change;
-use kraftlet::kafka::reassignments::{decode_alter_reassignments, decode_list_reassignments};
-use kraftlet::kafka::registrations::decode_registration_change;
-use kraftlet::kafka::requests::decode_api_versions;
-use kraftlet::kafka::sasl::{decode_sasl_authenticate, decode_sasl_handshake};
+use kraftlet::kafka::protocol::describe_cluster::decode_describe_cluster;
+use kraftlet::kafka::protocol::describe_log_dirs::decode_describe_log_dirs;
+use kraftlet::kafka::protocol::describe_quorum::decode_describe_quorum;
+use kraftlet::kafka::protocol::metadata_changes::decode_fetch;
+use kraftlet::kafka::protocol::raft_voters::decode_voter_change;
+use kraftlet::kafka::protocol::reassignments::{decode_alter_reassignments, decode_list_reassignments};
+use kraftlet::kafka::protocol::registrations::decode_registration_change;
+use kraftlet::kafka::protocol::requests::decode_api_versions;
+use kraftlet::kafka::protocol::sasl::{decode_sasl_authenticate, decode_sasl_handshake};
+use kraftlet::kafka::protocol::topics::{decode_describe_topic_partitions, decode_metadata, decode_metadata_topics};
+use kraftlet::kafka::protocol::update_features::decode_update_features;
 use kraftlet::kafka::scram::{ScramClientFirst, ScramMechanism};
-use kraftlet::kafka::topics::{decode_describe_topic_partitions, decode_metadata, decode_metadata_topics};
-use kraftlet::kafka::update_features::decode_update_features;
 use kraftlet::kafka::wire::WireReader;
 
 fuzz_target!(|bytes: &[u8]| {

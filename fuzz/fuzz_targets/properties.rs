@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::kafka::properties;
+use kraftlet::kafka::formats::properties;
 use kraftlet::reload::node_properties::{ListenerName, NodeProperties};
 
 fuzz_target!(|bytes: &[u8]| match properties::parse(bytes) {

@@ -20,7 +20,7 @@ use crate::cluster::{parse, ssl_engine};
 use crate::doctor::DoctorArgs;
 use crate::init::explain::ExplainArgs;
 use crate::init::{InitArgs, explain};
-use crate::kafka::io as kafka_io;
+use crate::kafka::protocol::io as kafka_io;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::{crash, print_note};
 use crate::sidecar::SidecarArgs;

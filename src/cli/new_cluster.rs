@@ -10,7 +10,7 @@ use crate::base::reported_error::ReportedError;
 use crate::cli::cluster_manifests;
 use crate::cli::cluster_manifests::PodPermission;
 use crate::cluster::parse;
-use crate::kafka::io as kafka_io;
+use crate::kafka::protocol::io as kafka_io;
 use crate::kafka::uuid::ClusterId;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::print_note;

@@ -9,9 +9,9 @@ use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
-use crate::kafka::configs::MIN_INSYNC_REPLICAS;
-use crate::kafka::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
+use crate::kafka::protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
 
 /// What a node reports, and the lines that it should use.
 pub struct ConfigComparison<'a> {
@@ -197,7 +197,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::property_line::PropertyOrigin;
-    use crate::kafka::node_configs::tests::config;
+    use crate::kafka::protocol::node_configs::tests::config;
 
     const LOCATION: &str = "listener.name.a.ssl.keystore.location";
 

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::{finding, schema_check};
-use crate::kafka::config_names;
-use crate::kafka::config_names::ConfigLineEffect;
+use crate::kafka::formats::config_names;
+use crate::kafka::formats::config_names::ConfigLineEffect;
 use crate::kafka::version::KafkaVersion;
 
 /// A message for each rule that the lines violate, with the origin of the line.

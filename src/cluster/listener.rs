@@ -4,7 +4,7 @@ use crate::base::named_enum::named_enum;
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{ClientAuth, ListenerPeer, ListenerSettings, SaslMechanism, SecurityProtocol};
 use crate::cluster::template::Template;
-use crate::kafka::sasl::LoginMechanism;
+use crate::kafka::protocol::sasl::LoginMechanism;
 
 /// Each name is compared with the variables of Confluent's images, so it must be short.
 const MAX_NAME_BYTES: usize = 64;

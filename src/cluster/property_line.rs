@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::cluster::property_keys;
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct PropertyLine {

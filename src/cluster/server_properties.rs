@@ -7,8 +7,8 @@ use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::PropertiesByRole;
-use crate::kafka::configs::MIN_INSYNC_REPLICAS;
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
+use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerProperties {

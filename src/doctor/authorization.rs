@@ -9,9 +9,9 @@ use crate::base::reason::Reason;
 use crate::doctor::agents::MAX_CONCURRENT;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::node_files::NodeFiles;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::{access, io as kafka_io};
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::{access, io as kafka_io};
 use crate::program;
 
 /// As for a round of queries to the quorum.

@@ -12,7 +12,7 @@ use crate::cluster::model::ClusterNode;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::listeners::HandshakeResult;
 use crate::doctor::node_files::NodeFiles;
-use crate::kafka::endpoint::{Endpoint, EndpointTls};
+use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use crate::pki::certificate::Fingerprint;
 use crate::pki::hostname::Host;
 use crate::pki::io as pki_io;

@@ -24,7 +24,7 @@ use crate::doctor::next_start::NodeSettings;
 use crate::health::address;
 use crate::init::certificates::CertificateProvisioner;
 use crate::init::storage;
-use crate::kafka::meta_properties::MetaProperties;
+use crate::kafka::formats::meta_properties::MetaProperties;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::program::{accepted_settings, inputs};

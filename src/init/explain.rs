@@ -14,7 +14,7 @@ use crate::cluster::property_line::{PropertyDifference, PropertyLine, PropertyOr
 use crate::cluster::{io as cluster_io, kafka_rules, property_line};
 use crate::init::certificates::CertificateProvisioner;
 use crate::init::{certificates, engine, storage};
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
 use crate::kafka::version::KafkaVersion;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::inputs;

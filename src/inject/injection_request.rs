@@ -7,7 +7,7 @@ use crate::cluster::schema_check::nearest;
 use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation, list};
 use crate::inject::refusal::{InjectionRefusal, quoted};
-use crate::kafka::sasl::LoginMechanism;
+use crate::kafka::protocol::sasl::LoginMechanism;
 use crate::kafka::version::KafkaVersion;
 use crate::pod::name::is_dns_name;
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::uuid::Uuid;
 use crate::quorum::voters::majority;
 

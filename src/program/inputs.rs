@@ -19,7 +19,7 @@ use crate::cluster::{
 };
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::{annotations, entry_point, manifests};
-use crate::kafka::sasl::SaslLogin;
+use crate::kafka::protocol::sasl::SaslLogin;
 use crate::kafka::version::KafkaVersion;
 use crate::pki::stores::StorePassword;
 use crate::pod::metadata::PodMetadata;

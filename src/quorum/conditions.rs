@@ -211,7 +211,7 @@ pub fn condition(
 mod tests {
     use super::*;
     use crate::cluster::settings::QuorumKind;
-    use crate::kafka::describe_quorum::QuorumInfo;
+    use crate::kafka::protocol::describe_quorum::QuorumInfo;
     use crate::quorum::node_config::NodeConfig;
     use crate::quorum::observation::{
         BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,

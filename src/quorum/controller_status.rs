@@ -179,7 +179,7 @@ fn min_duration(status: ControllerStatus, before: ControllerStatus, config: &Nod
 mod tests {
     use super::*;
     use crate::cluster::pool::ProcessRoles;
-    use crate::kafka::describe_quorum::QuorumInfo;
+    use crate::kafka::protocol::describe_quorum::QuorumInfo;
     use crate::quorum::observation::{ControllerResponse, QueriedController, QuorumObservation};
     use crate::quorum::testing::{at, directory, info, node, node_config, observed_controllers, replica};
 

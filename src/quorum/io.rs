@@ -12,13 +12,13 @@ use tokio::time::Instant;
 use crate::base::error_chain::error_chain;
 use crate::base::network::dial_error::DialError;
 use crate::base::network::io::connect_tcp;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::describe_cluster::ListedBroker;
-use crate::kafka::describe_quorum::QuorumInfo;
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::ApiVersions;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::describe_cluster::ListedBroker;
+use crate::kafka::protocol::describe_quorum::QuorumInfo;
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::io::KafkaConnection;
+use crate::kafka::protocol::requests::ApiVersions;
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
@@ -305,7 +305,7 @@ fn classify_controller(result: Result<QuorumInfo, ConnectionError>, is_own: bool
 mod tests {
     use super::*;
     use crate::base::network::dial_error::classify_lookup_error;
-    use crate::kafka::requests::{check_error_code, decode_api_versions};
+    use crate::kafka::protocol::requests::{check_error_code, decode_api_versions};
     use crate::kafka::wire::WireReader;
 
     #[test]

@@ -2,8 +2,8 @@
 
 use std::time::SystemTime;
 
-use crate::kafka::describe_quorum::QuorumInfo;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::describe_quorum::QuorumInfo;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumObservation {

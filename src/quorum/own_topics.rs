@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use crate::kafka::config_batches::THROTTLE_RATE_KEYS;
-use crate::kafka::configs::MIN_INSYNC_REPLICAS;
-use crate::kafka::describe_cluster::ListedBroker;
-use crate::kafka::describe_log_dirs::PartitionSet;
-use crate::kafka::metadata_changes::{MetadataChange, PartitionChange};
 use crate::kafka::node_id::NodeId;
-use crate::kafka::topics::{TopicDescription, TopicPartitionInfo};
+use crate::kafka::protocol::config_batches::THROTTLE_RATE_KEYS;
+use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
+use crate::kafka::protocol::describe_cluster::ListedBroker;
+use crate::kafka::protocol::describe_log_dirs::PartitionSet;
+use crate::kafka::protocol::metadata_changes::{MetadataChange, PartitionChange};
+use crate::kafka::protocol::topics::{TopicDescription, TopicPartitionInfo};
 use crate::kafka::uuid::Uuid;
 use crate::quorum::partitions::BrokerPartitions;
 

@@ -11,9 +11,9 @@ use std::fmt;
 use std::time::SystemTime;
 
 use crate::base::reason::Reason;
-use crate::kafka::describe_cluster::ListedBroker;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::topics::{TopicDescription, TopicPartitionInfo};
+use crate::kafka::protocol::describe_cluster::ListedBroker;
+use crate::kafka::protocol::topics::{TopicDescription, TopicPartitionInfo};
 use crate::quorum::status::StopFinding;
 
 /// The partitions with a replica on one broker, by how a stop would affect them.

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::status::{QuorumVoter, VoterStatus};
 

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
 use crate::certificates::sources::small_file::ReadFile;
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
 use crate::reload::node_properties::NodeProperties;
 
 /// Twenty listeners with six properties each.

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
 
 /// The properties of one file. Some hold passwords, so values are never printed.
 #[derive(Clone, PartialEq, Eq)]

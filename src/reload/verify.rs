@@ -12,7 +12,7 @@ use rustls::Error as TlsError;
 use crate::base::error_chain::error_chain;
 use crate::base::network::dial_error::DialError;
 use crate::base::reason::Reason;
-use crate::kafka::connection_error::ConnectionError;
+use crate::kafka::protocol::connection_error::ConnectionError;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::handshake::PresentedCertificates;
 

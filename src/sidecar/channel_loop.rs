@@ -16,7 +16,7 @@ use crate::base::reporting::text::BoundedText;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::ca_rotation;
 use crate::health::snapshot::{ChannelSnapshot, LeafInUse};
-use crate::kafka::io::KafkaConnection;
+use crate::kafka::protocol::io::KafkaConnection;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::reload::channel::ChannelName;
 use crate::reload::channel_status::{LeafStatus, TlsChannelStatus, channel_statuses};
@@ -264,7 +264,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::kafka::endpoint::Endpoint;
+    use crate::kafka::protocol::endpoint::Endpoint;
 
     #[test]
     fn connection_that_ends_at_once_is_followed_by_a_pause() {

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use rustls::server::WebPkiClientVerifier;
 
 use crate::certificates::bundle::CertificateBundle;
-use crate::kafka::endpoint::Endpoint;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::endpoint::Endpoint;
 use crate::pki::io as pki_io;
 use crate::quorum::io::ControllerEndpoint;
 use crate::reload::listener::ListenerPurpose;

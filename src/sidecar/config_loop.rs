@@ -20,11 +20,11 @@ use crate::cluster::plugin_clients::UnreloadedClient;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::{dynamic_configs, plugin_clients};
 use crate::health::probe;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::io::KafkaConnection;
-use crate::kafka::node_configs::NodeConfig;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::io::KafkaConnection;
+use crate::kafka::protocol::node_configs::NodeConfig;
 use crate::program::inputs;
 use crate::program::inputs::InputArgs;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
@@ -246,8 +246,8 @@ fn expiry_at_start(context: &SidecarContext, note: &StartNote, client: &Unreload
 mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
-    use crate::kafka::node_configs::ConfigSource::{Cluster, File};
-    use crate::kafka::node_configs::tests::config;
+    use crate::kafka::protocol::node_configs::ConfigSource::{Cluster, File};
+    use crate::kafka::protocol::node_configs::tests::config;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;
     use crate::sidecar::testing::{context, memory_stores};
 

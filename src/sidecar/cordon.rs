@@ -3,10 +3,10 @@
 //! The cordon is a dynamic configuration, which outlives the agent and even the registration of the broker. So every
 //! agent checks once for a cordon that an earlier drain has left.
 
-use crate::kafka::configs::ConfigResource;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::configs::ConfigResource;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::io::KafkaConnection;
 
 /// What this agent has found or configured in Kafka.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -9,10 +9,10 @@ use tokio::time::Instant;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::io::KafkaConnection;
-use crate::kafka::metadata_changes::MetadataChange;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::io::KafkaConnection;
+use crate::kafka::protocol::metadata_changes::MetadataChange;
 
 #[derive(Default)]
 pub struct MetadataFollower {

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::dynamic_configs::{ConfigTool, number};
-use crate::kafka::configs::MIN_INSYNC_REPLICAS;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
 use crate::program::run_concurrently;
 use crate::sidecar::config_loop::read_configs;
 use crate::sidecar::context::SidecarContext;
@@ -79,7 +79,7 @@ mod tests {
     use ConfigSource::{Cluster, Default, File, Node};
 
     use super::*;
-    use crate::kafka::node_configs::tests::config;
+    use crate::kafka::protocol::node_configs::tests::config;
 
     type Values<'a> = &'a [(ConfigSource, &'a str)];
 

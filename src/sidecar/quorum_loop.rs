@@ -15,7 +15,7 @@ use crate::base::reason::Reason;
 use crate::base::reporting::condition::HealthCondition;
 use crate::base::reporting::text::ReasonText;
 use crate::cluster::io as cluster_io;
-use crate::kafka::meta_properties::MetaProperties;
+use crate::kafka::formats::meta_properties::MetaProperties;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
 use crate::membership::removed_controllers;

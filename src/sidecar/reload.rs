@@ -15,7 +15,7 @@ use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::{RenewalError, TaskResult};
 use crate::cluster::settings::ReloadSetting;
-use crate::kafka::endpoint::Endpoint;
+use crate::kafka::protocol::endpoint::Endpoint;
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
 use crate::pki::handshake::TlsClient;
 use crate::pki::{chain as pki_chain, io as pki_io};

@@ -20,7 +20,7 @@ use crate::cluster::model::{Cluster, ClusterNode};
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
 use crate::health::peer_status::PeerCertificate;
-use crate::kafka::endpoint::{Endpoint, EndpointTls};
+use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
 use crate::program::run_concurrently;

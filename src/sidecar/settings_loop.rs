@@ -22,7 +22,7 @@ use crate::cluster::io as cluster_io;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::property_line::differences;
 use crate::init::next_start;
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
 use crate::membership::pool_size::{PoolSize, ScaleDownPolicy};
 use crate::program::inputs;
 use crate::program::inputs::{InputArgs, NodeInputs};

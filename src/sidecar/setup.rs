@@ -23,7 +23,7 @@ use crate::health::snapshot::{AgentInfo, AgentMode, CertificateSnapshot, NodeInf
 use crate::health::{address, prestop};
 use crate::init;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::sasl::{LoginMechanism, SaslLogin};
+use crate::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
 use crate::kafka::version::KafkaVersion;
 use crate::pki::validity::RenewPoint;
 use crate::pod::name::PodName;

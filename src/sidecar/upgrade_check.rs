@@ -12,12 +12,12 @@ use tokio::time::Instant;
 
 use crate::base::reason::Reason;
 use crate::health::snapshot::UnfinishedChanges;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::describe_quorum::QuorumInfo;
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::io::KafkaConnection;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::NodeFeatures;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::describe_quorum::QuorumInfo;
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::io::KafkaConnection;
+use crate::kafka::protocol::requests::NodeFeatures;
 use crate::kafka::version::MetadataVersion;
 use crate::membership::removed_controllers::is_released;
 use crate::sidecar::background_task::BackgroundTask;

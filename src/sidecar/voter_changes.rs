@@ -12,12 +12,12 @@ use tokio::task::spawn_local;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::condition::HealthCondition;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::describe_quorum::QuorumInfo;
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::io::KafkaConnection;
-use crate::kafka::metadata_records::InitialVoter;
+use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::describe_quorum::QuorumInfo;
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::io::KafkaConnection;
 use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
 use crate::program::inputs::NodeInputs;
@@ -155,7 +155,7 @@ async fn send(endpoint: &Endpoint, cluster_id: &ClusterId, change: &VoterChange)
 mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
-    use crate::kafka::requests::{ErrorCode, ResponseError};
+    use crate::kafka::protocol::requests::{ErrorCode, ResponseError};
     use crate::quorum::testing::{at, directory, info, node};
     use crate::sidecar::testing::node_inputs;
 

@@ -6,7 +6,7 @@ use std::iter;
 use std::path::{Path, PathBuf};
 
 use crate::cluster::pool::ProcessRoles;
-use crate::kafka::metadata_records::{InitialVoter, MetadataRecord};
+use crate::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::ClusterId;
 use crate::kafka::version::KafkaVersion;

@@ -40,8 +40,8 @@
 //!   first snapshot with the settings.
 
 use crate::base::reason::Reason;
-use crate::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
 use crate::kafka::uuid::DirectoryId;
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::holders::Holders;
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
     use crate::cluster::pool::ProcessRoles;
     use crate::cluster::settings::QuorumKind;
-    use crate::kafka::metadata_records::InitialVoter;
+    use crate::kafka::formats::metadata_records::InitialVoter;
     use crate::storage::quorum_query::tests::{directory, failure, node, quorum};
 
     fn formed() -> FormationEvidence {

@@ -1,6 +1,6 @@
 //! The names of the files and sub-directories in a log directory.
 
-use crate::kafka::checkpoint::FIRST_SNAPSHOT;
+use crate::kafka::formats::checkpoint::FIRST_SNAPSHOT;
 
 /// Marks a directory as formatted, so it is written last (`MetaPropertiesEnsemble.META_PROPERTIES_NAME`).
 pub const META_PROPERTIES: &str = "meta.properties";

@@ -23,9 +23,9 @@
 use std::io::{BufReader, Read};
 use std::{io, iter};
 
-use crate::kafka::metadata_records::MetadataRecord;
-use crate::kafka::record_batch;
-use crate::kafka::record_batch::{PREFIX_BYTES, Record};
+use crate::kafka::formats::metadata_records::MetadataRecord;
+use crate::kafka::formats::record_batch;
+use crate::kafka::formats::record_batch::{PREFIX_BYTES, Record};
 use crate::kafka::version::MetadataVersion;
 use crate::kafka::wire::WireReader;
 
@@ -82,7 +82,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::kafka::record_batch::{BatchKind, RecordBatch};
+    use crate::kafka::formats::record_batch::{BatchKind, RecordBatch};
 
     fn batch(base_offset: i64, records: &[MetadataRecord]) -> Vec<u8> {
         let records = records.iter().map(MetadataRecord::encode).collect();

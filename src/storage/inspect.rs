@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use crate::base::reason::Reason;
-use crate::kafka::checkpoint;
-use crate::kafka::checkpoint::Checkpoint;
-use crate::kafka::meta_properties::MetaProperties;
+use crate::kafka::formats::checkpoint;
+use crate::kafka::formats::checkpoint::Checkpoint;
+use crate::kafka::formats::meta_properties::MetaProperties;
 use crate::storage::desired::DesiredStorage;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedLogDir, ObservedStorage,

@@ -15,7 +15,7 @@ use crate::base::disk::io::SymlinkHandling;
 use crate::base::disk::step::{FileContent, parent_dir};
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::kafka::checkpoint;
+use crate::kafka::formats::checkpoint;
 use crate::kafka::version::MetadataVersion;
 use crate::storage::file_names::SubDirectoryType;
 use crate::storage::observed::{

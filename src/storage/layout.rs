@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::base::disk::step::{DiskStep, FileContent, parent_dir};
-use crate::kafka::checkpoint;
-use crate::kafka::meta_properties::MetaProperties;
-use crate::kafka::metadata_records::InitialVoter;
+use crate::kafka::formats::checkpoint;
+use crate::kafka::formats::meta_properties::MetaProperties;
+use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::uuid::DirectoryId;
 use crate::storage::desired::DesiredStorage;
 use crate::storage::file_names;

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use crate::base::reason::Reason;
-use crate::kafka::checkpoint::{Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION};
-use crate::kafka::meta_properties::MetaProperties;
-use crate::kafka::metadata_records::InitialVoter;
+use crate::kafka::formats::checkpoint::{Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION};
+use crate::kafka::formats::meta_properties::MetaProperties;
+use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{DirectoryId, Uuid};
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 use crate::base::disk::step::DiskStep;
 use crate::base::named_enum::named_enum;
 use crate::base::reason::Reason;
-use crate::kafka::metadata_records::InitialVoter;
+use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::uuid::{DirectoryId, Uuid};
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};

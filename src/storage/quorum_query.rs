@@ -1,7 +1,7 @@
 //! The responses of the other controllers to the queries of a node with an empty disk.
 
-use crate::kafka::describe_quorum::QuorumInfo;
 use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::describe_quorum::QuorumInfo;
 
 /// The response of another controller to a DescribeQuorum request.
 #[derive(Debug, Clone)]
@@ -69,7 +69,7 @@ pub fn render_responses(responses: &[QuorumQueryResponse]) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::kafka::describe_quorum::ReplicaState;
+    use crate::kafka::protocol::describe_quorum::ReplicaState;
     use crate::kafka::uuid::DirectoryId;
 
     pub(crate) fn node(id: i32) -> NodeId {

@@ -10,11 +10,11 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use kraftlet::base::network::dial_error::DialError;
-use kraftlet::kafka::connection_error::ConnectionError;
-use kraftlet::kafka::describe_quorum::QuorumInfo;
-use kraftlet::kafka::endpoint::{Endpoint, EndpointTls};
-use kraftlet::kafka::io::{describe_quorum, random_cluster_id, random_directory_id};
-use kraftlet::kafka::sasl::{LoginMechanism, SaslLogin};
+use kraftlet::kafka::protocol::connection_error::ConnectionError;
+use kraftlet::kafka::protocol::describe_quorum::QuorumInfo;
+use kraftlet::kafka::protocol::endpoint::{Endpoint, EndpointTls};
+use kraftlet::kafka::protocol::io::{describe_quorum, random_cluster_id, random_directory_id};
+use kraftlet::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
 use kraftlet::kafka::scram::ScramMechanism;
 
 use crate::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, run, serve};

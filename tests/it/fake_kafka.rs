@@ -1,6 +1,6 @@
 //! Fake Kafka listeners on loopback, and certificates for servers and clients.
 
-use kraftlet::kafka::endpoint::EndpointTls;
+use kraftlet::kafka::protocol::endpoint::EndpointTls;
 use kraftlet::kafka::wire::WireWriter;
 use kraftlet::pki::handshake::TlsClient;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};

@@ -13,13 +13,13 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 
-use kraftlet::kafka::checkpoint::{
+use kraftlet::kafka::formats::checkpoint::{
     BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, decode_checkpoint, encode_bootstrap_checkpoint,
     encode_first_snapshot,
 };
-use kraftlet::kafka::features::feature_levels;
-use kraftlet::kafka::meta_properties::MetaProperties;
-use kraftlet::kafka::metadata_records::{InitialVoter, MetadataRecord};
+use kraftlet::kafka::formats::features::feature_levels;
+use kraftlet::kafka::formats::meta_properties::MetaProperties;
+use kraftlet::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
 use kraftlet::kafka::node_id::NodeId;
 use kraftlet::kafka::scram::ScramCredential;
 use kraftlet::kafka::uuid::Uuid;

@@ -19,7 +19,7 @@ use kraftlet::base::reporting::condition::HealthCondition;
 use kraftlet::base::reporting::text::BoundedText;
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::status_document;
-use kraftlet::kafka::properties;
+use kraftlet::kafka::formats::properties;
 use kraftlet::pki::certificate::ExtendedKeyUsage;
 use kraftlet::pki::chain;
 use kraftlet::pki::io::{generate_key, random_serial};

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-use kraftlet::kafka::endpoint::{Endpoint, EndpointTls};
+use kraftlet::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::reload::io::{ListenerCheck, probe, reload_broker, reload_controller, verify, verify_once};
 use kraftlet::reload::node_properties::ListenerName;

@@ -10,7 +10,7 @@ use kraftlet_e2e::golden::{cases, config_names, storage_tool};
 use kraftlet_e2e::testbed::{RELEASES, Testbed, release};
 
 /// Formats log directories with kafka.tools.StorageTool and saves the files in tests/golden. Without arguments it also
-/// writes src/kafka/config_names.tsv, which needs every release.
+/// writes src/kafka/formats/config_names.tsv, which needs every release.
 ///
 /// The cases java/golden-files and java/config-names of e2e/test.sh compare these files with the output of Kafka.
 #[derive(Debug, Parser)]

@@ -5,8 +5,8 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use kraftlet::kafka::configs::{ConfigResource, MIN_INSYNC_REPLICAS};
 use kraftlet::kafka::node_id::NodeId;
+use kraftlet::kafka::protocol::configs::{ConfigResource, MIN_INSYNC_REPLICAS};
 use serde_json::Value;
 
 use crate::cases::doctor::expect_reasons;

@@ -1,11 +1,11 @@
-//! `src/kafka/config_names.tsv`: names, types and valid values of the broker configuration in each release.
+//! `src/kafka/formats/config_names.tsv`: names, types and valid values of the broker configuration in each release.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-use kraftlet::kafka::config_names;
+use kraftlet::kafka::formats::config_names;
 
 use crate::process::output_of;
 use crate::repository;
@@ -14,7 +14,7 @@ use crate::repository;
 pub const RELEASES: [&str; 8] = ["3.7.2", "3.8.1", "3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"];
 
 pub fn file() -> PathBuf {
-    repository().join("src/kafka/config_names.tsv")
+    repository().join("src/kafka/formats/config_names.tsv")
 }
 
 /// The definitions in the release with these jars. Each line has name, type and valid values.

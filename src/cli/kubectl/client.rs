@@ -22,7 +22,7 @@ use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::listener::Listener;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::inject::annotations::CLUSTER;
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
 use crate::operations::client_access::{
     CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
     librdkafka_config,

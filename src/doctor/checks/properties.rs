@@ -9,7 +9,7 @@ use crate::cluster::property_line;
 use crate::cluster::property_line::PropertyDifference;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::snapshot::Snapshot;
-use crate::kafka::properties;
+use crate::kafka::formats::properties;
 
 /// The result of reading a file. `Debug` does not print the content.
 #[derive(Debug, Clone, PartialEq, Eq)]

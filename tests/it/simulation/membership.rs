@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use kraftlet::kafka::describe_quorum::{QuorumInfo, ReplicaState};
 use kraftlet::kafka::node_id::NodeId;
+use kraftlet::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
 use kraftlet::kafka::uuid::Uuid;
 use kraftlet::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner, WantedController};
 

@@ -15,12 +15,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kraftlet::base::disk;
 use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::kafka::checkpoint::decode_checkpoint;
-use kraftlet::kafka::describe_quorum::{QuorumInfo, ReplicaState};
-use kraftlet::kafka::features::feature_levels;
-use kraftlet::kafka::meta_properties::MetaProperties;
-use kraftlet::kafka::metadata_records::{InitialVoter, MetadataRecord};
+use kraftlet::kafka::formats::checkpoint::decode_checkpoint;
+use kraftlet::kafka::formats::features::feature_levels;
+use kraftlet::kafka::formats::meta_properties::MetaProperties;
+use kraftlet::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
 use kraftlet::kafka::node_id::NodeId;
+use kraftlet::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
 use kraftlet::kafka::uuid::DirectoryId;
 use kraftlet::kafka::version::KafkaVersion;
 use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};

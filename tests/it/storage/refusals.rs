@@ -5,9 +5,9 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::kafka::checkpoint::{encode_bootstrap_checkpoint, encode_first_snapshot};
-use kraftlet::kafka::metadata_records::MetadataRecord;
-use kraftlet::kafka::record_batch::{BatchKind, RecordBatch};
+use kraftlet::kafka::formats::checkpoint::{encode_bootstrap_checkpoint, encode_first_snapshot};
+use kraftlet::kafka::formats::metadata_records::MetadataRecord;
+use kraftlet::kafka::formats::record_batch::{BatchKind, RecordBatch};
 use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use kraftlet::storage::metadata_dir::needs_quorum_query;
 use kraftlet::storage::observed::{DirectoryAccess, LogDirState, ObservedStorage, WriteAccess};

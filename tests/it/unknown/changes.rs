@@ -10,8 +10,8 @@ use kraftlet::certificates::ca_rotation::{
 };
 use kraftlet::cluster::pool::ProcessRoles;
 use kraftlet::cluster::settings::ReloadSetting;
-use kraftlet::kafka::requests::NodeFeatures;
-use kraftlet::kafka::topics::TopicPartitionInfo;
+use kraftlet::kafka::protocol::requests::NodeFeatures;
+use kraftlet::kafka::protocol::topics::TopicPartitionInfo;
 use kraftlet::membership::voter_change::{VoterPlan, VoterPlanner, WantedController};
 use kraftlet::pki::certificate::Fingerprint;
 use kraftlet::sidecar::feature_upgrade;

@@ -6,8 +6,8 @@ use std::net::TcpListener;
 use std::time::{Duration, SystemTime};
 
 use kraftlet::base::error_chain::error_chain;
-use kraftlet::kafka::endpoint::Endpoint;
-use kraftlet::kafka::io::KafkaConnection;
+use kraftlet::kafka::protocol::endpoint::Endpoint;
+use kraftlet::kafka::protocol::io::KafkaConnection;
 use kraftlet::quorum::partitions::BrokerPartitions;
 use kraftlet::sidecar::metadata_follower::ObservedLeader;
 use kraftlet::sidecar::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};

@@ -15,8 +15,8 @@ use kafka_protocol::messages::{
     describe_quorum_response, describe_topic_partitions_response, fetch_response, metadata_response,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use kraftlet::kafka::endpoint::Endpoint;
-use kraftlet::kafka::record_batch::{BatchKind, Record, RecordBatch};
+use kraftlet::kafka::formats::record_batch::{BatchKind, Record, RecordBatch};
+use kraftlet::kafka::protocol::endpoint::Endpoint;
 use kraftlet::kafka::uuid::Uuid;
 use kraftlet::kafka::wire::WireWriter;
 

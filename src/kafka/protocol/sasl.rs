@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::scram::ScramMechanism;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
 
@@ -134,8 +134,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     fn login(username: &str, password: &str) -> Result<SaslLogin, ReportedError> {
         SaslLogin::new(LoginMechanism::Plain, username, Zeroizing::new(password.to_owned()))

@@ -3,7 +3,7 @@
 //! Only that node answers, with any role. The principal needs DESCRIBE_CONFIGS on the cluster.
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ResponseError, check_error_code};
 use crate::kafka::wire::{WireReader, WireWriter};
 
 /// A key, and all values that Kafka has for it.
@@ -94,8 +94,8 @@ pub(crate) mod tests {
     use kafka_protocol::protocol::{Encodable, StrBytes};
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     /// Each synonym is `key=value`, `=value` for the key itself, or a key alone if its value is hidden.
     pub(crate) fn config(key: &str, synonyms: &[(ConfigSource, &str)]) -> NodeConfig {

@@ -5,8 +5,8 @@
 
 use std::net::IpAddr;
 
+use crate::kafka::formats::record_batch::Record;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::record_batch::Record;
 use crate::kafka::scram::{ScramCredential, ScramMechanism};
 use crate::kafka::uuid::Uuid;
 use crate::kafka::wire::{WireError, WireReader, WireWriter};

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
 
 /// Partitions by topic and index.
@@ -107,8 +107,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     fn requested() -> PartitionSet {
         [("a".to_owned(), 7)].into()

@@ -7,8 +7,8 @@
 //! permission before they look for the topic (`KafkaApis.handleTopicMetadataRequest`).
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
-use crate::kafka::topics::{TopicReference, decode_metadata, encode_metadata_of};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
+use crate::kafka::protocol::topics::{TopicReference, decode_metadata, encode_metadata_of};
 use crate::kafka::wire::{WireReader, WireWriter};
 
 /// Never created. A permission for such a name is one for all topics, unless an ACL denies single ones.
@@ -72,8 +72,8 @@ mod tests {
     use kafka_protocol::protocol::{Encodable, StrBytes};
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     fn name() -> TopicName {
         StrBytes::from_static_str(TOPIC).into()

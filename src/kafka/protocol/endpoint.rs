@@ -3,7 +3,7 @@
 use rustls_pki_types::ServerName;
 
 use crate::base::network::io::host_and_port;
-use crate::kafka::sasl::SaslLogin;
+use crate::kafka::protocol::sasl::SaslLogin;
 use crate::pki::handshake::TlsClient;
 
 #[derive(Debug, Clone)]

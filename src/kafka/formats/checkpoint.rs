@@ -10,8 +10,8 @@ use std::fmt;
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::kafka::metadata_records::{ControlRecord, InitialVoter, MetadataRecord, MetadataRecordError};
-use crate::kafka::record_batch::{BatchKind, Record, RecordBatch, RecordBatchError};
+use crate::kafka::formats::metadata_records::{ControlRecord, InitialVoter, MetadataRecord, MetadataRecordError};
+use crate::kafka::formats::record_batch::{BatchKind, Record, RecordBatch, RecordBatchError};
 use crate::kafka::wire::WireReader;
 
 /// The file with the bootstrap records up to Kafka 4.3, in every log directory.

@@ -3,7 +3,7 @@
 //! Request 57, versions 1 and 2 (KIP-584, KIP-778). Only the active controller accepts it. The principal needs ALTER on
 //! the cluster.
 
-use crate::kafka::requests::{ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ResponseError, check_error_code};
 use crate::kafka::wire::{WireReader, WireWriter};
 
 /// The new levels are committed within tens of milliseconds.
@@ -45,8 +45,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, versions, with_changed_bytes};
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::{check_request, versions, with_changed_bytes};
 
     #[test]
     fn request_matches_another_encoder() {

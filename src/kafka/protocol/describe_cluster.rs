@@ -4,7 +4,7 @@
 //! KIP-1073). Only version 2 (Kafka 4.0) lists fenced brokers, on request.
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ResponseError, check_error_code, read_node_id};
+use crate::kafka::protocol::requests::{ResponseError, check_error_code, read_node_id};
 use crate::kafka::wire::{WireReader, WireWriter, sanitize_peer_text};
 
 /// Which nodes are listed. It must be the role of the listener that is queried.
@@ -76,8 +76,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, versions, with_changed_bytes};
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::{check_request, versions, with_changed_bytes};
 
     #[test]
     fn request_matches_another_encoder() {

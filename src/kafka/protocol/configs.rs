@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::wire::{WireReader, WireWriter, sanitize_peer_text};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,8 +172,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     const NODE_KEY: &str = "listener.name.internal.ssl.keystore.location";
 

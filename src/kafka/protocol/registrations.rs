@@ -7,7 +7,7 @@
 //! needs CLUSTER_ACTION. All three have version 0 only.
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::uuid::Uuid;
 use crate::kafka::wire::{WireReader, WireWriter};
 
@@ -62,8 +62,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     #[test]
     fn request_matches_another_encoder() {

@@ -5,7 +5,7 @@ use std::io;
 use crate::base::network::dial_error::DialError;
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::kafka::requests::{ErrorCode, ResponseError};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError};
 use crate::pki::handshake::PresentedCertificates;
 
 #[derive(Debug, thiserror::Error)]

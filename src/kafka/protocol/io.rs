@@ -17,33 +17,35 @@ use crate::base::error_chain::error_chain;
 use crate::base::network::io::{ByteStream, connect_tcp};
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::kafka::access::KafkaPrincipal;
-use crate::kafka::config_batches::{ConfigUpdate, ConfigValues};
-use crate::kafka::configs::ConfigResource;
-use crate::kafka::connection_error::ConnectionError;
-use crate::kafka::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster, encode_describe_cluster};
-use crate::kafka::describe_log_dirs::{
+use crate::kafka::formats::metadata_records::InitialVoter;
+use crate::kafka::node_id::NodeId;
+use crate::kafka::protocol::access::KafkaPrincipal;
+use crate::kafka::protocol::config_batches::{ConfigUpdate, ConfigValues};
+use crate::kafka::protocol::configs::ConfigResource;
+use crate::kafka::protocol::connection_error::ConnectionError;
+use crate::kafka::protocol::describe_cluster::{
+    EndpointType, ListedBroker, decode_describe_cluster, encode_describe_cluster,
+};
+use crate::kafka::protocol::describe_log_dirs::{
     BrokerLogDirs, PartitionSet, decode_describe_log_dirs, encode_describe_log_dirs,
 };
-use crate::kafka::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
-use crate::kafka::elect_leaders::{decode_elect_leaders, encode_elect_leaders};
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
-use crate::kafka::metadata_records::InitialVoter;
-use crate::kafka::node_configs::{NodeConfig, decode_node_configs, encode_node_configs};
-use crate::kafka::node_id::NodeId;
-use crate::kafka::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
-use crate::kafka::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
-use crate::kafka::requests::{ApiVersions, KafkaApi, ResponseError};
-use crate::kafka::sasl::{LoginMechanism, SaslLogin};
-use crate::kafka::scram::ScramClientFirst;
-use crate::kafka::topics::{TopicCursor, TopicDescription, TopicPage, TopicReference};
-use crate::kafka::update_features::{decode_update_features, encode_update_features};
-use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
-use crate::kafka::wire::{WireReader, WireWriter};
-use crate::kafka::{
+use crate::kafka::protocol::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
+use crate::kafka::protocol::elect_leaders::{decode_elect_leaders, encode_elect_leaders};
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
+use crate::kafka::protocol::node_configs::{NodeConfig, decode_node_configs, encode_node_configs};
+use crate::kafka::protocol::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
+use crate::kafka::protocol::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
+use crate::kafka::protocol::requests::{ApiVersions, KafkaApi, ResponseError};
+use crate::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
+use crate::kafka::protocol::topics::{TopicCursor, TopicDescription, TopicPage, TopicReference};
+use crate::kafka::protocol::update_features::{decode_update_features, encode_update_features};
+use crate::kafka::protocol::{
     config_batches, configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics,
 };
+use crate::kafka::scram::ScramClientFirst;
+use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
+use crate::kafka::wire::{WireReader, WireWriter};
 use crate::pki::handshake::PresentedCertificates;
 
 pub struct KafkaConnection {

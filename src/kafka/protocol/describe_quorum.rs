@@ -4,7 +4,7 @@
 //! KIP-853). Version 2 needs Kafka 3.9. Only the leader answers. The principal needs DESCRIBE on the cluster.
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ResponseError, check_error_code, read_node_id};
+use crate::kafka::protocol::requests::{ResponseError, check_error_code, read_node_id};
 use crate::kafka::uuid::Uuid;
 use crate::kafka::wire::{WireReader, WireWriter};
 
@@ -155,8 +155,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, versions};
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::{check_request, versions};
 
     fn decode(response: &[u8], version: i16) -> Result<QuorumInfo, ResponseError> {
         decode_describe_quorum(WireReader::new(response), version)

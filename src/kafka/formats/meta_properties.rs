@@ -9,8 +9,8 @@ use jiff::tz::TimeZone;
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
+use crate::kafka::formats::properties;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::properties;
 use crate::kafka::uuid::Uuid;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 //! Request 43, version 2 (KIP-183, KIP-460). Brokers forward it to the active controller. The principal needs ALTER on
 //! the cluster.
 
-use crate::kafka::describe_log_dirs::PartitionSet;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
+use crate::kafka::protocol::describe_log_dirs::PartitionSet;
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::wire::{WireReader, WireWriter};
 
 /// `ElectionType.PREFERRED`. It never elects a replica that is not in sync.
@@ -50,8 +50,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, with_changed_bytes};
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::{check_request, with_changed_bytes};
 
     #[test]
     fn request_matches_another_encoder() {

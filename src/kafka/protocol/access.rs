@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::kafka::endpoint::Endpoint;
-use crate::kafka::requests::{ErrorCode, KafkaApi, ResponseError};
+use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::requests::{ErrorCode, KafkaApi, ResponseError};
 use crate::pki::handshake::PresentedCertificates;
 
 /// The principal of a connection, by the rules of `DefaultKafkaPrincipalBuilder`.

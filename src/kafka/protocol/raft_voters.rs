@@ -3,9 +3,9 @@
 //! Request 80, versions 0 and 1, and request 81, version 0 (KIP-853), from Kafka 3.9 on. Only the leader accepts them.
 //! If one times out, the change may still be committed. The principal needs ALTER on the cluster.
 
-use crate::kafka::metadata_records::InitialVoter;
+use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ResponseError, check_error_code};
 use crate::kafka::uuid::{ClusterId, Uuid};
 use crate::kafka::wire::{WireReader, WireWriter};
 
@@ -45,8 +45,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, versions};
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::{check_request, versions};
 
     #[test]
     fn requests_match_another_encoder() {

@@ -3,7 +3,7 @@
 //! `metadata.version` decides the level of every other feature (`org.apache.kafka.server.common.Feature`: the highest
 //! level whose bootstrap metadata version is not above it), except of `kraft.version`, which has a control record.
 
-use crate::kafka::metadata_records::MetadataRecord;
+use crate::kafka::formats::metadata_records::MetadataRecord;
 use crate::kafka::version::MetadataVersion;
 
 /// Each feature with a level, and the level of `metadata.version` from which this is the default. In alphabetical

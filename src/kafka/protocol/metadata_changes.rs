@@ -7,9 +7,9 @@
 use std::ops::Range;
 
 use crate::base::error_chain::error_chain;
+use crate::kafka::formats::record_batch::{BatchKind, RecordBatch, RecordBatchError};
 use crate::kafka::node_id::NodeId;
-use crate::kafka::record_batch::{BatchKind, RecordBatch, RecordBatchError};
-use crate::kafka::requests::{ResponseError, check_error_code, read_node_id};
+use crate::kafka::protocol::requests::{ResponseError, check_error_code, read_node_id};
 use crate::kafka::uuid::Uuid;
 use crate::kafka::wire::{WireError, WireReader, WireWriter};
 
@@ -196,9 +196,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::record_batch::Record;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::formats::record_batch::Record;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     const TOPIC_ID: Uuid = Uuid([7; 16]);
     const METADATA_TOPIC: &str = "00000000-0000-0000-0000-000000000001";

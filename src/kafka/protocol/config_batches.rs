@@ -1,12 +1,12 @@
-//! Several keys of many topics or brokers in one request, for the requests of [`crate::kafka::configs`].
+//! Several keys of many topics or brokers in one request, for the requests of [`crate::kafka::protocol::configs`].
 //!
 //! A broker builds the whole configuration of a topic for each request that names it, whatever the number of keys
 //! (`ConfigHelper.describeConfigs`). And the controller commits each request by itself.
 
 use std::collections::BTreeMap;
 
-use crate::kafka::configs::ConfigResource;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code};
+use crate::kafka::protocol::configs::ConfigResource;
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::wire::{WireError, WireReader, WireWriter};
 
 /// The effective values of one topic or broker, by key. A key without a value is left out.
@@ -136,8 +136,8 @@ mod tests {
     use kafka_protocol::protocol::{Encodable, StrBytes};
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     #[test]
     fn requests_match_another_encoder() {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code, read_node_id};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code, read_node_id};
 use crate::kafka::wire::{WireReader, WireWriter, sanitize_peer_text};
 
 /// The replicas that a partition gets, the preferred leader first.
@@ -137,8 +137,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::{check_request, versions};
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::{check_request, versions};
 
     fn name(text: &str) -> TopicName {
         StrBytes::from_string(text.to_owned()).into()

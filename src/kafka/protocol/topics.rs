@@ -6,7 +6,7 @@
 //! with Metadata, which has an error for each such topic.
 
 use crate::kafka::node_id::NodeId;
-use crate::kafka::requests::{ErrorCode, ResponseError, check_error_code, read_node_id};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code, read_node_id};
 use crate::kafka::uuid::Uuid;
 use crate::kafka::wire::{WireReader, WireWriter};
 
@@ -187,8 +187,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::requests::KafkaApi;
-    use crate::kafka::requests::tests::check_request;
+    use crate::kafka::protocol::requests::KafkaApi;
+    use crate::kafka::protocol::requests::tests::check_request;
 
     fn decode_page(response: &[u8], cursor: Option<&TopicCursor>) -> Result<TopicPage, ResponseError> {
         decode_describe_topic_partitions(WireReader::new(response), cursor)
