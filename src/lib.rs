@@ -141,7 +141,6 @@ pub mod base;
 pub mod deprecated;
 pub mod pki;
 pub mod kafka;
-pub mod pod;
 pub mod kubernetes;
 pub mod cluster;
 pub mod storage;

@@ -10,7 +10,7 @@ use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::template::TemplateError;
 use crate::health::address;
 use crate::health::client::agent_target::AgentTarget;
-use crate::pod::io as pod_io;
+use crate::kubernetes::pod::io as pod_io;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::{inputs, print_note};

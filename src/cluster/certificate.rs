@@ -10,10 +10,10 @@ use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{CertificateSettings, StoreType};
 use crate::cluster::source::ConfiguredSource;
 use crate::cluster::template::Template;
+use crate::kubernetes::pod::name::is_dns_name;
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::sign;
 use crate::pki::validity::RenewPoint;
-use crate::pod::name::is_dns_name;
 
 /// A validated entry of `certificates`.
 #[derive(Debug, Clone, PartialEq, Eq)]

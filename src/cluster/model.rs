@@ -18,9 +18,9 @@ use crate::cluster::template::{Template, TemplateError, TemplateVariable};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::version::{KafkaVersion, MetadataVersion};
+use crate::kubernetes::pod::metadata::PodMetadata;
+use crate::kubernetes::pod::name::PodName;
 use crate::pki::hostname::Host;
-use crate::pod::metadata::PodMetadata;
-use crate::pod::name::PodName;
 
 #[derive(Debug, Clone)]
 pub struct Cluster {

@@ -59,7 +59,7 @@ mod tests {
     use crate::cluster::certificate::CertificateConfig;
     use crate::cluster::finding::MAX_FINDINGS;
     use crate::cluster::settings::CertificateSettings;
-    use crate::pod::metadata::PodMetadata;
+    use crate::kubernetes::pod::metadata::PodMetadata;
 
     const HEAD: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: kafka\n\
                         clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n";

@@ -6,7 +6,7 @@ use crate::base::named_enum::named_enum;
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{NodeRole, PoolSettings};
 use crate::kafka::node_id::NodeId;
-use crate::pod::name::{MAX_ORDINAL, PodName, is_dns_name};
+use crate::kubernetes::pod::name::{MAX_ORDINAL, PodName, is_dns_name};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {

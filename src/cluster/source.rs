@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::cluster::template::Template;
-use crate::pod::name::is_dns_name;
+use crate::kubernetes::pod::name::is_dns_name;
 
 /// The source of a certificate. Exactly one may be set.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]

@@ -16,7 +16,7 @@ use crate::cluster::template::Template;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::{ClusterId, DirectoryId};
 use crate::kafka::version::{KafkaVersion, MetadataVersion};
-use crate::pod::name::{PodName, is_dns_name};
+use crate::kubernetes::pod::name::{PodName, is_dns_name};
 
 /// The cluster, or the findings, up to [`MAX_FINDINGS`]. `schema_check` has already limited the length of each list,
 /// so entries may be compared with each other here. `root` is the tree of the same settings.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::base::reason::Reason;
 use crate::inject::plan::InjectionPlan;
 use crate::inject::refusal::InjectionRefusal;
-use crate::pod::name::is_dns_name;
+use crate::kubernetes::pod::name::is_dns_name;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]

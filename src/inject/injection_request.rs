@@ -9,7 +9,7 @@ use crate::inject::kafka_container::{annotation, list};
 use crate::inject::refusal::{InjectionRefusal, quoted};
 use crate::kafka::protocol::sasl::LoginMechanism;
 use crate::kafka::version::KafkaVersion;
-use crate::pod::name::is_dns_name;
+use crate::kubernetes::pod::name::is_dns_name;
 
 /// With `Manage`, kraftlet configures Kafka, with the settings in the ConfigMap `cluster`.
 #[derive(Debug, Clone, PartialEq, Eq)]

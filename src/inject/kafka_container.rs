@@ -7,7 +7,7 @@ use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::pod_patch::PodPatch;
 use crate::inject::refusal::{InjectionRefusal, quoted};
-use crate::pod::name::is_dns_name;
+use crate::kubernetes::pod::name::is_dns_name;
 
 /// Kafka's container in a Pod or a pod template (an object with `metadata` and `spec`), as it was found.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::annotations;
 use crate::inject::kafka_container::{annotation_lists, lists, object_name};
 use crate::inject::refusal::InjectionRefusal;
-use crate::pod::name::is_dns_name;
+use crate::kubernetes::pod::name::is_dns_name;
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 //! Objects are deserialized into small types that have only the fields in use. The complete types of Kubernetes would
 //! double the size of the binary, and small types fit objects of older and newer Kubernetes releases.
 
+pub mod pod;
 pub mod error;
 pub mod object_meta;
 pub mod resource;

@@ -2,7 +2,7 @@
 
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::object_meta::OwnerReference;
-use crate::pod::name::is_dns_name;
+use crate::kubernetes::pod::name::is_dns_name;
 
 /// The API group with its version, and the plural of the kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

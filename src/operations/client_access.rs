@@ -13,8 +13,8 @@ use crate::cluster::model::Cluster;
 use crate::cluster::settings::{Authorizer, ClientAuth};
 use crate::cluster::source::{ConfiguredSource, Issuer};
 use crate::cluster::template::TemplateError;
+use crate::kubernetes::pod::metadata;
 use crate::operations::pods::ClusterPod;
-use crate::pod::metadata;
 
 /// The first listener that takes certificates from clients.
 pub fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {

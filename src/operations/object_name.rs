@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::pod::name::PodName;
+use crate::kubernetes::pod::name::PodName;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ObjectName {

@@ -9,8 +9,8 @@ use crate::base::reporting::text::BoundedText;
 use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
 use crate::kubernetes::object_meta::ObjectMeta;
+use crate::kubernetes::pod::name::PodName;
 use crate::operations::container_exit::{ContainerExit, ExitSequel};
-use crate::pod::name::PodName;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]

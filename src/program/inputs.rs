@@ -21,9 +21,9 @@ use crate::inject::image_profile::ImageProfile;
 use crate::inject::{annotations, entry_point, manifests};
 use crate::kafka::protocol::sasl::SaslLogin;
 use crate::kafka::version::KafkaVersion;
+use crate::kubernetes::pod::metadata::PodMetadata;
+use crate::kubernetes::pod::{io as pod_io, metadata};
 use crate::pki::stores::StorePassword;
-use crate::pod::metadata::PodMetadata;
-use crate::pod::{io as pod_io, metadata};
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Clone, Args)]

@@ -15,7 +15,7 @@ use crate::cluster::settings::default_run_folder;
 use crate::cluster::template::{Template, TemplateVariable};
 use crate::cluster::{io as cluster_io, parse};
 use crate::kafka::formats::properties;
-use crate::pod::metadata::PodMetadata;
+use crate::kubernetes::pod::metadata::PodMetadata;
 use crate::program::accepted_settings::AcceptedSettings;
 use crate::program::command_error::CommandError;
 use crate::program::inputs::{InputArgs, NodeInputs};

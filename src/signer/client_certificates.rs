@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
 use crate::inject::annotations;
+use crate::kubernetes::pod::name::is_dns_name;
 use crate::pki::csr::KeyOnlyRequest;
-use crate::pod::name::is_dns_name;
 use crate::signer::objects::{CaOwner, SecretBytes};
 
 #[derive(Debug, Default, Deserialize)]

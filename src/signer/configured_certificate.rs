@@ -4,10 +4,10 @@ use crate::base::reason::Reason;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::cluster::model::Cluster;
 use crate::cluster::source::ConfiguredSource;
+use crate::kubernetes::pod::metadata::PodMetadata;
+use crate::kubernetes::pod::name::PodName;
 use crate::pki::csr::KeyOnlyRequest;
 use crate::pki::validity::RenewPoint;
-use crate::pod::metadata::PodMetadata;
-use crate::pod::name::PodName;
 use crate::signer::objects::{CaOwner, SignerPod};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use crate::base::reason::Reason;
 use crate::certificates::signer_api::TOKEN_AUDIENCE;
 use crate::inject::annotations;
-use crate::pod::name::PodName;
+use crate::kubernetes::pod::name::PodName;
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 

@@ -13,9 +13,9 @@ use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
 use crate::cluster::pool::Pool;
+use crate::kubernetes::pod::name::PodName;
 use crate::membership::pool_size::REQUEST_LIFETIME;
 use crate::operations::object_name::ObjectName;
-use crate::pod::name::PodName;
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]

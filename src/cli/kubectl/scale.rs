@@ -22,12 +22,12 @@ use crate::cluster::pool::Pool;
 use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::object_meta::ObjectMeta;
+use crate::kubernetes::pod::name::PodName;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::operations::object_name::ObjectName;
 use crate::operations::pods::ClusterPod;
 use crate::operations::scaling;
 use crate::operations::scaling::{ScalePlan, ScaleRefusal};
-use crate::pod::name::PodName;
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]

@@ -16,7 +16,7 @@ use crate::inject::annotations;
 use crate::inject::kafka_container::lists;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::node_id::NodeId;
-use crate::pod::name::PodName;
+use crate::kubernetes::pod::name::PodName;
 use crate::quorum::status::StopFinding;
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
 use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet};

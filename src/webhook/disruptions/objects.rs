@@ -11,7 +11,7 @@ use crate::base::reporting::json_format;
 use crate::inject::annotations;
 use crate::inject::kafka_container::KAFKA_CONTAINER;
 use crate::kubernetes::object_meta::OwnerReference;
-use crate::pod::name::PodName;
+use crate::kubernetes::pod::name::PodName;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]

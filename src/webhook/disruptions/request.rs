@@ -3,7 +3,7 @@
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::annotations;
 use crate::inject::kafka_container::annotation;
-use crate::pod::name::is_dns_name;
+use crate::kubernetes::pod::name::is_dns_name;
 
 /// A request to stop a pod, from a program that repeats it after a refusal. Nothing is known about the pod yet.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::pod::name::PodName;
+use crate::kubernetes::pod::name::PodName;
 
 /// The metadata of one pod. Only the name is always present: outside Kubernetes there is no namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
