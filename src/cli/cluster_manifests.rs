@@ -3,7 +3,7 @@
 use crate::base::yaml::write;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::{Pool, ProcessRoles};
-use crate::inject::annotations::{SECRETS, SETTINGS_KEY};
+use crate::kubernetes::annotations::{SECRETS_ANNOTATION, SETTINGS_KEY};
 
 /// What the pods need to get their certificates.
 #[derive(Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ fn pool_workloads(cluster: &Cluster, pool: &Pool, storage: &str, permission: &Po
     };
     let (annotation, account_field) = match permission {
         PodPermission::None => Default::default(),
-        PodPermission::Secret(secret) => (format!("\n        {SECRETS}: {secret}"), String::new()),
+        PodPermission::Secret(secret) => (format!("\n        {SECRETS_ANNOTATION}: {secret}"), String::new()),
         PodPermission::CertificateRequests => (String::new(), format!("\n      serviceAccountName: {name}")),
     };
     let update_strategy = if pool.roles.is_controller() { ON_DELETE } else { "" };

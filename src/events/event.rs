@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 use crate::base::reason::Reason;
 use crate::base::reporting::text;
 use crate::health::pod_events::EventType;
-use crate::inject::annotations;
-use crate::kubernetes::fair_share;
+use crate::kubernetes::{annotations, fair_share};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewEvent {

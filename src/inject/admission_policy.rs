@@ -6,8 +6,8 @@
 
 use serde_json::{Value, json};
 
-use crate::inject::annotations;
 use crate::inject::pod_patch::PatchOperation;
+use crate::kubernetes::annotations;
 
 #[derive(Debug, Clone)]
 pub struct StatefulSetChanges {
@@ -78,7 +78,7 @@ fn created_pods() -> Value {
 
 /// The same condition as in the webhook's configuration. A pod with `"yes"` must not run without kraftlet.
 fn requests_kraftlet() -> String {
-    format!("object.metadata.?annotations[?{}].orValue(\"false\") != \"false\"", json!(annotations::INJECT))
+    format!("object.metadata.?annotations[?{}].orValue(\"false\") != \"false\"", json!(annotations::INJECT_ANNOTATION))
 }
 
 fn has_sidecar() -> String {

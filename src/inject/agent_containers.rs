@@ -11,11 +11,13 @@ use crate::cluster::settings::{AgentSettings, default_run_folder};
 use crate::cluster::source::{ConfiguredSource, mounted_folder};
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::injection_request::AttachRequest;
-use crate::inject::kafka_container::{KafkaContainer, annotation, has_named, text};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::mount::AgentMounts;
 use crate::inject::refusal::InjectionRefusal;
-use crate::inject::{annotations, entry_point, mount};
+use crate::inject::{entry_point, mount};
 use crate::kafka::version::KafkaVersion;
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::{annotation, has_named, text};
 use crate::kubernetes::io::SERVICE_ACCOUNT_DIR;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -64,7 +66,7 @@ pub fn volumes(
         volumes.push(json!({"name": name, kind: source}));
         mounts.push(json!({"name": name, "mountPath": path, "readOnly": true}));
     };
-    let config_map = annotation(pod, annotations::CLUSTER);
+    let config_map = annotation(pod, annotations::CLUSTER_ANNOTATION);
     add(SETTINGS_VOLUME, annotations::SETTINGS_FOLDER, "configMap", json!({"name": config_map}));
     for certificate in cluster.certificates.values() {
         let (kind, source) = match &certificate.source {
@@ -228,7 +230,7 @@ fn pod_certificate(
             "keyType": certificate.key_algorithm.pod_certificate_key_type(),
             "credentialBundlePath": "bundle.pem",
             "maxExpirationSeconds": certificate.lifetime.as_secs(),
-            "userAnnotations": {annotations::CERTIFICATE: name}
+            "userAnnotations": {annotations::CERTIFICATE_ANNOTATION: name}
         }},
         {"clusterTrustBundle": {"name": trust_bundle, "path": "ca.crt"}}
     ]}))

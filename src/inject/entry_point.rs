@@ -12,8 +12,8 @@ use crate::cluster::model::Cluster;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::inject::image_profile::ImageProfile;
-use crate::inject::kafka_container::text;
 use crate::inject::refusal::quoted;
+use crate::kubernetes::fields::text;
 
 /// What the image uses a variable for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,10 +10,12 @@ use crate::cluster::settings::{AgentSettings, ReloadSetting};
 use crate::cluster::ssl_engine;
 use crate::health::prestop;
 use crate::health::routes::{ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
-use crate::inject::kafka_container::{KafkaContainer, text};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
-use crate::inject::{agent_containers, annotations, mount};
+use crate::inject::{agent_containers, mount};
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::text;
 
 pub const CLASS_PATH: &str = "CLASSPATH";
 

@@ -3,10 +3,11 @@
 use serde_json::Value;
 
 use crate::base::reason::Reason;
-use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::pod_patch::PodPatch;
 use crate::inject::refusal::{InjectionRefusal, quoted};
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::{annotation, annotation_lists, has_named, list, text};
 use crate::kubernetes::pod::name::is_dns_name;
 
 /// Kafka's container in a Pod or a pod template (an object with `metadata` and `spec`), as it was found.
@@ -40,14 +41,14 @@ impl<'a> KafkaContainer<'a> {
         let Some((matched_by, (index, container))) = find_container(pod, containers) else {
             let names = containers.iter().take(20).filter_map(|one| text(one, "name")).map(quoted);
             let names = names.collect::<Vec<_>>().join(", ");
-            let name = quoted(annotation(pod, annotations::CONTAINER).unwrap_or(KAFKA_CONTAINER));
-            let advice = format!("name Kafka's container with the annotation {}", annotations::CONTAINER);
+            let name = quoted(annotation(pod, annotations::CONTAINER_ANNOTATION).unwrap_or(KAFKA_CONTAINER));
+            let advice = format!("name Kafka's container with the annotation {}", annotations::CONTAINER_ANNOTATION);
             let message = format!("the pod has no container {name}, only [{names}]; {advice}");
             return Err(InjectionRefusal::new(Reason::ContainerNotFound, message));
         };
-        let profile = match annotation(pod, annotations::IMAGE_PROFILE) {
+        let profile = match annotation(pod, annotations::IMAGE_PROFILE_ANNOTATION) {
             Some(name) => Some(name.parse().map_err(|want: String| {
-                InjectionRefusal::invalid_annotation(annotations::IMAGE_PROFILE, name, &want)
+                InjectionRefusal::invalid_annotation(annotations::IMAGE_PROFILE_ANNOTATION, name, &want)
             })?),
             None => ImageProfile::of_image(text(container, "image").unwrap_or_default()),
         };
@@ -102,13 +103,13 @@ impl<'a> KafkaContainer<'a> {
 
     /// Only a warning if the pod's annotation accepts the reason, or if the pod was injected, and so has run like this.
     pub fn refuse_unless_accepted(&mut self, reason: Reason, message: String) -> Result<(), InjectionRefusal> {
-        let was_injected = annotation(self.patch.pod, annotations::INJECTED).is_some();
-        if was_injected || annotation_lists(self.patch.pod, annotations::ACCEPT, reason.name()) {
+        let was_injected = annotation(self.patch.pod, annotations::INJECTED_ANNOTATION).is_some();
+        if was_injected || annotation_lists(self.patch.pod, annotations::ACCEPT_ANNOTATION, reason.name()) {
             // The message may contain a long name from the pod, and a refusal limits its length.
             self.patch.warnings.push(InjectionRefusal::new(reason, message).to_string());
             return Ok(());
         }
-        let accept = format!("accept it with the annotation {}: {reason}", annotations::ACCEPT);
+        let accept = format!("accept it with the annotation {}: {reason}", annotations::ACCEPT_ANNOTATION);
         Err(InjectionRefusal::new(reason, format!("{message}; if this is intended, {accept}")))
     }
 
@@ -128,7 +129,7 @@ impl<'a> KafkaContainer<'a> {
     fn unknown_image(&self, what: &str, instead: &str) -> InjectionRefusal {
         let image = quoted(text(self.container, "image").unwrap_or_default());
         let problem = format!("the image {image} has no known profile, so {what} is unknown");
-        let advice = format!("{instead}, or set the annotation {}", annotations::IMAGE_PROFILE);
+        let advice = format!("{instead}, or set the annotation {}", annotations::IMAGE_PROFILE_ANNOTATION);
         InjectionRefusal::new(Reason::ImageUnknown, format!("container {}: {problem}; {advice}", self.name))
     }
 }
@@ -144,7 +145,7 @@ fn find_container<'a>(pod: &Value, containers: &'a [Value]) -> Option<(KafkaCont
         let is_only = containers.iter().filter(|one| matches(one)).count() == 1;
         first(matches).filter(|_| is_only)
     };
-    if let Some(name) = annotation(pod, annotations::CONTAINER) {
+    if let Some(name) = annotation(pod, annotations::CONTAINER_ANNOTATION) {
         return Some((KafkaContainerMatch::Certain, first(&|one| text(one, "name") == Some(name))?));
     }
     let mounts_run_volume = |one: &Value| has_named(list(Some(one), "volumeMounts"), annotations::RUN_VOLUME);
@@ -153,37 +154,6 @@ fn find_container<'a>(pod: &Value, containers: &'a [Value]) -> Option<(KafkaCont
     let found = certain.map(|found| (KafkaContainerMatch::Certain, found));
     let found = found.or_else(|| Some((KafkaContainerMatch::Image, only(&is_kafka)?)));
     found.or_else(|| Some((KafkaContainerMatch::OnlyContainer, only(&|_| true)?)))
-}
-
-pub fn annotation<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
-    pod.get("metadata")?.get("annotations")?.get(name)?.as_str()
-}
-
-/// Whether the comma-separated annotation `list` contains `word`.
-pub fn annotation_lists(object: &Value, list: &str, word: &str) -> bool {
-    lists(annotation(object, list).unwrap_or_default(), word)
-}
-
-pub fn lists(comma_separated: &str, word: &str) -> bool {
-    comma_separated.split(',').any(|one| one.trim() == word)
-}
-
-/// The name of an object; empty if it has none.
-pub fn object_name(object: &Value) -> &str {
-    object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default()
-}
-
-pub fn text<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    object.get(key).and_then(Value::as_str)
-}
-
-/// A list in an object; empty if it is missing.
-pub fn list<'a>(object: Option<&'a Value>, key: &str) -> &'a [Value] {
-    object.and_then(|object| object.get(key)?.as_array()).map_or(&[], Vec::as_slice)
-}
-
-pub fn has_named(items: &[Value], name: &str) -> bool {
-    items.iter().any(|item| text(item, "name") == Some(name))
 }
 
 #[cfg(test)]
@@ -224,7 +194,7 @@ mod tests {
     #[test]
     fn the_warning_of_an_accepted_refusal_is_limited() {
         let pod = json!({
-            "metadata": {"annotations": {annotations::ACCEPT: "DiskEphemeral"}},
+            "metadata": {"annotations": {annotations::ACCEPT_ANNOTATION: "DiskEphemeral"}},
             "spec": {"containers": [{"name": "kafka"}]}
         });
         let mut kafka = KafkaContainer::find(&pod).unwrap();

@@ -15,12 +15,14 @@ use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::image_profile::ImageProfile;
 use crate::inject::injection_request::InjectionRequest;
-use crate::inject::kafka_container::{KafkaContainer, annotation, object_name, text};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::yaml::{edit, remove, rewrite};
-use crate::inject::{admission, annotations, entry_point, injection_request, plan, reinjection, removal};
+use crate::inject::{admission, entry_point, injection_request, plan, reinjection, removal};
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::{annotation, object_name, text};
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -109,7 +111,7 @@ fn plan_files<T>(files: &[&str], inputs: &ManifestInputs, plan: DocumentPlan<T>)
         for document in documents {
             if let Err(error) = &document.value {
                 // Other documents that cannot be read here are kept: kubectl may be able to read them.
-                if document.text.contains(annotations::INJECT) {
+                if document.text.contains(annotations::INJECT_ANNOTATION) {
                     refused.push(InjectionRefusal::new(Reason::ManifestInvalid, error.to_string()));
                 }
                 if document.text.contains(annotations::SETTINGS_KEY) {
@@ -299,7 +301,8 @@ impl ManifestObject<'_> {
     /// A warning if an object of another kind than StatefulSet or Pod requests kraftlet, such as a Deployment.
     fn unsupported_kind_warning(&self) -> Option<String> {
         let is_supported = matches!(text(self.value, "kind"), Some("StatefulSet" | "Pod"));
-        let requests = |at| self.value.pointer(at).and_then(|template| annotation(template, annotations::INJECT));
+        let requests =
+            |at| self.value.pointer(at).and_then(|template| annotation(template, annotations::INJECT_ANNOTATION));
         let mut values = ["/spec/template", "/spec/jobTemplate/spec/template"].into_iter().filter_map(requests);
         let message = "its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed";
         (!is_supported && values.any(|value| value != "false")).then(|| self.about(message))
@@ -322,7 +325,8 @@ impl ManifestObject<'_> {
         warnings: &mut Vec<String>,
     ) -> Result<Option<StatefulSetChanges>, InjectionRefusal> {
         let Some(ObjectPlan { plan, needs_webhook, .. }) = self.plan(context)? else { return Ok(None) };
-        let is_injected = self.pod().is_some_and(|(_, pod)| annotation(pod, annotations::INJECTED).is_some());
+        let is_injected =
+            self.pod().is_some_and(|(_, pod)| annotation(pod, annotations::INJECTED_ANNOTATION).is_some());
         if is_injected || text(self.value, "kind") != Some("StatefulSet") {
             warnings.push(self.about("no policy is created; policies are for StatefulSets that are not injected yet"));
             return Ok(None);

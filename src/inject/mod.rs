@@ -5,7 +5,6 @@
 //! with a warning. A plan for a pod that was injected already is empty, unless the added parts were changed since,
 //! or come from an earlier release ([`reinjection`]).
 
-pub mod annotations;
 pub mod refusal;
 pub mod pod_patch;
 pub mod image_profile;

@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use crate::base::reason::Reason;
 use crate::cluster::model::Cluster;
 use crate::cluster::source::ConfiguredSource;
-use crate::inject::kafka_container::{KafkaContainer, text};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::refusal::InjectionRefusal;
+use crate::kubernetes::fields::text;
 
 #[derive(Debug)]
 pub struct AgentMounts {

@@ -10,13 +10,13 @@ use crate::cluster::source::ConfiguredSource;
 use crate::health::prestop;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::injection_request::AttachRequest;
-use crate::inject::kafka_container::{
-    KafkaContainer, KafkaContainerMatch, annotation, annotation_lists, has_named, list, text,
-};
+use crate::inject::kafka_container::{KafkaContainer, KafkaContainerMatch};
 use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::refusal::{InjectionRefusal, quoted};
-use crate::inject::{agent_containers, annotations, entry_point, injection_request, kafka_changes, repair};
+use crate::inject::{agent_containers, entry_point, injection_request, kafka_changes, repair};
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::{annotation, annotation_lists, has_named, list, text};
 
 /// The changes for a pod, and warnings for its owner.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -115,7 +115,7 @@ pub fn attach(object: &Value, pod: &Value, request: &AttachRequest, config: &Inj
     }
     // Recorded for the next injection: an attached Kafka's container has no mount by which it could be recognised.
     if kafka.matched_by != KafkaContainerMatch::Certain {
-        kafka.patch.set("/metadata/annotations", annotations::CONTAINER, json!(name));
+        kafka.patch.set("/metadata/annotations", annotations::CONTAINER_ANNOTATION, json!(name));
     }
     for mount in kafka.list("volumeMounts").iter().filter(|mount| mount.get("subPathExpr").is_some()) {
         let path = quoted(text(mount, "mountPath").unwrap_or_default());
@@ -171,9 +171,9 @@ fn check_run_folder(cluster: &Cluster) -> Result<(), InjectionRefusal> {
 fn check_secrets(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
     for certificate in cluster.certificates.values() {
         if let ConfiguredSource::Secret(secret) = &certificate.source
-            && !annotation_lists(kafka.patch.pod, annotations::SECRETS, secret)
+            && !annotation_lists(kafka.patch.pod, annotations::SECRETS_ANNOTATION, secret)
         {
-            let (name, list) = (&certificate.name, annotations::SECRETS);
+            let (name, list) = (&certificate.name, annotations::SECRETS_ANNOTATION);
             let message = format!(
                 "certificate {name}: the settings take it from the Secret {secret}, which the pod does not allow; want \
                  the annotation {list}: {secret}"
@@ -195,7 +195,7 @@ fn release_warning(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Option<Stri
 
 /// Adds the label by which `kubectl kraftlet` finds pods. An existing one is kept, because a Service may select by it.
 fn add_cluster_label(patch: &mut PodPatch<'_>, cluster: &str) -> Result<(), InjectionRefusal> {
-    let label = annotations::CLUSTER;
+    let label = annotations::CLUSTER_ANNOTATION;
     match patch.pod.pointer("/metadata/labels").and_then(|labels| text(labels, label)) {
         None => patch.set("/metadata/labels", label, json!(cluster)),
         Some(found) if found == cluster => {}
@@ -265,8 +265,8 @@ fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
 /// Records the injected version. If the pod has the injection of another version, the planned changes are discarded:
 /// they may not work with its agent.
 fn record_version(mut patch: PodPatch<'_>) -> InjectionPlan {
-    match annotation(patch.pod, annotations::INJECTED) {
-        None => patch.set("/metadata/annotations", annotations::INJECTED, json!(VERSION)),
+    match annotation(patch.pod, annotations::INJECTED_ANNOTATION) {
+        None => patch.set("/metadata/annotations", annotations::INJECTED_ANNOTATION, json!(VERSION)),
         Some(version) if version != VERSION => patch = keep_other_version(patch.pod, version),
         Some(_) => {}
     }

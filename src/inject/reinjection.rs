@@ -10,11 +10,13 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::base::reason::Reason;
-use crate::inject::kafka_container::{KafkaContainer, annotation, has_named, list, text};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{InjectionPlan, PlanResult, VERSION};
 use crate::inject::pod_patch::{PatchOperation, PodPatch, escaped};
 use crate::inject::refusal::{InjectionRefusal, quoted};
-use crate::inject::{agent_containers, annotations, pod_patch, removal, user_additions};
+use crate::inject::{agent_containers, pod_patch, removal, user_additions};
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::{annotation, has_named, list, text};
 
 /// What happens to an injection of this release. That of an earlier release is always replaced, with its image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -30,7 +32,7 @@ pub enum Reinjection {
 /// The plan for a pod that may have been injected before. `inject` plans the injection of the pod that it is given.
 pub fn plan(pod: &Value, reinjection: Reinjection, inject: impl Fn(&Value) -> PlanResult) -> PlanResult {
     let repair = inject(pod)?;
-    let Some(version) = annotation(pod, annotations::INJECTED) else { return Ok(repair) };
+    let Some(version) = annotation(pod, annotations::INJECTED_ANNOTATION) else { return Ok(repair) };
     if is_later_release(version) && agent(pod, annotations::SIDECAR_CONTAINER).is_some() {
         return Ok(repair);
     }
@@ -84,8 +86,8 @@ fn changes_agent_interface(pod: &Value, repair: &InjectionPlan) -> Result<bool, 
 fn uninjected(pod: &Value, kafka_name: &str) -> Result<Value, InjectionRefusal> {
     let removed = removal::plan(pod)?.and_then(|plan| plan.apply(pod)).ok_or_else(not_editable)?;
     let mut patch = PodPatch::new(&removed);
-    patch.set("/metadata/annotations", annotations::INJECTED, json!(VERSION));
-    patch.set("/metadata/annotations", annotations::CONTAINER, json!(kafka_name));
+    patch.set("/metadata/annotations", annotations::INJECTED_ANNOTATION, json!(VERSION));
+    patch.set("/metadata/annotations", annotations::CONTAINER_ANNOTATION, json!(kafka_name));
     let operations = patch.operations;
     patched(removed, &operations)
 }
@@ -102,10 +104,10 @@ fn not_editable() -> InjectionRefusal {
 
 /// Changes the newly injected pod so that it has what was added to the `earlier` one, in which `kafka` was found.
 fn keep_additions(fresh: &mut Value, earlier: &Value, kafka: &KafkaContainer<'_>, keeps_image: bool) {
-    if annotation(earlier, annotations::CONTAINER).is_none()
+    if annotation(earlier, annotations::CONTAINER_ANNOTATION).is_none()
         && let Some(Value::Object(all)) = fresh.pointer_mut("/metadata/annotations")
     {
-        all.remove(annotations::CONTAINER);
+        all.remove(annotations::CONTAINER_ANNOTATION);
     }
     if let Some(container) = fresh.pointer_mut(&kafka.pointer) {
         user_additions::keep_in_kafka(container, kafka.container);

@@ -11,11 +11,13 @@ use serde_json::{Value, json};
 use crate::cluster::ssl_engine;
 use crate::health::routes::PRESTOP_PATH;
 use crate::inject::kafka_changes::CLASS_PATH;
-use crate::inject::kafka_container::{KafkaContainer, annotation, list, text};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
-use crate::inject::{agent_containers, annotations, kafka_changes, pod_patch};
+use crate::inject::{agent_containers, kafka_changes, pod_patch};
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::{annotation, list, text};
 
 #[derive(Debug, Default)]
 pub struct RemovalPlan {
@@ -27,11 +29,11 @@ pub struct RemovalPlan {
 
 /// `None` if the pod was not injected.
 pub fn plan(pod: &Value) -> Result<Option<RemovalPlan>, InjectionRefusal> {
-    if annotation(pod, annotations::INJECTED).is_none() {
+    if annotation(pod, annotations::INJECTED_ANNOTATION).is_none() {
         return Ok(None);
     }
     let mut plan = RemovalPlan::default();
-    plan.removed.push(format!("/metadata/annotations/{}", escaped(annotations::INJECTED)));
+    plan.removed.push(format!("/metadata/annotations/{}", escaped(annotations::INJECTED_ANNOTATION)));
     let is_agent = |name: &str| annotations::AGENT_CONTAINERS.contains(&name);
     let (spec, kafka) = (pod.get("spec"), KafkaContainer::find(pod)?);
     plan.remove_items("/spec/initContainers", list(spec, "initContainers"), |one| is_agent(name(one)));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::inject::kafka_container::text;
+use crate::kubernetes::fields::text;
 
 /// The cluster may change these: registries are mirrored, and resources follow quotas and autoscalers.
 const CLUSTER_OWNED_KEYS: [&str; 2] = ["image", "resources"];

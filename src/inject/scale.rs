@@ -11,9 +11,9 @@ use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::MembershipMode;
 use crate::inject::admission_review::AdmissionRequest;
-use crate::inject::annotations;
-use crate::inject::kafka_container::{annotation_lists, lists, object_name};
 use crate::inject::refusal::InjectionRefusal;
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::{annotation_lists, lists, object_name};
 use crate::kubernetes::pod::name::is_dns_name;
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas.
@@ -119,7 +119,7 @@ impl ScaleDown {
         // A `Scale` omits the number 0, and a new StatefulSet has no old object.
         let replicas = |object: &Value| object.pointer("/spec/replicas").and_then(|one| u32::deserialize(one).ok());
         let [before, after] = [&request.old_object, &request.object].map(|object| replicas(object).unwrap_or(0));
-        let accepts = |reason: Reason| annotation_lists(&request.object, annotations::ACCEPT, reason.name());
+        let accepts = |reason: Reason| annotation_lists(&request.object, annotations::ACCEPT_ANNOTATION, reason.name());
         let name = object_name(&request.object);
         let is_scaled_down = request.resource.resource == "statefulsets" && after < before && is_dns_name(name);
         (is_scaled_down && !accepts(BELOW_SETTINGS)).then(|| Self {
@@ -194,7 +194,7 @@ impl ScaleDown {
     }
 
     fn accept_command(&self, reason: Reason) -> String {
-        format!("kubectl annotate statefulset {} {}={reason}", self.stateful_set, annotations::ACCEPT)
+        format!("kubectl annotate statefulset {} {}={reason}", self.stateful_set, annotations::ACCEPT_ANNOTATION)
     }
 }
 

@@ -6,8 +6,8 @@ use serde_json::{Map, Value};
 
 use crate::certificates::sources::signer;
 use crate::inject::agent_containers;
-use crate::inject::kafka_container::{has_named, list, text};
 use crate::inject::repair::{contains_injected, identity};
+use crate::kubernetes::fields::{has_named, list, text};
 
 /// Adds the additions in `earlier` to `fresh`. Both are the same container of the agent; `kafka` is Kafka's container.
 pub fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &Value) {

@@ -4,6 +4,7 @@
 //! double the size of the binary, and small types fit objects of older and newer Kubernetes releases.
 
 pub mod pod;
+pub mod annotations;
 pub mod error;
 pub mod object_meta;
 pub mod resource;
@@ -11,3 +12,4 @@ pub mod fair_share;
 pub mod list_items;
 pub mod response;
 pub mod io;
+pub mod fields;

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::Deserialize;
 
 use crate::base::reporting::text::BoundedText;
-use crate::inject::annotations;
 use crate::inject::image_profile::ImageProfile;
+use crate::kubernetes::annotations;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::pod::name::PodName;
 use crate::operations::container_exit::{ContainerExit, ExitSequel};
@@ -107,7 +107,7 @@ pub fn by_cluster(mut pods: Vec<ClusterPod>) -> BTreeMap<(String, String), Vec<C
     let mut clusters: BTreeMap<_, Vec<ClusterPod>> = BTreeMap::new();
     for pod in pods {
         let ObjectMeta { namespace, name, labels, .. } = &pod.metadata;
-        let Some(cluster) = labels.get(annotations::CLUSTER) else { continue };
+        let Some(cluster) = labels.get(annotations::CLUSTER_ANNOTATION) else { continue };
         if [namespace, cluster, name].into_iter().all(|name| is_plain(name)) {
             clusters.entry((namespace.clone(), cluster.clone())).or_default().push(pod);
         }
@@ -130,7 +130,7 @@ pub fn choose_cluster(
     };
     chosen.ok_or_else(|| match wanted {
         _ if existing.is_empty() => {
-            let label = annotations::CLUSTER;
+            let label = annotations::CLUSTER_ANNOTATION;
             format!("namespace {namespace} has no pod with the label {label}; want the namespace of a Kafka cluster")
         }
         Some(wanted) => format!("namespace {namespace} has no pod of cluster {wanted}; it has pods of {existing}"),
@@ -233,7 +233,7 @@ impl ClusterPod {
 
     /// The name of Kafka's container: the annotated one, `kafka`, one with an image of Kafka, or the first.
     pub fn kafka_container(&self) -> Option<&str> {
-        let name = self.metadata.annotations.get(annotations::CONTAINER).map_or("kafka", String::as_str);
+        let name = self.metadata.annotations.get(annotations::CONTAINER_ANNOTATION).map_or("kafka", String::as_str);
         let containers = &self.spec.containers;
         let by_name = containers.iter().find(|container| container.name == name);
         let by_image = containers.iter().find(|container| ImageProfile::of_image(&container.image).is_some());
@@ -328,7 +328,7 @@ pub(crate) mod tests {
 
     fn of(cluster: &str, name: &str) -> ClusterPod {
         let mut pod = pod(name, ready());
-        pod.metadata.labels.insert(annotations::CLUSTER.to_owned(), cluster.to_owned());
+        pod.metadata.labels.insert(annotations::CLUSTER_ANNOTATION.to_owned(), cluster.to_owned());
         pod
     }
 

@@ -15,8 +15,8 @@ use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
 use crate::health::probe;
 use crate::health::snapshot::{AgentMode, Snapshot};
-use crate::inject::kafka_container::{list, text};
 use crate::kubernetes::error::ApiError;
+use crate::kubernetes::fields::{list, text};
 use crate::operations::pods::ClusterPod;
 use crate::quorum::status::{ControllerStatus, QuorumState};
 

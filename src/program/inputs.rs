@@ -18,9 +18,10 @@ use crate::cluster::{
     settings_tree,
 };
 use crate::inject::image_profile::ImageProfile;
-use crate::inject::{annotations, entry_point, manifests};
+use crate::inject::{entry_point, manifests};
 use crate::kafka::protocol::sasl::SaslLogin;
 use crate::kafka::version::KafkaVersion;
+use crate::kubernetes::annotations;
 use crate::kubernetes::pod::metadata::PodMetadata;
 use crate::kubernetes::pod::{io as pod_io, metadata};
 use crate::pki::stores::StorePassword;

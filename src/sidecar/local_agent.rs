@@ -10,8 +10,8 @@ use clap::{Args, Command, FromArgMatches};
 
 use crate::base::reason::Reason;
 use crate::health::address::AgentListenAddresses;
-use crate::inject::annotations;
 use crate::kafka::version::KafkaVersion;
+use crate::kubernetes::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::sidecar::setup::AttachArgs;

@@ -59,7 +59,7 @@ use tokio::time::{sleep, timeout};
 use crate::base::reason::Reason;
 use crate::health::io as health_io;
 use crate::health::io::AgentServerContext;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
 use crate::program::log::{LogFormat, LogLevelArgs};

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::pod::name::is_dns_name;
 use crate::pki::csr::KeyOnlyRequest;
 use crate::signer::objects::{CaOwner, SecretBytes};
@@ -76,7 +76,7 @@ pub fn parse_client_name(text: &str) -> Result<String, String> {
 /// A new request with the PKCS#10 request `csr_pem`. The signer watches only requests with the label.
 pub fn new_request(namespace: &str, cluster: &str, csr_pem: &str, lifetime: Duration) -> Value {
     json!({
-        "metadata": {"generateName": "kraftlet-client-", "labels": {annotations::CLUSTER: cluster}},
+        "metadata": {"generateName": "kraftlet-client-", "labels": {annotations::CLUSTER_ANNOTATION: cluster}},
         "spec": {
             "signerName": format!("{SIGNER_NAME_PREFIX}{namespace}.{cluster}"),
             "request": SecretBytes::new(csr_pem),

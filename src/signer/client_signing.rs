@@ -12,7 +12,7 @@ use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
 use crate::events::event::whole_time;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::TENANT_PAGE_SIZE;
 use crate::kubernetes::resource::ApiResource;
@@ -54,7 +54,7 @@ async fn list_and_watch(service: &SigningService, max_lifetime: Duration) -> Api
             names.push(request.metadata.name);
         }
     };
-    let selection = ListParams::default().labels(annotations::CLUSTER).limit(TENANT_PAGE_SIZE);
+    let selection = ListParams::default().labels(annotations::CLUSTER_ANNOTATION).limit(TENANT_PAGE_SIZE);
     let version = api.for_each(&REQUESTS.all(), selection, &mut keep).await?;
     for name in names {
         if let Some(request) = api.find(&REQUESTS.cluster_scoped(&name)?).await? {
@@ -64,7 +64,8 @@ async fn list_and_watch(service: &SigningService, max_lifetime: Duration) -> Api
             return Ok(());
         }
     }
-    let mut events = api.watch(&REQUESTS.all(), WatchParams::default().labels(annotations::CLUSTER), &version).await?;
+    let mut events =
+        api.watch(&REQUESTS.all(), WatchParams::default().labels(annotations::CLUSTER_ANNOTATION), &version).await?;
     while service.is_leader()
         && let Some(event) = events.next().await?
     {

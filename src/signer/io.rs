@@ -17,7 +17,7 @@ use crate::cluster::model::Cluster;
 use crate::cluster::parse;
 use crate::events::event::{InvolvedObject, NewEvent, whole_time};
 use crate::health::pod_events::EventType;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::resource::ApiResource;

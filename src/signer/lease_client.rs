@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout_at};
 
 use crate::base::reason::Reason;
-use crate::inject::annotations::SIGNER_LEASE;
+use crate::kubernetes::annotations::SIGNER_LEASE;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::object_meta::ObjectMeta;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::object_meta::{ObjectMeta, OwnerReference};
 use crate::pki::sign::MAX_COMMON_NAME;
 
@@ -157,7 +157,7 @@ pub fn relevant_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
     metadata.labels.clear();
     metadata.annotations.retain(|name, value| {
         cut(value);
-        [annotations::INJECT, annotations::CLUSTER].contains(&name.as_str())
+        [annotations::INJECT_ANNOTATION, annotations::CLUSTER_ANNOTATION].contains(&name.as_str())
     });
     metadata.owner_references.retain(|owner| owner.controller);
     metadata.owner_references.shrink_to_fit();
@@ -295,7 +295,7 @@ mod tests {
         let kept = format!("{pod:?}");
         assert!(kept.len() < 3000 && kept.contains("kafka-0") && kept.contains("\"true\""), "{}", kept.len());
         assert_eq!(pod.metadata.owner_references.len(), 1);
-        assert_eq!(pod.metadata.annotations[annotations::CLUSTER].len(), MAX_NAME_BYTES);
+        assert_eq!(pod.metadata.annotations[annotations::CLUSTER_ANNOTATION].len(), MAX_NAME_BYTES);
         // A pod may have thousands of containers.
         assert!(size_of::<SignerContainerStatus>() <= 8);
     }

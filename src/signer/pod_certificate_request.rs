@@ -43,7 +43,7 @@ struct PodCertificateRequestSpec {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct UserAnnotations {
-    /// See [`crate::inject::annotations::CERTIFICATE`].
+    /// See [`crate::kubernetes::annotations::CERTIFICATE_ANNOTATION`].
     #[serde(rename = "kraftlet.dev/certificate", deserialize_with = "truncated_text")]
     certificate: String,
 }

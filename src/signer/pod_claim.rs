@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use crate::base::reason::Reason;
 use crate::certificates::signer_api::TOKEN_AUDIENCE;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::pod::name::PodName;
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
@@ -148,11 +148,12 @@ pub fn check_pod<'a>(claim: &PodClaim, pod: &'a SignerPod) -> Result<(PodName, &
         let message = format!("the pod has no annotation {annotation}");
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::PodNotInjected, message)
     };
-    if metadata.annotations.get(annotations::INJECT).is_none_or(|value| value != "true") {
+    if metadata.annotations.get(annotations::INJECT_ANNOTATION).is_none_or(|value| value != "true") {
         return Err(not_injected("kraftlet.dev/inject: \"true\""));
     }
-    let config_map = metadata.annotations.get(annotations::CLUSTER).map(String::as_str);
-    let config_map = config_map.filter(|name| !name.is_empty()).ok_or_else(|| not_injected(annotations::CLUSTER))?;
+    let config_map = metadata.annotations.get(annotations::CLUSTER_ANNOTATION).map(String::as_str);
+    let config_map =
+        config_map.filter(|name| !name.is_empty()).ok_or_else(|| not_injected(annotations::CLUSTER_ANNOTATION))?;
     Ok((name, config_map))
 }
 

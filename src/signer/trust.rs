@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::chain;
 use crate::signer::objects::CaOwner;

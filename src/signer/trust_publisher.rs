@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::base::lock::lock;
 use crate::base::reason::Reason;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};

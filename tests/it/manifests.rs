@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kraftlet::base::yaml::tree;
-use kraftlet::inject::{admission, annotations};
+use kraftlet::inject::admission;
+use kraftlet::kubernetes::annotations;
 use serde_json::Value;
 
 fn files() -> Vec<PathBuf> {

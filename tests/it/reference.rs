@@ -12,7 +12,7 @@ use kraftlet::base::named_enum::NamedEnum;
 use kraftlet::base::reason::Reason;
 use kraftlet::deprecated::json_keys::RenamedKey;
 use kraftlet::deprecated::{PRESTOP_HEADER_VALUE, json_keys, metrics, reasons, settings};
-use kraftlet::inject::annotations;
+use kraftlet::kubernetes::annotations;
 use serde_json::Value;
 
 use crate::monitoring::all_metrics;
@@ -224,7 +224,7 @@ fn annotations_are_in_the_reference() {
     // The API version, the name of the signer, and the authors of Events.
     let others = ["v", "v1", "kafka-node", "signer", "sidecar"].map(|name| format!("kraftlet.dev/{name}"));
     let names = &literals(&["src"], "kraftlet.dev/") - &BTreeSet::from(others);
-    assert!(annotations::OF_PODS.iter().all(|name| names.contains(*name)), "{names:?}");
+    assert!(annotations::POD_ANNOTATIONS.iter().all(|name| names.contains(*name)), "{names:?}");
     for name in names.iter().filter(|name| !name.ends_with('/')) {
         assert!(first_cells.contains(&format!("`{name}`")), "docs/reference/annotations.md has no row for {name}");
     }

@@ -5,9 +5,9 @@ use std::fs;
 
 use anyhow::{Context, Error, Result};
 use kraftlet::cluster::parse;
-use kraftlet::inject::annotations::IMAGE_RELEASE_VARIABLE;
 use kraftlet::kafka::node_id::NodeId;
 use kraftlet::kafka::protocol::describe_cluster::EndpointType;
+use kraftlet::kubernetes::annotations::IMAGE_RELEASE_VARIABLE;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cases::membership::replace_disk;

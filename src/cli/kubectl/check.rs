@@ -14,7 +14,7 @@ use crate::doctor::checks::installation;
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::output::DoctorView;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};

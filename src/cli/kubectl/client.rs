@@ -21,8 +21,8 @@ use crate::cli::table::date;
 use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::listener::Listener;
 use crate::doctor::checks::next_command::ShellQuoted;
-use crate::inject::annotations::CLUSTER;
 use crate::kafka::formats::properties;
+use crate::kubernetes::annotations::CLUSTER_ANNOTATION;
 use crate::operations::client_access::{
     CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
     librdkafka_config,
@@ -162,7 +162,7 @@ async fn issue_secret(
     // The names have quotes, because YAML would read 123 as a number.
     let mut manifest = Zeroizing::new(format!(
         "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata:\n  name: {object_name}\n  \
-         namespace: {namespace:?}\n  labels: {{{CLUSTER}: {cluster:?}}}\ndata:\n"
+         namespace: {namespace:?}\n  labels: {{{CLUSTER_ANNOTATION}: {cluster:?}}}\ndata:\n"
     ));
     let librdkafka = librdkafka_config(listener, servers);
     let texts = [

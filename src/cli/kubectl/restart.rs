@@ -28,7 +28,7 @@ use crate::deprecated::flags::PodsFlag;
 use crate::doctor::checks::finding::NextCommand;
 use crate::health::client::io as client;
 use crate::health::snapshot::{AgentMode, Snapshot};
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods::ClusterPod;
@@ -217,7 +217,7 @@ impl RollingRestart<'_> {
 
     /// `None` in attach mode, and without the permission to read it.
     async fn settings_object(&self, pod: &ClusterPod) -> Result<Option<Json>, ApiError> {
-        let (api, name) = (&self.session.api, pod.metadata.annotations.get(annotations::CLUSTER));
+        let (api, name) = (&self.session.api, pod.metadata.annotations.get(annotations::CLUSTER_ANNOTATION));
         let Some(name) = name else { return Ok(None) };
         let found = api.find(&ApiResource::CONFIG_MAPS.named(api.namespace(), name)?).await;
         found.or_else(|error| if error.is_forbidden() { Ok(None) } else { Err(error) })
@@ -281,7 +281,7 @@ impl RollingRestart<'_> {
         let name = pod.name();
         // The uid protects a new pod of the same name. This command queries the agent itself, so it also works where
         // the webhook cannot do that.
-        let accepted = json!({annotations::ACCEPT: Reason::DisruptionUnchecked});
+        let accepted = json!({annotations::ACCEPT_ANNOTATION: Reason::DisruptionUnchecked});
         let eviction = json!({
             "apiVersion": "policy/v1",
             "kind": "Eviction",

@@ -21,7 +21,7 @@ use crate::doctor::checks::next_command::DoctorLocation;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io as client;
 use crate::health::snapshot::Snapshot;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::object_meta::ObjectMeta;
@@ -156,13 +156,13 @@ impl ClusterSession {
     /// The clusters of all namespaces, sorted by namespace and name. `--cluster` selects those with one name. It is an
     /// error if there is none.
     pub async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
-        let pods = for_first_request(api).list(&ApiResource::PODS.all(), annotations::CLUSTER).await;
+        let pods = for_first_request(api).list(&ApiResource::PODS.all(), annotations::CLUSTER_ANNOTATION).await;
         let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
         let mut clusters = pods::by_cluster(pods);
         clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
         if clusters.is_empty() {
             let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
-            let message = format!("no namespace has a pod with the label {}{name}", annotations::CLUSTER);
+            let message = format!("no namespace has a pod with the label {}{name}", annotations::CLUSTER_ANNOTATION);
             return Err(CommandError::new(Exit::Undetermined, Reason::ClusterNotFound, message));
         }
         let open = |((namespace, cluster), pods): ((String, String), _)| Self {
@@ -280,7 +280,7 @@ pub fn for_first_request(api: &ApiClient) -> ApiClient {
 }
 
 pub async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {
-    api.list(&ApiResource::PODS.in_namespace(api.namespace())?, annotations::CLUSTER).await
+    api.list(&ApiResource::PODS.in_namespace(api.namespace())?, annotations::CLUSTER_ANNOTATION).await
 }
 
 /// Waits for a signal that ends the command, and returns its name.

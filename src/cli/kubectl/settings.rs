@@ -6,7 +6,7 @@ use crate::base::reason::Reason;
 use crate::cli::kubectl::session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
-use crate::inject::annotations::{CLUSTER, SETTINGS_KEY};
+use crate::kubernetes::annotations::{CLUSTER_ANNOTATION, SETTINGS_KEY};
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::operations::pods::ClusterPod;
@@ -22,8 +22,9 @@ pub struct SettingsConfigMap {
 impl SettingsConfigMap {
     /// From the ConfigMap that the pod names.
     pub async fn read(session: &ClusterSession, pod: &ClusterPod) -> Result<Self, CommandError> {
-        let name = pod.metadata.annotations.get(CLUSTER).ok_or_else(|| {
-            let message = format!("{} has no annotation {CLUSTER}; want the name of its ConfigMap", pod.name());
+        let name = pod.metadata.annotations.get(CLUSTER_ANNOTATION).ok_or_else(|| {
+            let message =
+                format!("{} has no annotation {CLUSTER_ANNOTATION}; want the name of its ConfigMap", pod.name());
             CommandError::new(Exit::ActionRequired, Reason::SettingsAnnotationMissing, message)
         })?;
         let object = format!("ConfigMap {name}");

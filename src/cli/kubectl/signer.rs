@@ -9,7 +9,7 @@ use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::cli::table::span;
-use crate::inject::annotations;
+use crate::kubernetes::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::output_format::OutputFormat;
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};

@@ -9,7 +9,7 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, D
 use crate::doctor::checks::kafka_log;
 use crate::doctor::checks::kafka_log::{LoggedError, without_secrets};
 use crate::health::snapshot::Snapshot;
-use crate::inject::annotations::{INIT_CONTAINER, SIDECAR_CONTAINER};
+use crate::kubernetes::annotations::{INIT_CONTAINER, SIDECAR_CONTAINER};
 use crate::kubernetes::error::ApiError;
 use crate::operations::container_exit::{ContainerExit, ExitSequel};
 use crate::operations::pods::ClusterPod;

@@ -12,8 +12,8 @@ use serde_json::Value;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::inject::kafka_container::{list, object_name, text};
 use crate::kubernetes::error::{ApiError, ApiResult};
+use crate::kubernetes::fields::{list, object_name, text};
 use crate::operations::pods::ClusterPod;
 use crate::pki::chain;
 

@@ -12,10 +12,10 @@ use std::time::{Duration, SystemTime};
 use crate::base::reason::Reason;
 use crate::cluster::model::Cluster;
 use crate::health::status_document::StopReport;
-use crate::inject::annotations;
-use crate::inject::kafka_container::lists;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::node_id::NodeId;
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::lists;
 use crate::kubernetes::pod::name::PodName;
 use crate::quorum::status::StopFinding;
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
@@ -185,7 +185,8 @@ impl SiblingCheck<'_> {
 pub fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRefusal {
     let Disruption { namespace, pod, .. } = disruption;
     let state = if reason == Reason::DisruptionUnsafe { "cannot stop yet" } else { "is not known to be safe to stop" };
-    let command = format!("kubectl annotate pod {pod} -n {namespace} --overwrite {}={reason}", annotations::ACCEPT);
+    let command =
+        format!("kubectl annotate pod {pod} -n {namespace} --overwrite {}={reason}", annotations::ACCEPT_ANNOTATION);
     InjectionRefusal::new(reason, format!("pod {pod} {state}: {cause}. To stop it anyway: {command}"))
 }
 

@@ -18,9 +18,9 @@ use crate::base::reporting::text::rfc3339;
 use crate::cluster::model::Cluster;
 use crate::health::client::agent_target::AgentTarget;
 use crate::health::client::io::fetch_stop_report;
-use crate::inject::annotations;
 use crate::inject::plan::{InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
+use crate::kubernetes::annotations;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::ApiResource;
@@ -186,7 +186,7 @@ impl DisruptionChecks {
     async fn check_pods(&self, siblings: &SiblingCheck<'_>) -> Result<(), CheckFailure> {
         let DisruptionTarget { disruption, pod, .. } = siblings.target;
         let path = ApiResource::PODS.in_namespace(&disruption.namespace)?;
-        let selector = format!("{}={}", annotations::CLUSTER, pod.metadata.labels.cluster);
+        let selector = format!("{}={}", annotations::CLUSTER_ANNOTATION, pod.metadata.labels.cluster);
         let mut result = Ok(());
         let mut check_pod = |sibling: DisruptedPod| {
             if result.is_ok() {

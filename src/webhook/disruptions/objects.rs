@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::base::reporting::json_format;
-use crate::inject::annotations;
 use crate::inject::kafka_container::KAFKA_CONTAINER;
+use crate::kubernetes::annotations;
 use crate::kubernetes::object_meta::OwnerReference;
 use crate::kubernetes::pod::name::PodName;
 

@@ -1,8 +1,8 @@
 //! Recognises the reviews that are disruptions.
 
 use crate::inject::admission_review::AdmissionRequest;
-use crate::inject::annotations;
-use crate::inject::kafka_container::annotation;
+use crate::kubernetes::annotations;
+use crate::kubernetes::fields::annotation;
 use crate::kubernetes::pod::name::is_dns_name;
 
 /// A request to stop a pod, from a program that repeats it after a refusal. Nothing is known about the pod yet.
@@ -46,7 +46,11 @@ impl Disruption {
             kind,
             namespace: request.namespace.clone(),
             pod: request.name.clone(),
-            accepted: annotation(&request.object, annotations::ACCEPT).unwrap_or_default().chars().take(200).collect(),
+            accepted: annotation(&request.object, annotations::ACCEPT_ANNOTATION)
+                .unwrap_or_default()
+                .chars()
+                .take(200)
+                .collect(),
             is_dry_run: request.dry_run || is_marked,
         })
     }

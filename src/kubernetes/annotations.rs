@@ -1,19 +1,19 @@
 //! The names of annotations, labels, containers, volumes and objects that manifests, webhook and agents share.
 
 /// Annotation that requests kraftlet for a pod: `"true"`.
-pub const INJECT: &str = "kraftlet.dev/inject";
+pub const INJECT_ANNOTATION: &str = "kraftlet.dev/inject";
 
 /// Annotation with the name of the settings' ConfigMap, in the pod's namespace. As a label: the cluster's name.
-pub const CLUSTER: &str = "kraftlet.dev/cluster";
+pub const CLUSTER_ANNOTATION: &str = "kraftlet.dev/cluster";
 
 /// `manage` (the default), or `attach`: only the sidecar, beside a Kafka that is configured by other means.
-pub const MODE: &str = "kraftlet.dev/mode";
+pub const MODE_ANNOTATION: &str = "kraftlet.dev/mode";
 
 /// The name of Kafka's container, if it is not the only one and not called `kafka`.
-pub const CONTAINER: &str = "kraftlet.dev/container";
+pub const CONTAINER_ANNOTATION: &str = "kraftlet.dev/container";
 
 /// The image profile of Kafka's container, if the name of its image does not determine it.
-pub const IMAGE_PROFILE: &str = "kraftlet.dev/image-profile";
+pub const IMAGE_PROFILE_ANNOTATION: &str = "kraftlet.dev/image-profile";
 
 /// The variable with the image profile for `init`, which cannot see the image.
 pub const IMAGE_PROFILE_VARIABLE: &str = "KRAFTLET_IMAGE_PROFILE";
@@ -26,45 +26,45 @@ pub const RUN_FOLDER_VARIABLE: &str = "KRAFTLET_RUN_FOLDER";
 
 /// The Secrets from which the settings may take certificates, separated by commas. Without this annotation, a user
 /// who can write only ConfigMaps could have any Secret of the namespace mounted.
-pub const SECRETS: &str = "kraftlet.dev/secrets";
+pub const SECRETS_ANNOTATION: &str = "kraftlet.dev/secrets";
 
 /// Reasons of refusals that the owner of a pod or of the settings accepts, separated by commas. For a pod, they become
 /// warnings.
-pub const ACCEPT: &str = "kraftlet.dev/accept";
+pub const ACCEPT_ANNOTATION: &str = "kraftlet.dev/accept";
 
 /// The path of an attached Kafka's `server.properties`.
-pub const SERVER_PROPERTIES: &str = "kraftlet.dev/server-properties";
+pub const SERVER_PROPERTIES_ANNOTATION: &str = "kraftlet.dev/server-properties";
 
 /// The release of an attached Kafka.
-pub const KAFKA_VERSION: &str = "kraftlet.dev/kafka-version";
+pub const KAFKA_VERSION_ANNOTATION: &str = "kraftlet.dev/kafka-version";
 
 /// The Secret with `username` and `password`, with which an attached agent logs in at listeners with SASL.
-pub const LOGIN_SECRET: &str = "kraftlet.dev/login-secret";
+pub const LOGIN_SECRET_ANNOTATION: &str = "kraftlet.dev/login-secret";
 
 /// The SASL mechanism of that login; by default PLAIN.
-pub const LOGIN_MECHANISM: &str = "kraftlet.dev/login-mechanism";
+pub const LOGIN_MECHANISM_ANNOTATION: &str = "kraftlet.dev/login-mechanism";
 
 /// Set on a pod by the injection: the version of kraftlet.
-pub const INJECTED: &str = "kraftlet.dev/injected";
+pub const INJECTED_ANNOTATION: &str = "kraftlet.dev/injected";
 
 /// The annotations that kraftlet reads or sets on a pod.
-pub const OF_PODS: [&str; 12] = [
-    INJECT,
-    CLUSTER,
-    MODE,
-    CONTAINER,
-    IMAGE_PROFILE,
-    SECRETS,
-    ACCEPT,
-    SERVER_PROPERTIES,
-    KAFKA_VERSION,
-    LOGIN_SECRET,
-    LOGIN_MECHANISM,
-    INJECTED,
+pub const POD_ANNOTATIONS: [&str; 12] = [
+    INJECT_ANNOTATION,
+    CLUSTER_ANNOTATION,
+    MODE_ANNOTATION,
+    CONTAINER_ANNOTATION,
+    IMAGE_PROFILE_ANNOTATION,
+    SECRETS_ANNOTATION,
+    ACCEPT_ANNOTATION,
+    SERVER_PROPERTIES_ANNOTATION,
+    KAFKA_VERSION_ANNOTATION,
+    LOGIN_SECRET_ANNOTATION,
+    LOGIN_MECHANISM_ANNOTATION,
+    INJECTED_ANNOTATION,
 ];
 
 /// In the `userAnnotations` of a pod certificate's volume: the name of the certificate in the settings.
-pub const CERTIFICATE: &str = "kraftlet.dev/certificate";
+pub const CERTIFICATE_ANNOTATION: &str = "kraftlet.dev/certificate";
 
 /// The key of the settings in their ConfigMap.
 pub const SETTINGS_KEY: &str = "cluster.yaml";
