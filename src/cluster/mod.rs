@@ -23,3 +23,4 @@ pub mod kafka_rules;
 pub mod validate;
 pub mod parse;
 pub mod io;
+pub mod image;

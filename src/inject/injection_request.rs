@@ -3,8 +3,9 @@
 use serde_json::Value;
 
 use crate::base::reason::Reason;
+use crate::base::reporting::text::quoted;
 use crate::cluster::schema_check::nearest;
-use crate::inject::refusal::{InjectionRefusal, quoted};
+use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::protocol::sasl::LoginMechanism;
 use crate::kafka::version::KafkaVersion;
 use crate::kubernetes::annotations;

@@ -3,9 +3,10 @@
 use serde_json::Value;
 
 use crate::base::reason::Reason;
-use crate::inject::image_profile::ImageProfile;
+use crate::base::reporting::text::quoted;
+use crate::cluster::image::profile::ImageProfile;
 use crate::inject::pod_patch::PodPatch;
-use crate::inject::refusal::{InjectionRefusal, quoted};
+use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::annotations;
 use crate::kubernetes::fields::{annotation, annotation_lists, has_named, list, text};
 use crate::kubernetes::pod::name::is_dns_name;

@@ -8,19 +8,20 @@ use serde_json::Value;
 
 use crate::base::reason::Reason;
 use crate::base::yaml::tree;
+use crate::cluster::image::entry_point;
+use crate::cluster::image::profile::ImageProfile;
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
 use crate::inject::admission::SettingsResult;
 use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
-use crate::inject::image_profile::ImageProfile;
 use crate::inject::injection_request::InjectionRequest;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::yaml::{edit, remove, rewrite};
-use crate::inject::{admission, entry_point, injection_request, plan, reinjection, removal};
+use crate::inject::{admission, injection_request, plan, reinjection, removal};
 use crate::kubernetes::annotations;
 use crate::kubernetes::fields::{annotation, object_name, text};
 

@@ -7,9 +7,7 @@
 
 pub mod refusal;
 pub mod pod_patch;
-pub mod image_profile;
 pub mod kafka_container;
-pub mod entry_point;
 pub mod injection_request;
 pub mod repair;
 pub mod mount;

@@ -3,6 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::base::reason::Reason;
+use crate::base::reporting::text::quoted;
+use crate::cluster::image::entry_point;
 use crate::cluster::model::{Cluster, QuorumVoters};
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::AgentSettings;
@@ -13,8 +15,8 @@ use crate::inject::injection_request::AttachRequest;
 use crate::inject::kafka_container::{KafkaContainer, KafkaContainerMatch};
 use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
-use crate::inject::refusal::{InjectionRefusal, quoted};
-use crate::inject::{agent_containers, entry_point, injection_request, kafka_changes, repair};
+use crate::inject::refusal::InjectionRefusal;
+use crate::inject::{agent_containers, injection_request, kafka_changes, repair};
 use crate::kubernetes::annotations;
 use crate::kubernetes::fields::{annotation, annotation_lists, has_named, list, text};
 

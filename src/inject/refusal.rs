@@ -1,6 +1,7 @@
 //! Why a pod cannot be injected. Each message has to be clear by itself: for a denied pod, it is the only output.
 
 use crate::base::reason::Reason;
+use crate::base::reporting::text::quoted;
 
 /// A Pod, a StatefulSet or settings that are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -12,11 +13,6 @@ pub struct InjectionRefusal {
 
 /// Enough for the first findings in settings.
 const MAX_MESSAGE_BYTES: usize = 4096;
-
-/// A value in quotes, cut to a length that fits into a message.
-pub fn quoted(value: &str) -> String {
-    format!("{:?}", value.chars().take(200).collect::<String>())
-}
 
 impl InjectionRefusal {
     /// `reason` is for logs, Events and metrics.

@@ -10,10 +10,11 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::base::reason::Reason;
+use crate::base::reporting::text::quoted;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{InjectionPlan, PlanResult, VERSION};
 use crate::inject::pod_patch::{PatchOperation, PodPatch, escaped};
-use crate::inject::refusal::{InjectionRefusal, quoted};
+use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{agent_containers, pod_patch, removal, user_additions};
 use crate::kubernetes::annotations;
 use crate::kubernetes::fields::{annotation, has_named, list, text};

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 
 use crate::base::reporting::text::BoundedText;
-use crate::inject::image_profile::ImageProfile;
+use crate::cluster::image::profile::ImageProfile;
 use crate::kubernetes::annotations;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::pod::name::PodName;

@@ -9,6 +9,8 @@ use zeroize::Zeroizing;
 use crate::base::reason::Reason;
 use crate::base::yaml::tree::YamlNode;
 use crate::cluster::derived_properties::RenderContext;
+use crate::cluster::image::entry_point;
+use crate::cluster::image::profile::ImageProfile;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::{SECRETS_FILE, ServerProperties};
@@ -17,8 +19,7 @@ use crate::cluster::{
     derived_properties, io as cluster_io, kafka_rules, parse, plugin_clients, principal_mapping, server_properties,
     settings_tree,
 };
-use crate::inject::image_profile::ImageProfile;
-use crate::inject::{entry_point, manifests};
+use crate::inject::manifests;
 use crate::kafka::protocol::sasl::SaslLogin;
 use crate::kafka::version::KafkaVersion;
 use crate::kubernetes::annotations;

@@ -156,6 +156,11 @@ impl fmt::Display for ReasonText {
     }
 }
 
+/// A value in quotes, cut to a length that fits into a message.
+pub fn quoted(value: &str) -> String {
+    format!("{:?}", value.chars().take(200).collect::<String>())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

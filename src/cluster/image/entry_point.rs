@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::base::reporting::text::quoted;
+use crate::cluster::image::profile::ImageProfile;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
-use crate::inject::image_profile::ImageProfile;
-use crate::inject::refusal::quoted;
 use crate::kubernetes::fields::text;
 
 /// What the image uses a variable for.
