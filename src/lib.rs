@@ -151,7 +151,6 @@ pub mod membership;
 pub mod health;
 pub mod inject;
 pub mod operations;
-pub mod events;
 pub mod program;
 pub mod init;
 pub mod sidecar;

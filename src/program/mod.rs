@@ -7,6 +7,7 @@ pub mod log;
 pub mod crash;
 pub mod https_server;
 pub mod output_format;
+pub mod events;
 
 use std::fmt::Display;
 use std::io::Write;

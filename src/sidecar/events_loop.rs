@@ -11,11 +11,11 @@ use tokio::sync::{mpsc, watch};
 
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
-use crate::events::event::{EventReporter, InvolvedObject, NewEvent};
-use crate::events::io as events;
 use crate::health::pod_events::{MAX_EVENTS, PodEvent, new_events};
 use crate::health::snapshot::Snapshot;
 use crate::kubernetes::io::ApiClient;
+use crate::program::events::event::{EventReporter, InvolvedObject, NewEvent};
+use crate::program::events::io as events;
 use crate::sidecar::context::SidecarContext;
 
 /// Room for the Events of two snapshots. While the API server does not respond, further Events are dropped; the log

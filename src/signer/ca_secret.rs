@@ -24,11 +24,11 @@ use jiff::Timestamp;
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::events::event::whole_time;
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::sign::CertificateAuthority;
 use crate::pki::{chain, stores};
+use crate::program::events::event::whole_time;
 use crate::signer::ca_replacement::{CaReplacementState, NextCa};
 use crate::signer::objects::{CaSecret, SecretBytes, SecretMetadata};
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
-use crate::events::event::whole_time;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::pki::csr::{KeyOnlyRequest, malformed};
 use crate::pki::validity::{RenewPoint, Validity};
+use crate::program::events::event::whole_time;
 use crate::signer::objects::relevant_metadata;
 use crate::signer::pod_claim::PodClaim;
 

@@ -7,11 +7,11 @@ use serde::de::IgnoredAny;
 use tokio::sync::mpsc;
 
 use crate::base::error_chain::error_chain;
-use crate::events::event;
-use crate::events::event::{EventReporter, EventThrottle, NewEvent};
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::ApiResource;
 use crate::pki::io::random_hex;
+use crate::program::events::event;
+use crate::program::events::event::{EventReporter, EventThrottle, NewEvent};
 
 /// The size of the queue: about the number of pods of a fleet that restarts.
 pub const MAX_QUEUED_EVENTS: usize = 256;
