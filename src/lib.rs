@@ -126,8 +126,8 @@
 //!
 //! 1. [`base::network::http_server::io::serve`] accepts the kubelet's connection and reads the request
 //!    for `/readyz`.
-//! 2. [`health::io`]: `respond` calls [`health::routes::route`], which returns `HttpRoute::Probe`.
-//! 3. [`health::io`]: `probe_response` passes the latest snapshot to [`health::probe::readyz`], which returns
+//! 2. [`agent_api::server`]: `respond` calls [`agent_api::routes::route`], which returns `HttpRoute::Probe`.
+//! 3. [`agent_api::server`]: `probe_response` passes the latest snapshot to [`health::probe::readyz`], which returns
 //!    a [`ProbeResult`](health::probe::ProbeResult). No request is sent to Kafka.
 //! 4. The response has the status 200 or 503, and the failed checks as text.
 //!
@@ -149,6 +149,7 @@ pub mod reload;
 pub mod quorum;
 pub mod membership;
 pub mod health;
+pub mod agent_api;
 pub mod inject;
 pub mod operations;
 pub mod program;

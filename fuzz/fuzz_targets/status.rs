@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use libfuzzer_sys::fuzz_target;
 
+use kraftlet::agent_api::page;
 use kraftlet::health::snapshot::Snapshot;
-use kraftlet::health::{page, probe, status_document};
+use kraftlet::health::{probe, status_document};
 
 fuzz_target!(|bytes: &[u8]| {
     match status_document::parse(bytes) {

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 
 use clap::Args;
 
+use crate::agent_api::address;
+use crate::agent_api::agent_target::AgentTarget;
 use crate::base::reason::Reason;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::template::TemplateError;
-use crate::health::address;
-use crate::health::client::agent_target::AgentTarget;
 use crate::kubernetes::pod::io as pod_io;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;

@@ -11,14 +11,14 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
+use crate::agent_api::client;
+use crate::agent_api::client::AgentError;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
 use crate::cli::agents;
 use crate::cli::agents::{AgentArgs, SelectedAgent};
 use crate::cluster::certificate::parse_duration;
-use crate::health::client::io as client;
-use crate::health::client::io::AgentError;
 use crate::health::order::{OrderKind, OrderState, OrderStatus};
 use crate::program;
 use crate::program::command_error::{CommandError, Exit};

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use anstyle::Style;
 
+use crate::agent_api::page::html::{DisplayLevel, StatusLabel};
 use crate::base::reporting::text::rfc3339;
-use crate::health::page::html::{DisplayLevel, StatusLabel};
 use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
 
 pub const NONE: &str = "-";

@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::agent_api::agent_target::AgentTarget;
+use crate::agent_api::client::AgentError;
+use crate::agent_api::{address, client};
 use crate::base::reporting::text::BoundedText;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::node_files::DoctorNodes;
-use crate::health::address;
-use crate::health::client::agent_target::AgentTarget;
-use crate::health::client::io as client;
-use crate::health::client::io::AgentError;
 use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::program;

@@ -4,6 +4,7 @@
 
 use std::time::SystemTime;
 
+use crate::agent_api::agent_target::AgentTarget;
 use crate::base::error_chain::error_chain;
 use crate::certificates::preflight::preflight;
 use crate::doctor::agents::{QUERY_TIMEOUT, query_agent};
@@ -11,7 +12,6 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorSeverity, 
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{agents, listeners, recovery, stores};
 use crate::doctor::handshakes;
-use crate::health::client::agent_target::AgentTarget;
 use crate::reload::attached_node::AttachedNode;
 use crate::reload::io as reload_io;
 use crate::sidecar::local_agent::AttachedAgent;

@@ -2,10 +2,10 @@
 
 use std::time::SystemTime;
 
+use crate::agent_api::address;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::address;
 use crate::init::certificates::CertificateProvisioner;
 use crate::init::next_start;
 use crate::program::command_error::CommandError;

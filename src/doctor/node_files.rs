@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::agent_api::address;
 use crate::base::disk::step::FileContent;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
@@ -21,7 +22,6 @@ use crate::doctor::checks::properties::{CheckedFile, PropertiesFile};
 use crate::doctor::checks::stores::CheckedStores;
 use crate::doctor::next_start;
 use crate::doctor::next_start::NodeSettings;
-use crate::health::address;
 use crate::init::certificates::CertificateProvisioner;
 use crate::init::storage;
 use crate::kafka::formats::meta_properties::MetaProperties;

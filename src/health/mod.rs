@@ -1,4 +1,4 @@
-//! The agent's snapshot of its node, and how it is published: status document, web page, probes, metrics and Events.
+//! The agent's snapshot of its node, and what follows from it: status document, probes, metrics and Events.
 
 pub mod log_level;
 pub mod order;
@@ -11,13 +11,7 @@ pub mod probe;
 pub mod node_health;
 pub mod watchdog;
 pub mod metrics;
-pub mod routes;
-pub mod address;
-pub mod page;
-pub mod client;
 pub mod prestop;
-pub mod waiting_callers;
-pub mod io;
 
 #[cfg(test)]
 pub(crate) mod testing {

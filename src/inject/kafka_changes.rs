@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::agent_api::routes::{ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
 use crate::base::reason::Reason;
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::{AgentSettings, ReloadSetting};
 use crate::cluster::ssl_engine;
 use crate::health::prestop;
-use crate::health::routes::{ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;

@@ -8,8 +8,8 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::agent_api::routes::PRESTOP_PATH;
 use crate::cluster::ssl_engine;
-use crate::health::routes::PRESTOP_PATH;
 use crate::inject::kafka_changes::CLASS_PATH;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};

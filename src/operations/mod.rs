@@ -5,7 +5,6 @@ pub mod object_name;
 pub mod container_exit;
 pub mod pods;
 pub mod pod_owner;
-pub mod cluster_health;
 pub mod restart_order;
 pub mod scaling;
 pub mod client_access;

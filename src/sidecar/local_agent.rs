@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Command, FromArgMatches};
 
+use crate::agent_api::address::AgentListenAddresses;
 use crate::base::reason::Reason;
-use crate::health::address::AgentListenAddresses;
 use crate::kafka::version::KafkaVersion;
 use crate::kubernetes::annotations;
 use crate::program::command_error::{CommandError, Exit};

@@ -56,9 +56,9 @@ use tokio::sync::{Notify, mpsc, watch as watch_channel};
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
+use crate::agent_api::server;
+use crate::agent_api::server::AgentServerContext;
 use crate::base::reason::Reason;
-use crate::health::io as health_io;
-use crate::health::io::AgentServerContext;
 use crate::kubernetes::annotations;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::inputs::InputArgs;
@@ -134,7 +134,7 @@ pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
 /// Runs the loops until SIGTERM or SIGINT. A loop that returns is a defect, and ends the process.
 async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), CommandError> {
     let SidecarSetup { context, listen_addresses: bound, host_names, snapshots, lock: _lock } = setup;
-    let sockets = health_io::listen(&bound).map_err(|error| {
+    let sockets = server::listen(&bound).map_err(|error| {
         let ports = format!("{} and {}", bound.read_port, bound.orders);
         CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on ports {ports}: {error}"))
     })?;
@@ -155,7 +155,7 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         prestop_calls: Arc::clone(&prestop_calls),
         max_prestop_wait: context.shutdown_timeouts.max_wait,
     };
-    let mut server = spawn_local(health_io::serve(sockets, serving, async move {
+    let mut server = spawn_local(server::serve(sockets, serving, async move {
         let _ = stopped.changed().await;
     }));
     let mut renewal_loops = BTreeMap::new();

@@ -5,13 +5,13 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
+use crate::agent_api::agent_target::AgentTarget;
+use crate::agent_api::client;
+use crate::agent_api::client::AgentError;
 use crate::base::error_chain::error_chain;
 use crate::base::network::dial_error::DialError;
 use crate::cluster::model::ClusterNode;
 use crate::cluster::pool::ProcessRoles;
-use crate::health::client::agent_target::AgentTarget;
-use crate::health::client::io as agent_client;
-use crate::health::client::io::AgentError;
 use crate::health::peer_status::PeerStatus;
 use crate::kafka::node_id::NodeId;
 use crate::program::run_concurrently;
@@ -47,7 +47,7 @@ pub async fn query_peer_agents(context: Rc<SidecarContext>) -> PeerReports {
         let (node_id, roles) = (node.node_id, node.pool.roles);
         match AgentTarget::between_nodes(&inputs.cluster, &node, client.as_ref()) {
             Some(target) => {
-                queries.push(async move { (node_id, roles, agent_client::fetch_peer_status(&target, deadline).await) });
+                queries.push(async move { (node_id, roles, client::fetch_peer_status(&target, deadline).await) });
             }
             None => reports.unknown.push(unknown_peer(&node, "the settings give its agent no valid address")),
         }

@@ -5,6 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep_until};
 
+use crate::agent_api::agent_target::AgentTarget;
+use crate::agent_api::client;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::condition::HealthCondition;
@@ -17,8 +19,6 @@ use crate::certificates::ca_rotation::{
 use crate::certificates::renewal_task::{RenewalError, RenewalEvent};
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::{Cluster, ClusterNode};
-use crate::health::client::agent_target::AgentTarget;
-use crate::health::client::io as client;
 use crate::health::peer_status::PeerCertificate;
 use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use crate::pki::certificate::Certificate;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::health::client::agent_target::AgentTarget;
-use crate::health::client::io::{AgentError, check_safe_to_remove};
+use crate::agent_api::agent_target::AgentTarget;
+use crate::agent_api::client::{AgentError, check_safe_to_remove};
 use crate::inject::scale::RemovedPod;
 use crate::webhook::check_slots::CheckSlots;
 

@@ -14,15 +14,15 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use kraftlet::agent_api::agent_target::AgentTarget;
+use kraftlet::agent_api::routes::HostNames;
+use kraftlet::agent_api::server::{AgentServerContext, AgentSockets};
+use kraftlet::agent_api::{client, server};
 use kraftlet::base::reporting::text::{BoundedText, ReasonText};
-use kraftlet::health::client::agent_target::AgentTarget;
-use kraftlet::health::client::io as client;
-use kraftlet::health::io::{AgentServerContext, AgentSockets};
 use kraftlet::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus};
-use kraftlet::health::routes::HostNames;
 use kraftlet::health::snapshot::{RecentItems, Snapshot};
+use kraftlet::health::status_document;
 use kraftlet::health::watchdog::Watchdog;
-use kraftlet::health::{io as health_io, status_document};
 use kraftlet::quorum::status::ControllerStatus;
 
 use crate::program::{assert_exit, text};
@@ -67,7 +67,7 @@ impl TestAgent {
                 };
                 let serving = serving(snapshots, sender);
                 tokio::select! {
-                    () = health_io::serve(listeners, serving, shutdown) => {}
+                    () = server::serve(listeners, serving, shutdown) => {}
                     () = run_orders(publish, orders, taken, script) => {}
                 }
             });
@@ -301,7 +301,7 @@ fn orders_are_refused_when_the_queue_is_full() {
             assert!(refused.to_string().ends_with("[AgentStopping]"), "{refused}");
         };
         tokio::select! {
-            () = health_io::serve(listeners, serving(snapshots, sender), pending()) => {}
+            () = server::serve(listeners, serving(snapshots, sender), pending()) => {}
             () = asking => {}
         }
     });

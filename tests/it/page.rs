@@ -6,14 +6,15 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use kraftlet::agent_api::page;
+use kraftlet::agent_api::page::{CONTENT_SECURITY_POLICY, cluster_page};
 use kraftlet::base::reason::Reason;
 use kraftlet::base::reporting::condition::HealthCondition;
 use kraftlet::base::reporting::text::{BoundedText, ReasonText};
-use kraftlet::health::page::{CONTENT_SECURITY_POLICY, cluster_page};
 use kraftlet::health::snapshot::{
     AgentEvent, ChannelKind, ChannelSnapshot, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot,
 };
-use kraftlet::health::{page, status_document};
+use kraftlet::health::status_document;
 use kraftlet::quorum::status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, LogRecovery, QuorumEvaluation, QuorumState,
     QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,

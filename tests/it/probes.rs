@@ -10,13 +10,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use kraftlet::agent_api::agent_target::AgentTarget;
+use kraftlet::agent_api::server::{AgentServerContext, AgentSockets};
+use kraftlet::agent_api::waiting_callers::MAX_WAITING_PER_SOURCE;
+use kraftlet::agent_api::{client, server};
 use kraftlet::base::reason::Reason;
-use kraftlet::health::client::agent_target::AgentTarget;
-use kraftlet::health::client::io as client;
-use kraftlet::health::io as health_io;
-use kraftlet::health::io::{AgentServerContext, AgentSockets};
 use kraftlet::health::snapshot::Snapshot;
-use kraftlet::health::waiting_callers::MAX_WAITING_PER_SOURCE;
 use kraftlet::health::watchdog::Watchdog;
 use kraftlet::inject::kafka_changes;
 use kraftlet::membership::pool_size::ScaleDownPolicy;
@@ -35,7 +34,7 @@ async fn with_agent(serving: AgentServerContext, test: impl AsyncFnOnce(SocketAd
     let listeners = AgentSockets { read: bind().await, orders: bind().await };
     let [read, orders] = [&listeners.read, &listeners.orders].map(|one| one.local_addr().unwrap());
     tokio::select! {
-        () = health_io::serve(listeners, serving, std::future::pending()) => {}
+        () = server::serve(listeners, serving, std::future::pending()) => {}
         () = test(read, orders) => {}
     }
 }

@@ -4,13 +4,13 @@ use std::time::SystemTime;
 
 use serde_json::{Value as Json, json};
 
+use crate::agent_api::page::health_label;
 use crate::base::reason::Reason;
 use crate::cli::kubectl::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
 use crate::cli::status::StatusView;
 use crate::cli::table::{Cell, span};
 use crate::cli::{status, table};
 use crate::health::node_health::NodeHealth;
-use crate::health::page::health_label;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::{OutputFormat, RED};

@@ -19,14 +19,14 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use crate::agent_api::page;
+use crate::agent_api::page::cluster_page;
 use crate::base::error_chain::error_chain;
 use crate::base::network::http_server::io as http_server;
 use crate::base::network::http_server::io::{HttpPort, HttpResponse};
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
-use crate::health::page;
-use crate::health::page::cluster_page;
 use crate::pki;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::{https_server, print_note};

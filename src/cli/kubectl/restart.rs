@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
+use crate::agent_api::client;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::pluralize;
@@ -26,7 +27,6 @@ use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
 use crate::deprecated::flags::PodsFlag;
 use crate::doctor::checks::finding::NextCommand;
-use crate::health::client::io as client;
 use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiError;

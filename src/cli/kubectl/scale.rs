@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::agent_api::client;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
@@ -19,7 +20,6 @@ use crate::cli::kubectl::settings::SettingsConfigMap;
 use crate::cli::orders::parse_timeout;
 use crate::cli::table::span;
 use crate::cluster::pool::Pool;
-use crate::health::client::io as client;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::pod::name::PodName;

@@ -9,6 +9,8 @@ use serde::Deserialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
+use crate::agent_api::agent_target::AgentTarget;
+use crate::agent_api::client;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
@@ -18,8 +20,6 @@ use crate::cli::status;
 use crate::cli::status::AgentResponse;
 use crate::cluster::settings::DEFAULT_ORDERS_PORT;
 use crate::doctor::checks::next_command::DoctorLocation;
-use crate::health::client::agent_target::AgentTarget;
-use crate::health::client::io as client;
 use crate::health::snapshot::Snapshot;
 use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiError;

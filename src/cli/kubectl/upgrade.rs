@@ -7,13 +7,13 @@ use std::time::Duration;
 use clap::Args;
 use tokio::task::spawn_blocking;
 
+use crate::agent_api::cluster_health::healthy_for;
 use crate::base::reason::Reason;
 use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::cli::orders;
 use crate::cli::table::span;
 use crate::health::order::{FeatureUpgrade, OrderKind};
-use crate::operations::cluster_health::healthy_for;
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]

@@ -5,6 +5,7 @@
 
 use std::time::SystemTime;
 
+use crate::agent_api::client::AgentError;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::condition::HealthCondition;
@@ -12,7 +13,6 @@ use crate::base::reporting::text::{BoundedText, rfc3339};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
 use crate::doctor::checks::{expired_ca, recovery, unfinished};
-use crate::health::client::io::AgentError;
 use crate::health::node_health::NodeHealth;
 use crate::health::snapshot::{ChannelSnapshot, Snapshot};
 use crate::kafka::node_id::NodeId;

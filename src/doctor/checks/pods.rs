@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
+use crate::agent_api::cluster_health;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
@@ -13,7 +14,6 @@ use crate::doctor::checks::properties::difference_reason;
 use crate::health::probe;
 use crate::health::snapshot::{NodeInfo, Snapshot};
 use crate::kubernetes::error::ApiError;
-use crate::operations::cluster_health;
 use crate::operations::pods::ClusterPod;
 
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.

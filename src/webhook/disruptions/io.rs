@@ -10,14 +10,14 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::agent_api::agent_target::AgentTarget;
+use crate::agent_api::client::fetch_stop_report;
 use crate::base::error_chain::error_chain;
 use crate::base::lock::lock;
 use crate::base::network::http_server::rate_limiter::{RateLimiter, TokenBucketRate};
 use crate::base::reason::Reason;
 use crate::base::reporting::text::rfc3339;
 use crate::cluster::model::Cluster;
-use crate::health::client::agent_target::AgentTarget;
-use crate::health::client::io::fetch_stop_report;
 use crate::inject::plan::{InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::annotations;

@@ -3,10 +3,10 @@
 use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime};
 
+use kraftlet::agent_api::client::AgentError;
 use kraftlet::base::reporting::text::BoundedText;
 use kraftlet::cluster::pool::ProcessRoles;
 use kraftlet::cluster::settings::QuorumKind;
-use kraftlet::health::client::io::AgentError;
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::status_document::DocumentError;
 use kraftlet::health::{peer_status, probe, status_document};

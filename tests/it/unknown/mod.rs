@@ -6,14 +6,15 @@ mod changes;
 
 use std::time::SystemTime;
 
-use kraftlet::health::client::io::AgentError;
+use kraftlet::agent_api::client::AgentError;
+use kraftlet::agent_api::cluster_health;
 use kraftlet::health::prestop::PrestopWait;
 use kraftlet::health::probe::ProbeResult;
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::{prestop, probe, status_document};
 use kraftlet::kubernetes::error::ApiError;
 use kraftlet::operations::restart_order::ObservedPod;
-use kraftlet::operations::{cluster_health, restart_order, scaling};
+use kraftlet::operations::{restart_order, scaling};
 use serde_json::json;
 
 use crate::unknown::agent::{Source, TestNode, failed_status, snapshot};

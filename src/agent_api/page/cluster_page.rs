@@ -2,9 +2,9 @@
 
 use std::time::SystemTime;
 
+use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel};
+use crate::agent_api::page::{channels, health_label, node_status, page_start, quorum_tile, tile};
 use crate::base::reporting::text::BoundedText;
-use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
-use crate::health::page::{channels, health_label, node_status, page_start, quorum_tile, tile};
 use crate::health::snapshot::Snapshot;
 
 /// The name of a pod, and the snapshot of its agent or an error message.

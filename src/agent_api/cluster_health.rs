@@ -2,10 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::agent_api::client::AgentError;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
-use crate::health::client::io::AgentError;
 use crate::health::node_health::NodeHealth;
 use crate::health::snapshot::Snapshot;
 use crate::kubernetes::error::ApiError;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::health::page::html::{DisplayLevel, Html, StatusLabel, readable_duration};
+use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel, readable_duration};
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, RenewalOutcome, RenewalPhase, Snapshot};
 use crate::reload::channel_status::LeafStatus;
 

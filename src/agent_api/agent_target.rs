@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use crate::agent_api::address;
 use crate::base::reporting::text::BoundedText;
 use crate::cluster::certificate_names;
 use crate::cluster::model::{Cluster, ClusterNode};
-use crate::health::address;
 use crate::kafka::protocol::endpoint::EndpointTls;
 use crate::kubernetes::io::ApiClient;
 use crate::pki::handshake::TlsClient;

@@ -13,10 +13,10 @@ pub mod cluster_page;
 use std::fmt;
 use std::time::SystemTime;
 
+use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::base::reporting::text::BoundedText;
 use crate::cluster::settings::ReloadSetting;
 use crate::health::node_health::NodeHealth;
-use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::probe;
 use crate::health::probe::ProbeResult;
 use crate::health::snapshot::Snapshot;

@@ -5,10 +5,10 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use crate::agent_api::routes::HostNames;
 use crate::cluster::derived_properties;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::template::TemplateError;
-use crate::health::routes::HostNames;
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 

@@ -2,9 +2,9 @@
 
 use std::time::SystemTime;
 
+use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::base::reporting::condition::HealthCondition;
 use crate::base::reporting::text::BoundedText;
-use crate::health::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::health::probe;
 use crate::health::probe::ProbeResult;
 use crate::health::snapshot::{AgentEvent, Snapshot};

@@ -19,6 +19,10 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
+use crate::agent_api::address::AgentListenAddresses;
+use crate::agent_api::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
+use crate::agent_api::waiting_callers::WaitingCallers;
+use crate::agent_api::{page, routes};
 use crate::base::network::http_server::io as http_server;
 use crate::base::network::http_server::io::{
     HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
@@ -26,16 +30,13 @@ use crate::base::network::http_server::io::{
 use crate::base::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
 use crate::base::reason::Reason;
 use crate::base::reporting::text::{BoundedText, rfc3339};
-use crate::health::address::AgentListenAddresses;
 use crate::health::metrics::ProbeDurations;
 use crate::health::order::{AcceptedOrder, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, ScaleDownBody};
 use crate::health::prestop::PrestopWait;
 use crate::health::probe::Probe;
-use crate::health::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::health::snapshot::Snapshot;
-use crate::health::waiting_callers::WaitingCallers;
 use crate::health::watchdog::Watchdog;
-use crate::health::{metrics, page, prestop, probe, routes, status_document};
+use crate::health::{metrics, prestop, probe, status_document};
 use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
 use crate::quorum::status::StopDecision;
 

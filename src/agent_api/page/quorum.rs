@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::time::SystemTime;
 
+use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel, readable_duration};
 use crate::base::reporting::text::BoundedText;
-use crate::health::page::html::{DisplayLevel, Html, StatusLabel, readable_duration};
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::{QuorumEvaluation, QuorumState, QuorumVoter, VoterStatus};
 
