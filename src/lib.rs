@@ -158,4 +158,5 @@ pub mod sidecar;
 pub mod webhook;
 pub mod signer;
 pub mod doctor;
+pub mod on_call;
 pub mod cli;

@@ -21,6 +21,7 @@ const DOES_IO: &[&str] = &[
     "src/init/",
     "src/kubernetes/response.rs",
     "src/main.rs",
+    "src/on_call/",
     "src/program/",
     "src/sidecar/",
     "src/signer/ca_maintenance.rs",

@@ -17,12 +17,12 @@ use crate::cli::kubectl::client_signing::{SignedCertificate, WantedCertificate, 
 use crate::cli::kubectl::kubectl_arguments;
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::cli::kubectl::settings::SettingsConfigMap;
-use crate::cli::table::date;
 use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::listener::Listener;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::kafka::formats::properties;
 use crate::kubernetes::annotations::CLUSTER_ANNOTATION;
+use crate::on_call::table::date;
 use crate::operations::client_access::{
     CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
     librdkafka_config,

@@ -4,8 +4,8 @@ use clap::Args;
 
 use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
-use crate::cli::orders;
-use crate::cli::orders::OldTrustArgs;
+use crate::on_call::orders;
+use crate::on_call::orders::OldTrustArgs;
 use crate::program::command_error::CommandError;
 
 #[derive(Debug, Args)]

@@ -3,10 +3,10 @@
 use clap::Args;
 
 use crate::base::reason::Reason;
-use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::session::{ClusterSession, OrdersPortArgs};
 use crate::deprecated::flags::PodsFlag;
 use crate::kubernetes::resource::ApiResource;
+use crate::on_call::agents::SelectedAgent;
 use crate::operations::object_name::ObjectName;
 use crate::operations::pods::ClusterPod;
 use crate::program::command_error::{CommandError, Exit};

@@ -10,12 +10,12 @@ use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::base::reason::Reason;
-use crate::cli::agents::SelectedAgent;
 use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::progress::{CommandProgress, StepError};
 use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
-use crate::cli::orders;
 use crate::health::order::{OrderKind, OrderStatus, RebalanceStep};
+use crate::on_call::agents::SelectedAgent;
+use crate::on_call::orders;
 use crate::operations::pods::ClusterPod;
 use crate::program::command_error::{CommandError, Exit};
 

@@ -7,10 +7,10 @@ use clap::{ArgGroup, Args};
 use crate::base::reporting::text::BoundedText;
 use crate::cli::kubectl::pod_selection::PodSelectionArgs;
 use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
-use crate::cli::orders;
-use crate::cli::orders::parse_timeout;
 use crate::deprecated::flags::PodsFlag;
 use crate::health::order::OrderKind;
+use crate::on_call::orders;
+use crate::on_call::orders::parse_timeout;
 use crate::program::command_error::CommandError;
 
 #[derive(Debug, Args)]

@@ -23,14 +23,14 @@ use crate::cli::kubectl::rebalance::elect_leaders;
 use crate::cli::kubectl::session::{
     ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
 };
-use crate::cli::orders::parse_timeout;
-use crate::cli::table::span;
 use crate::deprecated::flags::PodsFlag;
 use crate::doctor::checks::finding::NextCommand;
 use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
+use crate::on_call::orders::parse_timeout;
+use crate::on_call::table::span;
 use crate::operations::pods::ClusterPod;
 use crate::operations::restart_order;
 use crate::operations::restart_order::ObservedPod;

@@ -16,10 +16,10 @@ use crate::agent_api::client::AgentError;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
-use crate::cli::agents;
-use crate::cli::agents::{AgentArgs, SelectedAgent};
 use crate::cluster::certificate::parse_duration;
 use crate::health::order::{OrderKind, OrderState, OrderStatus};
+use crate::on_call::agents;
+use crate::on_call::agents::{AgentArgs, SelectedAgent};
 use crate::program;
 use crate::program::command_error::{CommandError, Exit};
 

@@ -7,10 +7,10 @@ use crate::agent_api::cluster_health::{disagreements, reports};
 use crate::agent_api::page::node_status::{broker_label, controller_label};
 use crate::agent_api::page::quorum::{state_label, voter_label};
 use crate::base::reporting::text::pluralize;
-use crate::cli::table;
-use crate::cli::table::{Cell, NONE, date, span, style_of};
 use crate::health::probe;
 use crate::health::snapshot::Snapshot;
+use crate::on_call::table;
+use crate::on_call::table::{Cell, NONE, date, span, style_of};
 use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
 use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
 
