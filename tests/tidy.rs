@@ -22,6 +22,7 @@ const DOES_IO: &[&str] = &[
     "src/kubernetes/response.rs",
     "src/main.rs",
     "src/on_call/",
+    "src/plugin/",
     "src/program/",
     "src/sidecar/",
     "src/signer/ca_maintenance.rs",
@@ -68,7 +69,7 @@ impl Source {
     fn may_do_io(&self) -> bool {
         let name = self.name();
         name.ends_with("/io.rs")
-            || DOES_IO.iter().any(|path| name.starts_with(path))
+            || DOES_IO.iter().any(|path| name.starts_with(path)) && !name.starts_with("src/plugin/decisions/")
             || name.starts_with("src/doctor/") && !name.starts_with("src/doctor/checks/")
     }
 }

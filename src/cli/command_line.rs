@@ -11,9 +11,8 @@ use nix::sys::stat::{Mode, umask};
 
 use crate::base::reason::Reason;
 use crate::cli::inject::{InjectArgs, UninjectArgs};
-use crate::cli::kubectl::KubectlCommandLine;
 use crate::cli::new_cluster::NewClusterArgs;
-use crate::cli::{inject, kubectl, new_cluster};
+use crate::cli::{inject, new_cluster};
 use crate::cluster::{parse, ssl_engine};
 use crate::doctor::DoctorArgs;
 use crate::init::explain::ExplainArgs;
@@ -22,12 +21,13 @@ use crate::kafka::protocol::io as kafka_io;
 use crate::on_call::orders::{ForgetOldTrustArgs, RenewArgs};
 use crate::on_call::status::StatusArgs;
 use crate::on_call::{orders, status};
+use crate::plugin::KubectlCommandLine;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
 use crate::program::{crash, print_note};
 use crate::sidecar::SidecarArgs;
 use crate::signer::SignerArgs;
 use crate::webhook::WebhookArgs;
-use crate::{doctor, init, sidecar, signer, webhook};
+use crate::{doctor, init, plugin, sidecar, signer, webhook};
 
 /// Configure Kafka (KRaft) nodes on Kubernetes, format their disks and renew their certificates
 #[derive(Debug, Parser)]
@@ -94,10 +94,10 @@ const MAX_TERMINATION_BYTES: usize = 4096;
 
 pub fn main() -> ExitCode {
     crash::print_backtraces();
-    if let Some(candidates) = kubectl::complete(std::env::args_os()) {
+    if let Some(candidates) = plugin::complete(std::env::args_os()) {
         return print(&candidates).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
-    let parsed = match kubectl::kubectl_arguments(std::env::args_os().collect()) {
+    let parsed = match plugin::kubectl_arguments(std::env::args_os().collect()) {
         Some(arguments) => KubectlCommandLine::try_parse_from(arguments).map(CliCommand::Kubectl),
         None => CommandLine::try_parse().map(|line| line.command),
     };
@@ -197,7 +197,7 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
             clap_complete::generate(*shell, &mut CommandLine::command(), "kraftlet", &mut script);
             String::from_utf8_lossy(&script).into_owned()
         }
-        CliCommand::Kubectl(line) => return kubectl::run(line),
+        CliCommand::Kubectl(line) => return plugin::run(line),
     };
     Ok(text.into())
 }

@@ -3,7 +3,6 @@
 pub mod cluster_manifests;
 pub mod new_cluster;
 pub mod inject;
-pub mod kubectl;
 pub mod command_line;
 
 pub use command_line::main;

@@ -24,3 +24,7 @@ pub mod validate;
 pub mod parse;
 pub mod io;
 pub mod image;
+pub mod pods;
+
+#[cfg(test)]
+pub(crate) mod testing;

@@ -13,3 +13,4 @@ pub mod list_items;
 pub mod response;
 pub mod io;
 pub mod fields;
+pub mod container_exit;

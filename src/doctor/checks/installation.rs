@@ -11,10 +11,10 @@ use serde_json::Value;
 
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
+use crate::cluster::pods::ClusterPod;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::fields::{list, object_name, text};
-use crate::operations::pods::ClusterPod;
 use crate::pki::chain;
 
 /// The Deployments in manifests/chart.

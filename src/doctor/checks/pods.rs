@@ -7,6 +7,7 @@ use crate::agent_api::cluster_health;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
+use crate::cluster::pods::ClusterPod;
 use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
@@ -14,7 +15,6 @@ use crate::doctor::checks::properties::difference_reason;
 use crate::health::probe;
 use crate::health::snapshot::{NodeInfo, Snapshot};
 use crate::kubernetes::error::ApiError;
-use crate::operations::pods::ClusterPod;
 
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.
 const START_DURATION: Duration = Duration::from_mins(5);
@@ -125,9 +125,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::cluster;
     use crate::doctor::checks::finding::DoctorSeverity;
     use crate::health::testing::{at, full_snapshot};
-    use crate::operations::pods;
 
     fn snapshot_of_node(node_id: i32) -> Snapshot {
         let mut snapshot = full_snapshot();
@@ -137,7 +137,7 @@ mod tests {
     }
 
     fn pending_pod(name: &str) -> ClusterPod {
-        pods::tests::pod(name, json!({"phase": "Pending"}))
+        cluster::testing::pod(name, json!({"phase": "Pending"}))
     }
 
     fn check(all: &[(&str, bool, &Snapshot)], missing: &[&str], want: &[(DoctorSeverity, &str, &str)]) {

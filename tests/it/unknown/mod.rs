@@ -13,8 +13,8 @@ use kraftlet::health::probe::ProbeResult;
 use kraftlet::health::snapshot::Snapshot;
 use kraftlet::health::{prestop, probe, status_document};
 use kraftlet::kubernetes::error::ApiError;
-use kraftlet::operations::restart_order::ObservedPod;
-use kraftlet::operations::{restart_order, scaling};
+use kraftlet::plugin::decisions::restart_order::ObservedPod;
+use kraftlet::plugin::decisions::{restart_order, scaling};
 use serde_json::json;
 
 use crate::unknown::agent::{Source, TestNode, failed_status, snapshot};

@@ -2,10 +2,10 @@
 
 use clap::Args;
 
-use crate::cli::kubectl::pod_selection::PodSelectionArgs;
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::on_call::orders;
 use crate::on_call::orders::OldTrustArgs;
+use crate::plugin::pod_selection::PodSelectionArgs;
+use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::command_error::CommandError;
 
 #[derive(Debug, Args)]

@@ -24,9 +24,9 @@ use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
 use crate::base::reason::Reason;
-use crate::cli::kubectl::kubectl_process::KubectlProcess;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::kubernetes::io::ApiClient;
+use crate::plugin::kubectl_process::KubectlProcess;
 use crate::program::command_error::{CommandError, Exit};
 
 /// The flags that are passed to kubectl, with the same names.

@@ -26,8 +26,8 @@ use crate::base::network::http_server::io as http_server;
 use crate::base::network::http_server::io::{HttpPort, HttpResponse};
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
 use crate::pki;
+use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::{https_server, print_note};
 

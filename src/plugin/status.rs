@@ -3,12 +3,12 @@
 use clap::{Args, ValueEnum};
 
 use crate::base::reporting::text::BoundedText;
-use crate::cli::kubectl::all_clusters;
-use crate::cli::kubectl::pod_selection::PodSelectionArgs;
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
+use crate::cluster::pods::ClusterPod;
 use crate::on_call::table::Cell;
 use crate::on_call::{status, table};
-use crate::operations::pods::ClusterPod;
+use crate::plugin::all_clusters;
+use crate::plugin::pod_selection::PodSelectionArgs;
+use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
 

@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 
+use crate::cluster::pods::ClusterPod;
 use crate::kubernetes::object_meta::OwnerReference;
-use crate::operations::pods::ClusterPod;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

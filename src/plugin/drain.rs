@@ -8,14 +8,14 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::base::reason::Reason;
-use crate::cli::kubectl::scale::{PoolScaling, read_settings};
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::cluster::pool::Pool;
 use crate::kubernetes::pod::name::PodName;
 use crate::membership::pool_size::REQUEST_LIFETIME;
 use crate::on_call::orders::parse_timeout;
 use crate::on_call::table::span;
-use crate::operations::object_name::ObjectName;
+use crate::plugin::decisions::object_name::ObjectName;
+use crate::plugin::scale::{PoolScaling, read_settings};
+use crate::plugin::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]

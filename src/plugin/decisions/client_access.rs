@@ -10,11 +10,11 @@ use crate::base::reported_error::ReportedError;
 use crate::cluster::derived_properties::{host_port, super_users};
 use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
+use crate::cluster::pods::ClusterPod;
 use crate::cluster::settings::{Authorizer, ClientAuth};
 use crate::cluster::source::{ConfiguredSource, Issuer};
 use crate::cluster::template::TemplateError;
 use crate::kubernetes::pod::metadata;
-use crate::operations::pods::ClusterPod;
 
 /// The first listener that takes certificates from clients.
 pub fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {

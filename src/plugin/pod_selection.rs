@@ -3,12 +3,12 @@
 use clap::Args;
 
 use crate::base::reason::Reason;
-use crate::cli::kubectl::session::{ClusterSession, OrdersPortArgs};
+use crate::cluster::pods::ClusterPod;
 use crate::deprecated::flags::PodsFlag;
 use crate::kubernetes::resource::ApiResource;
 use crate::on_call::agents::SelectedAgent;
-use crate::operations::object_name::ObjectName;
-use crate::operations::pods::ClusterPod;
+use crate::plugin::decisions::object_name::ObjectName;
+use crate::plugin::session::{ClusterSession, OrdersPortArgs};
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Clone, Args)]

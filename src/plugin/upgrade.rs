@@ -9,11 +9,11 @@ use tokio::task::spawn_blocking;
 
 use crate::agent_api::cluster_health::healthy_for;
 use crate::base::reason::Reason;
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::health::order::{FeatureUpgrade, OrderKind};
 use crate::on_call::agents::SelectedAgent;
 use crate::on_call::orders;
 use crate::on_call::table::span;
+use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]

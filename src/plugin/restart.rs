@@ -17,12 +17,7 @@ use crate::agent_api::client;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::pluralize;
-use crate::cli::kubectl::pod_selection::PodSelectionArgs;
-use crate::cli::kubectl::progress::{CommandProgress, StepError};
-use crate::cli::kubectl::rebalance::elect_leaders;
-use crate::cli::kubectl::session::{
-    ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
-};
+use crate::cluster::pods::ClusterPod;
 use crate::deprecated::flags::PodsFlag;
 use crate::doctor::checks::finding::NextCommand;
 use crate::health::snapshot::{AgentMode, Snapshot};
@@ -31,9 +26,14 @@ use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::on_call::orders::parse_timeout;
 use crate::on_call::table::span;
-use crate::operations::pods::ClusterPod;
-use crate::operations::restart_order;
-use crate::operations::restart_order::ObservedPod;
+use crate::plugin::decisions::restart_order;
+use crate::plugin::decisions::restart_order::ObservedPod;
+use crate::plugin::pod_selection::PodSelectionArgs;
+use crate::plugin::progress::{CommandProgress, StepError};
+use crate::plugin::rebalance::elect_leaders;
+use crate::plugin::session::{
+    ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
+};
 use crate::program::command_error::{CommandError, Exit};
 use crate::quorum::status::StopDecision;
 

@@ -3,8 +3,8 @@
 
 use clap::{Arg, Command, FromArgMatches};
 
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, list_labelled_pods, with_api};
-use crate::operations::pods;
+use crate::cluster::pods;
+use crate::plugin::session::{ClusterArgs, CommandAccess, list_labelled_pods, with_api};
 
 /// Cobra's `ShellCompDirectiveDefault`: the shell completes the names of files.
 const FILE_NAMES: &str = ":0\n";

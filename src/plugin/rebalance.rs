@@ -10,13 +10,13 @@ use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::base::reason::Reason;
-use crate::cli::kubectl::pod_selection::PodSelectionArgs;
-use crate::cli::kubectl::progress::{CommandProgress, StepError};
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
+use crate::cluster::pods::ClusterPod;
 use crate::health::order::{OrderKind, OrderStatus, RebalanceStep};
 use crate::on_call::agents::SelectedAgent;
 use crate::on_call::orders;
-use crate::operations::pods::ClusterPod;
+use crate::plugin::pod_selection::PodSelectionArgs;
+use crate::plugin::progress::{CommandProgress, StepError};
+use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Args)]

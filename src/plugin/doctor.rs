@@ -9,9 +9,6 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use crate::cli::kubectl::session::{
-    ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, RESPONSE_TIMEOUT, with_api,
-};
 use crate::doctor::agents::{MAX_CONCURRENT, query_agent};
 use crate::doctor::checks::changed_node::DownNode;
 use crate::doctor::checks::containers::{ContainerFault, ContainerLog};
@@ -23,6 +20,9 @@ use crate::health::snapshot::Snapshot;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::ApiResource;
+use crate::plugin::session::{
+    ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, RESPONSE_TIMEOUT, with_api,
+};
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::{BOLD, OutputFormat};

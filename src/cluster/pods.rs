@@ -8,9 +8,9 @@ use serde::Deserialize;
 use crate::base::reporting::text::BoundedText;
 use crate::cluster::image::profile::ImageProfile;
 use crate::kubernetes::annotations;
+use crate::kubernetes::container_exit::{ContainerExit, ExitSequel};
 use crate::kubernetes::object_meta::ObjectMeta;
 use crate::kubernetes::pod::name::PodName;
-use crate::operations::container_exit::{ContainerExit, ExitSequel};
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
@@ -293,38 +293,11 @@ impl ClusterPod {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use serde_json::{Value as Json, json};
 
     use super::*;
-
-    /// A pod of cluster `events`.
-    pub(crate) fn pod(name: &str, status: Json) -> ClusterPod {
-        let pod = json!({
-            "metadata": {"name": name, "uid": format!("uid-of-{name}"), "labels": {"kraftlet.dev/cluster": "events"}},
-            "spec": {
-                "initContainers": [{"name": "kraftlet-init"}, {
-                    "name": "kraftlet",
-                    "ports": [{"name": "metrics", "containerPort": 1}, {"name": "kraftlet", "containerPort": 9740}],
-                }],
-                "containers": [{"name": "kafka"}],
-            },
-            "status": status,
-        });
-        serde_json::from_value(pod).unwrap()
-    }
-
-    pub(crate) fn ready() -> Json {
-        json!({
-            "phase": "Running",
-            "conditions": [{"type": "Ready", "status": "True"}],
-            "initContainerStatuses": [
-                {"name": "kraftlet-init", "state": {"terminated": {"exitCode": 0, "reason": "Completed"}}},
-                {"name": "kraftlet", "state": {"running": {"startedAt": "2026-11-23T18:08:54Z"}}},
-            ],
-            "containerStatuses": [{"name": "kafka", "state": {"running": {}}}],
-        })
-    }
+    use crate::cluster::testing::{pod, ready};
 
     fn of(cluster: &str, name: &str) -> ClusterPod {
         let mut pod = pod(name, ready());

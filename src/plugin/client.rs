@@ -13,26 +13,26 @@ use zeroize::Zeroizing;
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
 use crate::base::yaml::write;
-use crate::cli::kubectl::client_signing::{SignedCertificate, WantedCertificate, signing_failure};
-use crate::cli::kubectl::kubectl_arguments;
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
-use crate::cli::kubectl::settings::SettingsConfigMap;
 use crate::cluster::certificate::parse_lifetime;
 use crate::cluster::listener::Listener;
 use crate::doctor::checks::next_command::ShellQuoted;
 use crate::kafka::formats::properties;
 use crate::kubernetes::annotations::CLUSTER_ANNOTATION;
 use crate::on_call::table::date;
-use crate::operations::client_access::{
-    CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
-    librdkafka_config,
-};
 use crate::pki::certificate::Certificate;
 use crate::pki::io::{generate_key, random_hex};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::stores::StorePassword;
 use crate::pki::{chain, stores};
+use crate::plugin::client_signing::{SignedCertificate, WantedCertificate, signing_failure};
+use crate::plugin::decisions::client_access::{
+    CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
+    librdkafka_config,
+};
+use crate::plugin::kubectl_arguments;
+use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
+use crate::plugin::settings::SettingsConfigMap;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::print_note;
 use crate::signer::client_certificates::parse_client_name;

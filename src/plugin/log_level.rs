@@ -2,11 +2,11 @@
 
 use clap::Args;
 
-use crate::cli::kubectl::pod_selection::PodSelectionArgs;
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster};
 use crate::health::log_level::LogLevel;
 use crate::health::order::OrderKind;
 use crate::on_call::orders;
+use crate::plugin::pod_selection::PodSelectionArgs;
+use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster};
 use crate::program::command_error::CommandError;
 
 #[derive(Debug, Args)]

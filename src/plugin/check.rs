@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::base::reason::Reason;
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::doctor::checks::installation;
 use crate::doctor::checks::next_command::DoctorLocation;
@@ -18,6 +17,7 @@ use crate::kubernetes::annotations;
 use crate::kubernetes::error::ApiResult;
 use crate::kubernetes::io::ApiClient;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
+use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::OutputFormat;
 use crate::signer::ca_secret::COMPONENT;

@@ -6,8 +6,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
-use crate::cli::kubectl::session::{ClusterSession, CommandAccess};
-use crate::cli::kubectl::signer;
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
 use crate::pki::certificate::Certificate;
@@ -15,6 +13,8 @@ use crate::pki::io::random_serial;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY, public_key_info};
 use crate::pki::{chain, csr};
+use crate::plugin::session::{ClusterSession, CommandAccess};
+use crate::plugin::signer;
 use crate::program::command_error::{CommandError, Exit};
 use crate::signer::ca_secret;
 use crate::signer::client_certificates::{ClientRequest, new_request};

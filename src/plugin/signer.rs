@@ -7,9 +7,9 @@ use clap::Subcommand;
 
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
-use crate::cli::kubectl::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::kubernetes::annotations;
 use crate::on_call::table::span;
+use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::output_format::OutputFormat;
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};

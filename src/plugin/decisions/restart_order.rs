@@ -13,11 +13,11 @@ use serde_json::Value;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
+use crate::cluster::pods::ClusterPod;
 use crate::health::probe;
 use crate::health::snapshot::{AgentMode, Snapshot};
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::fields::{list, text};
-use crate::operations::pods::ClusterPod;
 use crate::quorum::status::{ControllerStatus, QuorumState};
 
 /// A pod, and the status that its agent reports.
@@ -172,8 +172,8 @@ mod tests {
     use crate::base::reporting::condition::HealthCondition;
     use crate::base::reporting::text::ReasonText;
     use crate::cluster::pool::ProcessRoles;
+    use crate::cluster::testing::{pod, ready};
     use crate::health::testing::{at, full_snapshot};
-    use crate::operations::pods::tests::{pod, ready};
     use crate::quorum::status::BrokerStatus;
     use crate::quorum::testing::node;
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 
 use crate::base::reporting::text::BoundedText;
-use crate::cli::kubectl::pod_selection::PodSelectionArgs;
-use crate::cli::kubectl::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::deprecated::flags::PodsFlag;
 use crate::health::order::OrderKind;
 use crate::on_call::orders;
 use crate::on_call::orders::parse_timeout;
+use crate::plugin::pod_selection::PodSelectionArgs;
+use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::command_error::CommandError;
 
 #[derive(Debug, Args)]

@@ -5,6 +5,7 @@
 
 pub mod kubectl_process;
 pub mod proxy;
+pub mod decisions;
 pub mod session;
 pub mod pod_selection;
 pub mod settings;
@@ -33,21 +34,21 @@ use std::path::Path;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use crate::cli::kubectl::check::KubectlCheckArgs;
-use crate::cli::kubectl::client::KubectlClientArgs;
-use crate::cli::kubectl::doctor::KubectlDoctorArgs;
-use crate::cli::kubectl::drain::KubectlDrainArgs;
-use crate::cli::kubectl::explain::KubectlExplainArgs;
-use crate::cli::kubectl::forget_old_trust::KubectlForgetOldTrustArgs;
-use crate::cli::kubectl::log_level::KubectlLogLevelArgs;
-use crate::cli::kubectl::rebalance::KubectlRebalanceArgs;
-use crate::cli::kubectl::renew::KubectlRenewArgs;
-use crate::cli::kubectl::restart::KubectlRestartArgs;
-use crate::cli::kubectl::scale::KubectlScaleArgs;
-use crate::cli::kubectl::session::ClusterArgs;
-use crate::cli::kubectl::signer::KubectlSignerCommand;
-use crate::cli::kubectl::status::KubectlStatusArgs;
-use crate::cli::kubectl::upgrade::KubectlUpgradeArgs;
+use crate::plugin::check::KubectlCheckArgs;
+use crate::plugin::client::KubectlClientArgs;
+use crate::plugin::doctor::KubectlDoctorArgs;
+use crate::plugin::drain::KubectlDrainArgs;
+use crate::plugin::explain::KubectlExplainArgs;
+use crate::plugin::forget_old_trust::KubectlForgetOldTrustArgs;
+use crate::plugin::log_level::KubectlLogLevelArgs;
+use crate::plugin::rebalance::KubectlRebalanceArgs;
+use crate::plugin::renew::KubectlRenewArgs;
+use crate::plugin::restart::KubectlRestartArgs;
+use crate::plugin::scale::KubectlScaleArgs;
+use crate::plugin::session::ClusterArgs;
+use crate::plugin::signer::KubectlSignerCommand;
+use crate::plugin::status::KubectlStatusArgs;
+use crate::plugin::upgrade::KubectlUpgradeArgs;
 use crate::program::command_error::{CommandError, CommandOutput};
 
 /// Inspect, renew, restart and scale the pods of a Kafka cluster that run kraftlet

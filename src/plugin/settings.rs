@@ -3,13 +3,13 @@
 use serde_json::json;
 
 use crate::base::reason::Reason;
-use crate::cli::kubectl::session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::cluster::model::Cluster;
 use crate::cluster::parse;
+use crate::cluster::pods::ClusterPod;
 use crate::kubernetes::annotations::{CLUSTER_ANNOTATION, SETTINGS_KEY};
 use crate::kubernetes::error::ApiError;
 use crate::kubernetes::resource::ApiResource;
-use crate::operations::pods::ClusterPod;
+use crate::plugin::session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::program::command_error::{CommandError, Exit};
 
 pub struct SettingsConfigMap {

@@ -6,11 +6,11 @@ use serde_json::{Value as Json, json};
 
 use crate::agent_api::page::health_label;
 use crate::base::reason::Reason;
-use crate::cli::kubectl::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
 use crate::health::node_health::NodeHealth;
 use crate::on_call::status::StatusView;
 use crate::on_call::table::{Cell, span};
 use crate::on_call::{status, table};
+use crate::plugin::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput};
 use crate::program::output_format::{OutputFormat, RED};

@@ -7,10 +7,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
-use crate::cli::kubectl::session::CommandAccess;
 use crate::kubernetes::error::ApiError;
 use crate::on_call::orders::{print_line, progress_bar};
 use crate::on_call::table::span;
+use crate::plugin::session::CommandAccess;
 use crate::program::command_error::{CommandError, Exit};
 
 pub struct CommandProgress {
