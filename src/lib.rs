@@ -152,6 +152,7 @@ pub mod health;
 pub mod agent_api;
 pub mod inject;
 pub mod program;
+pub mod node;
 pub mod init;
 pub mod sidecar;
 pub mod webhook;

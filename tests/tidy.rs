@@ -21,6 +21,7 @@ const DOES_IO: &[&str] = &[
     "src/init/",
     "src/kubernetes/response.rs",
     "src/main.rs",
+    "src/node/",
     "src/on_call/",
     "src/plugin/",
     "src/program/",

@@ -12,9 +12,9 @@ use std::process::Command;
 
 use kraftlet::kafka::formats::checkpoint;
 use kraftlet::kafka::formats::meta_properties::MetaProperties;
+use kraftlet::node::accepted_settings;
+use kraftlet::node::accepted_settings::AcceptedSettings;
 use kraftlet::pki::stores;
-use kraftlet::program::accepted_settings;
-use kraftlet::program::accepted_settings::AcceptedSettings;
 use kraftlet_e2e::cluster::files::walk;
 use kraftlet_e2e::testbed::programs::target_folder;
 

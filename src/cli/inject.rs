@@ -15,9 +15,10 @@ use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::manifests::{ManifestFileResult, ManifestInputs};
 use crate::inject::reinjection::Reinjection;
 use crate::inject::{admission_policy, manifests};
+use crate::node::inputs;
 use crate::pki::{chain, stores};
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::{inputs, print_note};
+use crate::program::print_note;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

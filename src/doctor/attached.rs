@@ -12,9 +12,9 @@ use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorSeverity, 
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{agents, listeners, recovery, stores};
 use crate::doctor::handshakes;
+use crate::node::local_agent::AttachedAgent;
 use crate::reload::attached_node::AttachedNode;
 use crate::reload::io as reload_io;
-use crate::sidecar::local_agent::AttachedAgent;
 
 pub async fn check(agent: &AttachedAgent) -> DoctorReport {
     let pod = agent.pod.as_str();

@@ -29,11 +29,11 @@ use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::node_files::DoctorNodes;
 use crate::doctor::observation::ClusterObservation;
 use crate::doctor::output::DoctorView;
+use crate::node::inputs::InputArgs;
+use crate::node::local_agent::AttachedAgent;
 use crate::program;
 use crate::program::command_error::{CommandError, CommandOutput, Exit};
-use crate::program::inputs::InputArgs;
 use crate::program::output_format::OutputFormat;
-use crate::sidecar::local_agent::AttachedAgent;
 
 /// Check settings, files, certificates, handshakes, quorum, disks, clocks, engine and agents.
 #[derive(Debug, Args)]

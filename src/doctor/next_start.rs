@@ -6,12 +6,10 @@ use crate::agent_api::address;
 use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::init::certificates::CertificateProvisioner;
-use crate::init::next_start;
+use crate::node::certificates::CertificateProvisioner;
+use crate::node::inputs::{InputArgs, NodeInputs};
+use crate::node::{inputs, local_agent, next_start};
 use crate::program::command_error::CommandError;
-use crate::program::inputs;
-use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::sidecar::local_agent;
 
 pub struct NodeSettings {
     /// From the mounted settings. If `init` would refuse them, those that the node was started with.

@@ -22,18 +22,16 @@ use crate::doctor::checks::properties::{CheckedFile, PropertiesFile};
 use crate::doctor::checks::stores::CheckedStores;
 use crate::doctor::next_start;
 use crate::doctor::next_start::NodeSettings;
-use crate::init::certificates::CertificateProvisioner;
-use crate::init::storage;
 use crate::kafka::formats::meta_properties::MetaProperties;
+use crate::node::certificates::CertificateProvisioner;
+use crate::node::channels::{node_channels, peer_tls_client};
+use crate::node::controllers::QuorumClientConfig;
+use crate::node::inputs::{InputArgs, NodeInputs};
+use crate::node::{accepted_settings, desired_storage, inputs};
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::program::{accepted_settings, inputs};
 use crate::quorum::io::ControllerEndpoint;
 use crate::quorum::node_config::NodeConfig;
 use crate::reload::channel::{NodeChannels, ReloadMethod};
-use crate::sidecar::controllers::QuorumClientConfig;
-use crate::sidecar::reload::tls_client;
-use crate::sidecar::setup::node_channels;
 use crate::storage::desired::DesiredStorage;
 use crate::storage::observed::{LogDirState, MetadataLog, ObservedFile as StorageFile, ObservedStorage};
 
@@ -105,8 +103,8 @@ impl<'a> NodeFiles<'a> {
         for certificate in inputs.cluster.certificates_of(&inputs.node) {
             stores.push(read_stores(CertificateProvisioner::new(inputs, certificate)?));
         }
-        let required_storage = storage::required_storage(inputs)?;
-        let observed_storage = storage::observe(&required_storage);
+        let required_storage = desired_storage::required_storage(inputs)?;
+        let observed_storage = desired_storage::observe(&required_storage);
         let mut controllers = QuorumClientConfig::from_settings(inputs, &properties, &channels)?;
         set_identity(&required_storage, &observed_storage, &mut controllers.node_config);
         let uses_engine = ssl_engine::is_configured(&inputs.server_properties.lines);
@@ -192,7 +190,7 @@ fn read_stores(provisioner: CertificateProvisioner) -> CheckedStores {
         files,
         is_truststore_valid: bundle.is_some() || installed.truststore.as_ref().and_then(read_anchors).is_some(),
         preflight: bundle.iter().flat_map(|one| provisioner.preflight(one, SystemTime::now())).collect(),
-        client: bundle.as_ref().and_then(|bundle| tls_client(bundle).ok()),
+        client: bundle.as_ref().and_then(|bundle| peer_tls_client(bundle).ok()),
         bundle,
         schedule: provisioner.schedule,
         name: provisioner.name,

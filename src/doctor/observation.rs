@@ -17,7 +17,7 @@ use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::quorum::ObservedQuorum;
 use crate::doctor::{agents, authorization, handshakes, quorum};
 use crate::health::log_dir_condition;
-use crate::init::engine;
+use crate::node::engine;
 use crate::program::command_error::CommandError;
 use crate::quorum::status::QuorumState;
 use crate::reload::io as reload_io;

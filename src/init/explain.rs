@@ -12,13 +12,13 @@ use crate::base::reporting::text::rfc3339;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::property_line::{PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::cluster::{io as cluster_io, kafka_rules, property_line};
-use crate::init::certificates::CertificateProvisioner;
-use crate::init::{certificates, engine, storage};
+use crate::init::storage;
 use crate::kafka::formats::properties;
 use crate::kafka::version::KafkaVersion;
+use crate::node::certificates::CertificateProvisioner;
+use crate::node::inputs::{InputArgs, NodeInputs};
+use crate::node::{certificates, desired_storage, engine, inputs};
 use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::inputs;
-use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
 use crate::storage::metadata_dir;
 
@@ -119,9 +119,9 @@ fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) ->
 
 /// The plan for the storage without queries to other controllers: `explain` may run where it cannot reach them.
 fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandError> {
-    let wanted = storage::required_storage(inputs)?;
-    let found = storage::observe(&wanted);
-    let ids = storage::random_ids(&found)?;
+    let wanted = desired_storage::required_storage(inputs)?;
+    let found = desired_storage::observe(&wanted);
+    let ids = desired_storage::random_ids(&found)?;
     let plan = storage::plan_with_responses(&wanted, &found, &[], &ids)?;
     // `init` generates other ids.
     let without_ids = |line: String| ids.iter().fold(line, |line, id| line.replace(&id.to_string(), "<random>"));

@@ -1,11 +1,8 @@
 //! `kraftlet init`: writes everything that Kafka needs on the disk before it starts.
 
-pub mod certificates;
 pub mod peers;
 pub mod broker_queries;
 pub mod storage;
-pub mod next_start;
-pub mod engine;
 pub mod explain;
 
 use std::fs::File;
@@ -25,11 +22,11 @@ use crate::certificates::node_trust;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::SECRETS_FILE;
 use crate::cluster::{kafka_rules, server_properties};
-use crate::init::certificates::{CertificateProvisioner, CheckedCertificate};
-use crate::program::accepted_settings::AcceptedSettings;
+use crate::node::accepted_settings::AcceptedSettings;
+use crate::node::certificates::{CertificateProvisioner, CheckedCertificate};
+use crate::node::inputs::{InputArgs, NodeInputs};
+use crate::node::{accepted_settings, inputs};
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::program::{accepted_settings, inputs};
 use crate::storage::file_names::META_PROPERTIES;
 use crate::storage::plan::{LogDirOutcome, PlannedLogDir, StoragePlan};
 
@@ -91,8 +88,8 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 /// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
 /// cannot be taken back; and notes on what other nodes have reported.
 fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> Result<InitPlan, CommandError> {
-    let wanted = storage::required_storage(inputs)?;
-    let found = storage::observe(&wanted);
+    let wanted = crate::node::desired_storage::required_storage(inputs)?;
+    let found = crate::node::desired_storage::observe(&wanted);
     let mut errors = Vec::new();
     let needed = inputs.cluster.certificates_of(&inputs.node).into_iter();
     let provisioners = needed.map(|certificate| CertificateProvisioner::new(inputs, certificate));
@@ -102,10 +99,10 @@ fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> 
     // The certificate for queries to other controllers.
     let name = inputs.cluster.controller_listener().and_then(|listener| listener.certificate.as_ref());
     let installed = certificates.iter().find(|checked| Some(&checked.name) == name);
-    let client = installed.map(|checked| certificates::tls_client(&checked.bundle)).transpose()?;
+    let client = installed.map(|checked| crate::node::certificates::tls_client(&checked.bundle)).transpose()?;
     let is_ca_missing = creating_ca.iter().any(|provisioner| Some(&provisioner.name) == name);
     let client = if is_ca_missing { Err("the local CA does not exist yet") } else { Ok(client.as_ref()) };
-    let engine_steps = successes([engine::steps(inputs, engine_jar)], &mut errors);
+    let engine_steps = successes([crate::node::engine::steps(inputs, engine_jar)], &mut errors);
     let plan = storage::plan(inputs, &wanted, &found, client, &certificates);
     if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
         return Err(plan.err().into_iter().fold(error, CommandError::combine));
@@ -204,7 +201,7 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
     lines.extend(kafka_rules::ignored(&server_properties.lines, cluster.kafka_version));
     let (path, count) = (run_folder.join("server.properties"), server_properties.lines.len());
     lines.push(format!("wrote {} ({count} lines) in {} ms", path.display(), begun.elapsed().as_millis()));
-    let variable = engine::kafka_environment(inputs);
+    let variable = crate::node::engine::kafka_environment(inputs);
     lines.extend(variable.map(|variable| format!("Kafka finds the engine with {variable}, which the injection sets")));
     lines
 }

@@ -9,16 +9,17 @@ use crate::base::reason::Reason;
 use crate::cluster::derived_properties;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::ClusterNode;
-use crate::init::certificates::{CheckedCertificate, tls_client};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::connection_error::ConnectionError;
 use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use crate::kafka::protocol::io::KafkaConnection;
 use crate::kafka::protocol::sasl::SaslLogin;
+use crate::node::certificates::{CheckedCertificate, tls_client};
+use crate::node::desired_storage::other_controllers;
+use crate::node::inputs::NodeInputs;
 use crate::pki::handshake::TlsClient;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::NodeInputs;
 use crate::storage::desired::ClusterFormation;
 use crate::storage::holders::Holders;
 use crate::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
@@ -90,13 +91,6 @@ impl Peers {
         }
         ClusterFormation::NeverFormed
     }
-}
-
-pub fn other_controllers(inputs: &NodeInputs) -> Vec<ClusterNode> {
-    let NodeInputs { cluster, node, facts, .. } = inputs;
-    let mut others = cluster.nodes(facts.namespace.as_deref());
-    others.retain(|peer| peer.node_id != node.node_id && peer.pool.roles.is_controller());
-    others
 }
 
 /// Includes the optional brokers of a pool with `maxReplicas`.

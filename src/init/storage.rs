@@ -1,84 +1,28 @@
 //! The storage part of `init`: observes the log directories, queries other nodes, and plans the formatting.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
-use crate::base::disk::io as disk_io;
 use crate::base::disk::step::DiskStep;
 use crate::base::reason::Reason;
-use crate::cluster::io as cluster_io;
-use crate::cluster::model::QuorumVoters;
 use crate::init::broker_queries::BrokerQuery;
-use crate::init::certificates::CheckedCertificate;
 use crate::init::peers;
-use crate::init::peers::{Peers, other_controllers};
-use crate::kafka::formats::features;
-use crate::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
-use crate::kafka::protocol::io as kafka_io;
-use crate::kafka::scram;
-use crate::kafka::scram::{ScramCredential, ScramMechanism};
-use crate::kafka::uuid::{ClusterId, DirectoryId};
+use crate::init::peers::Peers;
+use crate::kafka::uuid::DirectoryId;
+use crate::node::certificates::CheckedCertificate;
+use crate::node::desired_storage::random_ids;
+use crate::node::inputs::NodeInputs;
+use crate::node::notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 use crate::pki::handshake::TlsClient;
 use crate::program;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs;
-use crate::program::inputs::NodeInputs;
 use crate::storage::broker_disk::LeaderUnknown;
-use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
+use crate::storage::desired::{ClusterFormation, DesiredStorage};
 use crate::storage::observed::{MetadataLog, ObservedStorage};
 use crate::storage::plan::StoragePlan;
 use crate::storage::quorum_query::QuorumQueryResponse;
 use crate::storage::refusal::StorageFinding;
-use crate::storage::{broker_disk, io as storage_io, metadata_dir, plan, quorum_query};
-
-/// A note that the cluster has formed. If the other controllers are all down at the next attempt, the cluster would
-/// look like a new one with `formed: false`, and this node would start with the empty disk that was refused before.
-const LEADER_SEEN_FILE: &str = "leader-seen";
-
-/// A note that this node id is not registered as a broker. The second voter of a static quorum needs it: when it may
-/// start, the first one is no longer the leader.
-const UNREGISTERED_FILE: &str = "broker-unregistered";
-
-const NOTE_MODE: u32 = 0o644;
-
-pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandError> {
-    let NodeInputs { cluster, node, .. } = inputs;
-    let render = |template| Ok::<_, CommandError>(PathBuf::from(cluster.render(template, node)?));
-    let log_dirs: Vec<PathBuf> = cluster.templates.log_dirs.iter().map(render).collect::<Result<_, _>>()?;
-    let metadata_log_dir = match &cluster.templates.metadata_log_dir {
-        Some(template) => render(template)?,
-        None => log_dirs.first().cloned().unwrap_or_default(),
-    };
-    // `formatEmptyDiskOf` takes precedence. `formed: false` does not prevent a node from waiting if other
-    // controllers run already.
-    let formation = if cluster.format_empty_disk_of.contains(&node.pod.to_string()) {
-        ClusterFormation::FormedAndLossAccepted
-    } else if cluster.formed {
-        ClusterFormation::Formed
-    } else if has_note(&inputs.run_folder, LEADER_SEEN_FILE, &cluster.cluster_id) {
-        ClusterFormation::LeaderSeen
-    } else {
-        ClusterFormation::NeverFormed
-    };
-    let has_other_controllers = !other_controllers(inputs).is_empty();
-    Ok(DesiredStorage {
-        node_id: node.node_id,
-        cluster_id: cluster.cluster_id.clone(),
-        roles: node.pool.roles,
-        kafka_version: cluster.kafka_version,
-        image_release: inputs.image_release,
-        bootstrap_records: bootstrap_records(inputs)?,
-        log_dirs,
-        metadata_log_dir,
-        initial_voters: initial_voters(inputs, formation, has_other_controllers)?,
-        has_other_controllers,
-        formation,
-    })
-}
-
-pub fn observe(wanted: &DesiredStorage) -> ObservedStorage {
-    storage_io::observe(wanted.directories())
-}
+use crate::storage::{broker_disk, metadata_dir, plan, quorum_query};
 
 /// Plans the formatting. Queries the other nodes first if the plan depends on them.
 ///
@@ -190,29 +134,6 @@ fn check_broker_disk(
     }
 }
 
-/// Writes a note for the next attempts of this pod: a file in the run folder with the id of the cluster.
-///
-/// Without a run folder nothing is written: a refused `init` creates no folder.
-fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
-    if run_folder.exists() {
-        let note = DiskStep::replace(run_folder.join(name), cluster_id.to_string(), NOTE_MODE);
-        // The next attempt usually finds the leader again, so an error here is not worth another message.
-        let _ = disk_io::apply([&note]);
-    }
-}
-
-fn has_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> bool {
-    let note = cluster_io::read_no_follow(&run_folder.join(name));
-    // A later release may add lines after the cluster id.
-    note.is_ok_and(|note| String::from_utf8_lossy(&note).lines().next() == Some(&cluster_id.to_string()))
-}
-
-/// An id for each directory. They are generated before the plan, so that planning is a pure function.
-pub fn random_ids(found: &ObservedStorage) -> Result<Vec<DirectoryId>, CommandError> {
-    let ids: Result<_, _> = found.dirs.iter().map(|_| kafka_io::random_directory_id()).collect();
-    ids.map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))
-}
-
 /// `ids` are those of [`random_ids`].
 pub fn plan_with_responses(
     wanted: &DesiredStorage,
@@ -227,84 +148,4 @@ pub fn plan_with_responses(
         let refused = || CommandError::new(Exit::ActionRequired, Reason::StorageRefused, "the storage cannot be used");
         failures.reduce(CommandError::combine).unwrap_or_else(refused)
     })
-}
-
-/// The first metadata records of a new cluster: feature levels, then SCRAM users.
-fn bootstrap_records(inputs: &NodeInputs) -> Result<Vec<MetadataRecord>, CommandError> {
-    let cluster = &inputs.cluster;
-    let mut records = features::feature_levels(cluster.metadata_version);
-    for user in &cluster.scram_users {
-        let mechanism = user.mechanism.to_string().parse::<ScramMechanism>();
-        let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))?;
-        let password = inputs::read_password(user.password_file.as_ref())?;
-        let salt = scram::deterministic_salt(&cluster.cluster_id, mechanism, &user.name);
-        let credential = ScramCredential::derive(mechanism, &user.name, password.as_bytes(), &salt, user.iterations)
-            .map_err(CommandError::invalid_input)?;
-        records.push(MetadataRecord::UserScramCredential(credential));
-    }
-    Ok(records)
-}
-
-fn initial_voters(
-    inputs: &NodeInputs,
-    formation: ClusterFormation,
-    has_other_controllers: bool,
-) -> Result<Option<InitialVoters>, CommandError> {
-    let NodeInputs { cluster, node, facts, .. } = inputs;
-    let (QuorumVoters::Dynamic(initial), Some(listener)) = (&cluster.quorum, cluster.controller_listener()) else {
-        return Ok(None);
-    };
-    if initial.is_empty() {
-        if !node.pool.roles.is_controller() || !may_form_cluster(formation, has_other_controllers) {
-            return Ok(Some(InitialVoters::Unknown));
-        }
-        let (host, port) = cluster.address(node, listener)?;
-        return Ok(Some(InitialVoters::Standalone { listener_name: listener.name.clone(), host, port }));
-    }
-    let mut voters = Vec::new();
-    for peer in cluster.nodes(facts.namespace.as_deref()) {
-        if let Some(directory_id) = initial.get(&peer.node_id) {
-            let (host, port) = cluster.address(&peer, listener)?;
-            let (directory_id, listener_name) = (directory_id.uuid(), listener.name.clone());
-            voters.push(InitialVoter { node_id: peer.node_id, directory_id, listener_name, host, port });
-        }
-    }
-    Ok(Some(InitialVoters::Voters(voters)))
-}
-
-/// Whether a controller without a list of initial voters may form the cluster. After the cluster was formed it may
-/// have other controllers, and forming it again would create a second cluster.
-fn may_form_cluster(formation: ClusterFormation, has_other_controllers: bool) -> bool {
-    formation == ClusterFormation::NeverFormed || !has_other_controllers
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seen_leader_is_remembered_for_its_cluster() {
-        let home = tempfile::tempdir().unwrap();
-        let [one, other] = ["one", "other"].map(|id| id.parse::<ClusterId>().unwrap());
-        let missing = home.path().join("run");
-        write_note(&missing, LEADER_SEEN_FILE, &one);
-        assert!(!missing.exists() && !has_note(&missing, LEADER_SEEN_FILE, &one));
-        write_note(home.path(), LEADER_SEEN_FILE, &one);
-        assert!(has_note(home.path(), LEADER_SEEN_FILE, &one) && !has_note(home.path(), LEADER_SEEN_FILE, &other));
-    }
-
-    #[test]
-    fn grown_cluster_is_not_formed_again() {
-        use ClusterFormation::*;
-        for (state, has_other_controllers, want) in [
-            (NeverFormed, false, true),
-            (NeverFormed, true, true),
-            (Formed, false, true),
-            (Formed, true, false),
-            (FormedAndLossAccepted, false, true),
-            (FormedAndLossAccepted, true, false),
-        ] {
-            assert_eq!(may_form_cluster(state, has_other_controllers), want, "{state:?} {has_other_controllers}");
-        }
-    }
 }

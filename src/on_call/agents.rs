@@ -11,11 +11,11 @@ use crate::base::reason::Reason;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::template::TemplateError;
 use crate::kubernetes::pod::io as pod_io;
+use crate::node::inputs::InputArgs;
+use crate::node::local_agent::AttachedAgent;
+use crate::node::{inputs, local_agent};
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::InputArgs;
-use crate::program::{inputs, print_note};
-use crate::sidecar::local_agent;
-use crate::sidecar::local_agent::AttachedAgent;
+use crate::program::print_note;
 
 #[derive(Debug, Args)]
 pub struct AgentArgs {

@@ -19,11 +19,11 @@ use crate::deprecated::flags::PodFlag;
 use crate::init::explain;
 use crate::kubernetes::annotations;
 use crate::kubernetes::pod::metadata;
+use crate::node::inputs;
 use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::plugin::settings::SettingsConfigMap;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs;
 use crate::program::output_format::{BOLD, OutputFormat};
 
 #[derive(Debug, Args)]

@@ -1,8 +1,6 @@
 //! What the commands share: errors with exit codes, the inputs of a node, the log, and an HTTPS server.
 
 pub mod command_error;
-pub mod accepted_settings;
-pub mod inputs;
 pub mod log;
 pub mod crash;
 pub mod https_server;

@@ -8,13 +8,13 @@ use rustls::server::WebPkiClientVerifier;
 use crate::certificates::bundle::CertificateBundle;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::endpoint::Endpoint;
+use crate::node::channels::peer_tls_client;
+use crate::node::controllers::QuorumClientConfig;
 use crate::pki::io as pki_io;
 use crate::quorum::io::ControllerEndpoint;
 use crate::reload::listener::ListenerPurpose;
 use crate::reload::node_properties::ListenerName;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::controllers::QuorumClientConfig;
-use crate::sidecar::reload::tls_client;
 
 #[derive(Default)]
 pub struct ClusterEndpoints {
@@ -61,7 +61,7 @@ impl ClusterEndpoints {
             let server_config = pki_io::tls_server(bundle.key(), bundle.chain(), clients).ok();
             context.state.peer_tls.send_replace(server_config);
         }
-        let [controllers, own, _] = self.bundles.each_ref().map(|bundle| tls_client(bundle.as_ref()?).ok());
+        let [controllers, own, _] = self.bundles.each_ref().map(|bundle| peer_tls_client(bundle.as_ref()?).ok());
         self.controllers = cluster.endpoints(controllers.as_ref());
         if let Some(listener) = brokers {
             let client = own.as_ref();

@@ -25,13 +25,13 @@ use crate::kafka::protocol::connection_error::ConnectionError;
 use crate::kafka::protocol::endpoint::Endpoint;
 use crate::kafka::protocol::io::KafkaConnection;
 use crate::kafka::protocol::node_configs::NodeConfig;
-use crate::program::inputs;
-use crate::program::inputs::InputArgs;
+use crate::node::channels::peer_tls_client;
+use crate::node::inputs;
+use crate::node::inputs::InputArgs;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::start_note::{KafkaStart, StartNote};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::reload::tls_client;
 
 /// The state of the loop between two iterations.
 #[derive(Default)]
@@ -192,7 +192,7 @@ impl ConfigWatch {
 
 async fn read_from(context: &SidecarContext, listener: &NodeListener) -> Result<Vec<NodeConfig>, RenewalError> {
     let has_tls = listener.security_protocol.has_tls();
-    let client = has_tls.then(|| tls_client(&context.installed_bundle(&listener.name)?)).transpose()?;
+    let client = has_tls.then(|| peer_tls_client(&context.installed_bundle(&listener.name)?)).transpose()?;
     let response = read_configs(&context.endpoint(listener, client.as_ref()), context.channels.node_id, &[]).await;
     response.map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
 }

@@ -19,10 +19,11 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use crate::kafka::version::KafkaVersion;
 use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
+use crate::node::controllers::QuorumClientConfig;
+use crate::node::inputs::NodeInputs;
 use crate::pki::certificate::Fingerprint;
 use crate::pki::handshake::TlsClient;
 use crate::pki::hostname::Host;
-use crate::program::inputs::NodeInputs;
 use crate::quorum::shutdown::ShutdownTimeouts;
 use crate::quorum::startup::tracker::OwnListenerObservation;
 use crate::reload::channel::{NodeChannels, TlsChannel};
@@ -32,7 +33,6 @@ use crate::reload::start_note::{StartNote, StoreFingerprint};
 use crate::reload::verify;
 use crate::reload::verify::ListenerReport;
 use crate::sidecar::certificate_stores::CertificateStores;
-use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 pub struct SidecarContext {

@@ -7,7 +7,6 @@
 pub mod snapshot_publisher;
 pub mod file_watch;
 pub mod certificate_stores;
-pub mod controllers;
 pub mod context;
 pub mod renewal_executor;
 pub mod reload;
@@ -39,9 +38,7 @@ pub mod log_dir_observer;
 pub mod startup_loop;
 pub mod settings_loop;
 pub mod events_loop;
-pub mod start_inputs;
 pub mod setup;
-pub mod local_agent;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -60,11 +57,12 @@ use crate::agent_api::server;
 use crate::agent_api::server::AgentServerContext;
 use crate::base::reason::Reason;
 use crate::kubernetes::annotations;
+use crate::node::attach_args::AttachArgs;
+use crate::node::inputs::InputArgs;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::InputArgs;
 use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{https_server, log};
-use crate::sidecar::setup::{AttachArgs, SidecarSetup};
+use crate::sidecar::setup::SidecarSetup;
 
 /// Renew this pod's certificates while Kafka runs, and serve status and metrics.
 #[derive(Debug, Args)]
@@ -109,7 +107,7 @@ pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
     log::install(args.log_format, &args.log_level);
     let setup = match &args.attach.attach {
         Some(path) => SidecarSetup::attached(path, &args.attach),
-        None => Ok(SidecarSetup::managed(start_inputs::read(&args.inputs, args.run_folder.as_deref())?)?),
+        None => Ok(SidecarSetup::managed(crate::node::start_inputs::read(&args.inputs, args.run_folder.as_deref())?)?),
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

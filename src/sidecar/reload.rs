@@ -10,12 +10,12 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::{RenewalError, TaskResult};
 use crate::cluster::settings::ReloadSetting;
 use crate::kafka::protocol::endpoint::Endpoint;
+use crate::node::channels::peer_tls_client;
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
 use crate::pki::handshake::TlsClient;
 use crate::pki::{chain as pki_chain, io as pki_io};
@@ -144,7 +144,7 @@ impl RenewalExecutor {
 /// A client that presents the installed leaf and also accepts the listener's former leaves.
 fn reload_client(context: &SidecarContext, listener: &ListenerName) -> Result<TlsClient, RenewalError> {
     let former = context.former_leaves(listener).into_keys().collect();
-    Ok(tls_client(&context.installed_bundle(listener)?)?.with_pinned_leaves(former))
+    Ok(peer_tls_client(&context.installed_bundle(listener)?)?.with_pinned_leaves(former))
 }
 
 fn no_reload_listener() -> RenewalError {
@@ -158,7 +158,7 @@ pub(crate) fn listener_checks(
     bundle: &CertificateBundle,
     previous: Option<Fingerprint>,
 ) -> Result<Vec<ListenerCheck>, RenewalError> {
-    let client = tls_client(bundle)?;
+    let client = peer_tls_client(bundle)?;
     let (leaf, intermediates, usage) = (bundle.leaf(), bundle.intermediates(), Some(ExtendedKeyUsage::ClientAuth));
     let is_trusted = pki_chain::verify(leaf, intermediates, bundle.anchors(), SystemTime::now(), usage).is_ok();
     // Kafka assigns connections to the network threads in turn (SocketServer.Acceptor). Twice as many handshakes as
@@ -198,17 +198,8 @@ fn outdated_engine(states: &[EngineState], prefixes: &[String], bundle: &Certifi
     Some(RenewalError::new(reason, format!("the engine of listener {listener} {found}")))
 }
 
-/// The agent's TLS client for listeners of its own node. A leaf for clients may come from a public CA that is not among
-/// the node's trust anchors. So the last certificate of its chain is an anchor as well.
-pub(crate) fn tls_client(bundle: &CertificateBundle) -> Result<TlsClient, RenewalError> {
-    let mut anchors = bundle.anchors().to_vec();
-    anchors.extend(bundle.intermediates().last().cloned());
-    pki_io::tls_client(bundle.key(), bundle.chain(), &anchors)
-        .map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
-}
-
 /// The TLS client for agents of other nodes; `None` if the controller listener has no TLS.
 pub(crate) fn agent_tls_client(context: &SidecarContext) -> Result<Option<TlsClient>, RenewalError> {
     let controllers = context.controllers();
-    controllers.tls_listener().map(|listener| tls_client(&context.installed_bundle(listener)?)).transpose()
+    controllers.tls_listener().map(|listener| peer_tls_client(&context.installed_bundle(listener)?)).transpose()
 }

@@ -21,13 +21,14 @@ use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::health::peer_status::PeerCertificate;
 use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
+use crate::node::channels::peer_tls_client;
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::TlsClient;
 use crate::program::run_concurrently;
 use crate::reload::io as reload_io;
 use crate::reload::io::PeerProbe;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::reload::{agent_tls_client, tls_client};
+use crate::sidecar::reload::agent_tls_client;
 use crate::sidecar::renewal_executor::{RenewalExecutor, read_source};
 
 /// How often peers are observed while a CA rotation is in progress.
@@ -145,7 +146,7 @@ impl RenewalExecutor {
         let Some(inputs) = &context.inputs else { return Ok((Vec::new(), None)) };
         let fetched = self.fetched.borrow().clone();
         let presented = fetched.as_ref().unwrap_or(known).with_anchors(known.anchors().iter().cloned());
-        let client = tls_client(&presented)?;
+        let client = peer_tls_client(&presented)?;
         // An agent may present a leaf of the next CA, which is not in the installed truststore yet.
         let agents = match context.controllers().tls_listener() {
             Some(listener) if self.stores.profile().listeners.contains(listener) => Some(client.clone()),

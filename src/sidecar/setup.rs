@@ -1,78 +1,40 @@
 //! Sets up the sidecar: for a node that `kraftlet init` has configured, or attached to any other Kafka.
 
 use std::fs::File;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use clap::Args;
 use nix::fcntl::Flock;
 use tokio::sync::watch;
 
 use crate::agent_api::address;
 use crate::agent_api::address::AgentListenAddresses;
 use crate::agent_api::routes::HostNames;
-use crate::base::reason::Reason;
 use crate::base::reporting::text::BoundedText;
 use crate::certificates::schedule::RenewalSchedule;
 use crate::cluster::model::Cluster;
-use crate::cluster::settings::{DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS, ReloadSetting, default_cluster_domain};
+use crate::cluster::settings::{ReloadSetting, default_cluster_domain};
 use crate::cluster::{server_properties, ssl_engine};
 use crate::health::prestop;
 use crate::health::snapshot::{AgentInfo, AgentMode, CertificateSnapshot, NodeInfo, Snapshot};
 use crate::init;
 use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
-use crate::kafka::version::KafkaVersion;
+use crate::kafka::protocol::sasl::SaslLogin;
 use crate::kubernetes::pod::name::PodName;
+use crate::node::attach_args::{AttachArgs, pod_name};
+use crate::node::channels::node_channels;
+use crate::node::controllers::QuorumClientConfig;
+use crate::node::inputs;
+use crate::node::inputs::NodeInputs;
 use crate::pki::validity::RenewPoint;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs;
-use crate::program::inputs::NodeInputs;
 use crate::reload::channel::NodeChannels;
 use crate::reload::io::read_node;
-use crate::reload::node_properties::NodeProperties;
 use crate::sidecar::certificate_stores::{AttachedStores, CertificateStores, ManagedStores};
 use crate::sidecar::context::{NodeState, SidecarContext};
-use crate::sidecar::controllers::QuorumClientConfig;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-
-#[derive(Debug, Args)]
-pub struct AttachArgs {
-    /// Attach to a Kafka that kraftlet did not configure: the path of its server.properties
-    #[arg(long, env = "KRAFTLET_ATTACH", value_name = "FILE")]
-    pub attach: Option<PathBuf>,
-    /// The Kafka release that runs there. Some ways to reload certificates depend on it
-    #[arg(long, env = "KRAFTLET_KAFKA_VERSION", requires = "attach")]
-    pub kafka_version: Option<KafkaVersion>,
-    /// A folder where the agent notes which certificates Kafka was started with, for the time after its own restart
-    #[arg(long, env = "KRAFTLET_STATE", value_name = "FOLDER", requires = "attach")]
-    state: Option<PathBuf>,
-    /// The address to listen on. Default: all addresses of the pod
-    #[arg(long, env = "KRAFTLET_BIND", requires = "attach")]
-    bind: Option<IpAddr>,
-    /// The port for status and metrics
-    #[arg(long, env = "KRAFTLET_PORT", default_value_t = 9640, requires = "attach")]
-    port: u16,
-    /// The port for orders, on loopback
-    #[arg(long, env = "KRAFTLET_ORDERS_PORT", default_value_t = 9641, requires = "attach")]
-    orders_port: u16,
-    /// The terminationGracePeriodSeconds of the pod. The preStop call waits for less than this time
-    #[arg(long, env = "KRAFTLET_TERMINATION_GRACE_PERIOD_SECONDS", value_name = "SECONDS", requires = "attach",
-        default_value_t = DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS)]
-    termination_grace_period_seconds: u32,
-    /// The SASL mechanism for listeners with SASL: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512
-    #[arg(long, env = "KRAFTLET_SASL_MECHANISM", requires_all = ["attach", "sasl_username", "sasl_password_file"])]
-    sasl_mechanism: Option<LoginMechanism>,
-    /// The SASL user name
-    #[arg(long, env = "KRAFTLET_SASL_USERNAME", requires = "sasl_mechanism")]
-    sasl_username: Option<String>,
-    /// The file with the SASL password
-    #[arg(long, env = "KRAFTLET_SASL_PASSWORD_FILE", value_name = "FILE", requires = "sasl_mechanism")]
-    sasl_password_file: Option<PathBuf>,
-}
 
 pub struct SidecarSetup {
     pub context: SidecarContext,
@@ -157,14 +119,6 @@ impl SidecarSetup {
     }
 }
 
-impl AttachArgs {
-    pub fn listen_addresses(&self) -> AgentListenAddresses {
-        let orders = self.bind.filter(IpAddr::is_loopback).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-        let orders = SocketAddr::new(orders, self.orders_port);
-        AgentListenAddresses { read_ip: self.bind, read_port: self.port, orders }
-    }
-}
-
 /// `cluster` has the settings; without them, the agent is attached.
 fn new_publisher(
     pod: &str,
@@ -190,21 +144,6 @@ fn new_publisher(
     let names = certificate_stores.iter().map(|one| BoundedText::new(&one.profile().name));
     snapshot.certificates = names.map(|name| CertificateSnapshot::new(name, now)).collect();
     SnapshotPublisher::new(snapshot)
-}
-
-pub fn node_channels(inputs: &NodeInputs) -> Result<(NodeProperties, NodeChannels), CommandError> {
-    let text = server_properties::render("", &inputs.server_properties.lines);
-    let properties = NodeProperties::parse(text.as_bytes())
-        .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PropertiesInvalid, &error))?;
-    let channels =
-        NodeChannels::of(&properties, Some(inputs.cluster.kafka_version)).map_err(CommandError::invalid_input)?;
-    Ok((properties, channels))
-}
-
-/// The pod's name, or the host name outside Kubernetes.
-pub fn pod_name() -> String {
-    let from_environment = std::env::var("POD_NAME").ok().filter(|name| !name.is_empty());
-    from_environment.or_else(|| nix::unistd::gethostname().ok()?.into_string().ok()).unwrap_or_default()
 }
 
 /// The schedule of an attached node. Its peers are unknown, so its ordinal or its node id determines its slot.

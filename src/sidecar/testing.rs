@@ -14,18 +14,18 @@ use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::renewal_task::{LeafIssuance, RenewalError, StoreRole};
 use crate::certificates::schedule::RenewalSchedule;
 use crate::cluster::settings::ReloadSetting;
+use crate::node::channels::node_channels;
+use crate::node::controllers::QuorumClientConfig;
+use crate::node::inputs;
+use crate::node::inputs::{InputArgs, NodeInputs};
 use crate::pki::certificate::Certificate;
 use crate::pki::testing;
 use crate::pki::validity::RenewPoint;
-use crate::program::inputs;
-use crate::program::inputs::{InputArgs, NodeInputs};
 use crate::quorum::shutdown::ShutdownTimeouts;
 use crate::reload::channel::NodeChannels;
 use crate::reload::node_properties::NodeProperties;
 use crate::sidecar::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};
 use crate::sidecar::context::{NodeState, SidecarContext};
-use crate::sidecar::controllers::QuorumClientConfig;
-use crate::sidecar::setup::node_channels;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// The result of a fetch.

@@ -20,7 +20,7 @@ use crate::kafka::protocol::endpoint::Endpoint;
 use crate::kafka::protocol::io::KafkaConnection;
 use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
-use crate::program::inputs::NodeInputs;
+use crate::node::inputs::NodeInputs;
 use crate::quorum::conditions::{STATUS, condition};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;

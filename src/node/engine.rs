@@ -8,8 +8,8 @@ use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
 use crate::cluster::{io as cluster_io, ssl_engine};
+use crate::node::inputs::NodeInputs;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::NodeInputs;
 
 /// A jar at this path is used instead of the built-in one. The help of `--engine-jar` has the path too.
 const DEFAULT_JAR_PATH: &str = "/usr/share/kraftlet/ssl-engine.jar";

@@ -9,10 +9,10 @@ use crate::base::error_chain::error_chain;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::model::Cluster;
 use crate::cluster::source::ConfiguredSource;
-use crate::init::certificates::CertificateProvisioner;
-use crate::init::storage;
+use crate::node::certificates::CertificateProvisioner;
+use crate::node::desired_storage;
+use crate::node::inputs::NodeInputs;
 use crate::program::command_error::CommandError;
-use crate::program::inputs::NodeInputs;
 use crate::storage::observed::ObservedFile;
 use crate::storage::refusal::StorageRefusal;
 use crate::storage::{metadata_dir, plan};
@@ -37,14 +37,14 @@ pub fn certificate_refusals(present: &NodeInputs, started_with: &Cluster, now: S
 /// Why `init` would not use the log directories; empty if it would. Also empty if a directory is not formatted, or if
 /// the other controllers decide: only `init` itself has the mounts and the responses for that.
 pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, CommandError> {
-    let wanted = storage::required_storage(present)?;
-    let found = storage::observe(&wanted);
+    let wanted = desired_storage::required_storage(present)?;
+    let found = desired_storage::observe(&wanted);
     let mut contents = found.dirs.iter().map(|dir| dir.contents());
     let is_formatted = contents.all(|dir| dir.is_some_and(|dir| dir.meta_properties != ObservedFile::Absent));
     if !is_formatted || metadata_dir::needs_quorum_query(&found, &wanted) {
         return Ok(Vec::new());
     }
-    let mut ids = storage::random_ids(&found)?.into_iter();
+    let mut ids = desired_storage::random_ids(&found)?.into_iter();
     let fresh_id = || ids.next().expect("there is an id for each directory");
     Ok(plan::plan(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
 }

@@ -16,10 +16,10 @@ use crate::cluster::template::{Template, TemplateVariable};
 use crate::cluster::{io as cluster_io, parse};
 use crate::kafka::formats::properties;
 use crate::kubernetes::pod::metadata::PodMetadata;
-use crate::program::accepted_settings::AcceptedSettings;
+use crate::node::accepted_settings::AcceptedSettings;
+use crate::node::inputs::{InputArgs, NodeInputs};
+use crate::node::{accepted_settings, inputs};
 use crate::program::command_error::CommandError;
-use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::program::{accepted_settings, inputs};
 
 const SERVER_PROPERTIES: &str = "server.properties";
 

@@ -12,10 +12,10 @@ use crate::agent_api::address::AgentListenAddresses;
 use crate::base::reason::Reason;
 use crate::kafka::version::KafkaVersion;
 use crate::kubernetes::annotations;
+use crate::node::attach_args::{AttachArgs, pod_name};
+use crate::node::inputs::{InputArgs, NodeInputs};
+use crate::node::start_inputs;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::{InputArgs, NodeInputs};
-use crate::sidecar::setup::AttachArgs;
-use crate::sidecar::{setup, start_inputs};
 
 /// The sidecar of a Kafka that kraftlet did not configure.
 pub struct AttachedAgent {
@@ -37,7 +37,7 @@ impl AttachedAgent {
             CommandError::new(Exit::Usage, Reason::EnvironmentInvalid, message)
         })?;
         Ok(Some(Self {
-            pod: setup::pod_name(),
+            pod: pod_name(),
             server_properties: server_properties.into(),
             kafka_version: args.kafka_version,
             addresses: args.listen_addresses(),

@@ -26,11 +26,11 @@ use crate::cluster::listener::Listener;
 use crate::cluster::settings::{Authorizer, SecurityProtocol, StoreType};
 use crate::cluster::source::{ConfiguredSource, mounted_folder};
 use crate::cluster::{certificate_names, derived_properties, io as cluster_io, principal_mapping};
+use crate::node::inputs::NodeInputs;
 use crate::pki::certificate::Certificate as PkiCertificate;
 use crate::pki::handshake::TlsClient;
 use crate::pki::io as pki_io;
 use crate::program::command_error::{CommandError, Exit};
-use crate::program::inputs::NodeInputs;
 
 /// Fetches one certificate from its source, checks it against the settings, and plans its installation.
 pub struct CertificateProvisioner {

@@ -1,0 +1,51 @@
+//! Notes of `init` for its next attempts in the same pod.
+
+use std::path::Path;
+
+use crate::base::disk::io::apply;
+use crate::base::disk::step::DiskStep;
+use crate::cluster::io::read_no_follow;
+use crate::kafka::uuid::ClusterId;
+
+/// A note that the cluster has formed. If the other controllers are all down at the next attempt, the cluster would
+/// look like a new one with `formed: false`, and this node would start with the empty disk that was refused before.
+pub const LEADER_SEEN_FILE: &str = "leader-seen";
+
+/// A note that this node id is not registered as a broker. The second voter of a static quorum needs it: when it may
+/// start, the first one is no longer the leader.
+pub const UNREGISTERED_FILE: &str = "broker-unregistered";
+
+pub const NOTE_MODE: u32 = 0o644;
+
+/// Writes a note for the next attempts of this pod: a file in the run folder with the id of the cluster.
+///
+/// Without a run folder nothing is written: a refused `init` creates no folder.
+pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
+    if run_folder.exists() {
+        let note = DiskStep::replace(run_folder.join(name), cluster_id.to_string(), NOTE_MODE);
+        // The next attempt usually finds the leader again, so an error here is not worth another message.
+        let _ = apply([&note]);
+    }
+}
+
+pub fn has_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> bool {
+    let note = read_no_follow(&run_folder.join(name));
+    // A later release may add lines after the cluster id.
+    note.is_ok_and(|note| String::from_utf8_lossy(&note).lines().next() == Some(&cluster_id.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seen_leader_is_remembered_for_its_cluster() {
+        let home = tempfile::tempdir().unwrap();
+        let [one, other] = ["one", "other"].map(|id| id.parse::<ClusterId>().unwrap());
+        let missing = home.path().join("run");
+        write_note(&missing, LEADER_SEEN_FILE, &one);
+        assert!(!missing.exists() && !has_note(&missing, LEADER_SEEN_FILE, &one));
+        write_note(home.path(), LEADER_SEEN_FILE, &one);
+        assert!(has_note(home.path(), LEADER_SEEN_FILE, &one) && !has_note(home.path(), LEADER_SEEN_FILE, &other));
+    }
+}
