@@ -98,31 +98,31 @@
 //!
 //! # From a changed Secret to the new leaf
 //!
-//! 1. [`sidecar::file_watch`]: `FileWatch::wait_for_change` returns when the kubelet has replaced the mounted
+//! 1. [`sidecar::tls::file_watch`]: `FileWatch::wait_for_change` returns when the kubelet has replaced the mounted
 //!    files.
-//! 2. [`sidecar::renewal_loop`]: `run` passes the event `SourceChanged` to [`certificates::renewal::step`].
+//! 2. [`sidecar::tls::renewal_loop`]: `run` passes the event `SourceChanged` to [`certificates::renewal::step`].
 //!    It returns the task `Fetch` at the time for this node ([`certificates::schedule`]), then one task after
 //!    the other.
-//! 3. [`sidecar::renewal_executor`]: `RenewalExecutor::execute` executes each task:
+//! 3. [`sidecar::tls::renewal_executor`]: `RenewalExecutor::execute` executes each task:
 //!    - `Fetch`: [`certificates::sources::mounted`] reads key, chain and trust anchors.
 //!    - `Preflight`: [`certificates::preflight::preflight`] checks them against the requirements of Kafka.
 //!    - `CheckPeers`: [`certificates::ca_rotation::next_step`] decides whether the peers trust the new leaf.
 //!    - `Install`: [`certificates::install::install_steps`] plans the new files, [`base::disk::io::apply`] writes
 //!      them.
 //!    - `Reload`: nothing with `reload: engine`, because the engine in Kafka loads changed files itself. With
-//!      `adminApi`, [`sidecar::reload`] sends a request to Kafka.
+//!      `adminApi`, [`sidecar::tls::reload`] sends a request to Kafka.
 //!    - `Verify`: [`reload::io::verify`] makes handshakes with every listener until all present the new leaf,
 //!      and [`reload::verify::evaluate`] evaluates them. [`reload::io::read_engine_report`] reads what the
 //!      engine has loaded.
 //!    - `RollBack`: restores the previous leaf. It only follows on the verdict
 //!      [`NewLeafBroken`](reload::verify::ListenerVerdict::NewLeafBroken) of `Verify`, which the log calls
 //!      `NewLeafHandshakeFailed`. `certificates::renewal::task_results` decides about it.
-//! 4. [`sidecar::publish_renewal::publish`] writes the result to the snapshot and to the log.
+//! 4. [`sidecar::tls::publish_renewal::publish`] writes the result to the snapshot and to the log.
 //!
 //! # From a readiness probe to its response
 //!
-//! Two loops write what readiness depends on to the snapshot, independently of probes: [`sidecar::quorum_loop`]
-//! observes controllers and brokers, and [`sidecar::channel_loop`] makes handshakes with the listeners.
+//! Two loops write what readiness depends on to the snapshot, independently of probes: [`sidecar::quorum::quorum_loop`]
+//! observes controllers and brokers, and [`sidecar::tls::channel_loop`] makes handshakes with the listeners.
 //!
 //! 1. [`base::network::http_server::io::serve`] accepts the kubelet's connection and reads the request
 //!    for `/readyz`.

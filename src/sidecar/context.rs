@@ -19,6 +19,7 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use crate::kafka::version::KafkaVersion;
 use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
+use crate::node::channels::peer_tls_client;
 use crate::node::controllers::QuorumClientConfig;
 use crate::node::inputs::NodeInputs;
 use crate::pki::certificate::Fingerprint;
@@ -182,4 +183,10 @@ impl SidecarContext {
         };
         self.channels.tls_listeners(names).any(|one| one.client_auth != ClientAuth::None && serves_clients(one))
     }
+}
+
+/// The TLS client for agents of other nodes; `None` if the controller listener has no TLS.
+pub(crate) fn agent_tls_client(context: &SidecarContext) -> Result<Option<TlsClient>, RenewalError> {
+    let controllers = context.controllers();
+    controllers.tls_listener().map(|listener| peer_tls_client(&context.installed_bundle(listener)?)).transpose()
 }

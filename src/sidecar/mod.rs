@@ -5,40 +5,19 @@
 //! pod.
 
 pub mod snapshot_publisher;
-pub mod file_watch;
 pub mod certificate_stores;
 pub mod context;
-pub mod renewal_executor;
-pub mod reload;
 pub mod background_task;
 pub mod config_loop;
-pub mod publish_renewal;
-pub mod rotation_planner;
 pub mod cluster_queries;
-pub mod removed_nodes;
-pub mod min_isr_check;
-pub mod feature_upgrade;
 pub mod orders;
-pub mod renewal_loop;
-pub mod channel_loop;
-pub mod metadata_follower;
-pub mod partition_reader;
-pub mod partition_watch;
-pub mod voter_changes;
-pub mod upgrade_check;
-pub mod port_checks;
-pub mod peer_queries;
-pub mod quorum_loop;
-pub mod replication_throttle;
-pub mod cordon;
-pub mod replica_mover;
-pub mod optional_broker;
-pub mod broker_loop;
-pub mod log_dir_observer;
-pub mod startup_loop;
 pub mod settings_loop;
 pub mod events_loop;
 pub mod setup;
+pub mod membership;
+pub mod dispatch;
+pub mod tls;
+pub mod quorum;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -62,7 +41,10 @@ use crate::node::inputs::InputArgs;
 use crate::program::command_error::{CommandError, Exit};
 use crate::program::log::{LogFormat, LogLevelArgs};
 use crate::program::{https_server, log};
+use crate::sidecar::membership::broker_loop;
+use crate::sidecar::quorum::{quorum_loop, startup_loop};
 use crate::sidecar::setup::SidecarSetup;
+use crate::sidecar::tls::{channel_loop, renewal_loop};
 
 /// Renew this pod's certificates while Kafka runs, and serve status and metrics.
 #[derive(Debug, Args)]
@@ -164,7 +146,7 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         loops.spawn_local(renewal_loop::run(renewal_loop::SystemEnvironment, context, stores, receiver));
     }
     let (rebalance_orders, received_rebalances) = mpsc::channel(ORDER_QUEUE_LENGTH);
-    loops.spawn_local(orders::dispatch(Rc::clone(&context), received_orders, renewal_loops, rebalance_orders));
+    loops.spawn_local(dispatch::dispatch(Rc::clone(&context), received_orders, renewal_loops, rebalance_orders));
     loops.spawn_local(channel_loop::run(Rc::clone(&context)));
     loops.spawn_local(quorum_loop::run(Rc::clone(&context), prestop_calls));
     loops.spawn_local(broker_loop::run(Rc::clone(&context), received_rebalances));

@@ -16,7 +16,7 @@ use crate::base::reporting::text::BoundedText;
 use crate::certificates::schedule::RenewalSchedule;
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::{ReloadSetting, default_cluster_domain};
-use crate::cluster::{server_properties, ssl_engine};
+use crate::cluster::ssl_engine;
 use crate::health::prestop;
 use crate::health::snapshot::{AgentInfo, AgentMode, CertificateSnapshot, NodeInfo, Snapshot};
 use crate::init;

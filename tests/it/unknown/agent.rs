@@ -23,7 +23,7 @@ use kraftlet::quorum::partitions::BrokerPartitions;
 use kraftlet::quorum::startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};
 use kraftlet::quorum::stop::StopInputs;
 use kraftlet::quorum::visibility::AccessObstacles;
-use kraftlet::sidecar::peer_queries::PeerReports;
+use kraftlet::sidecar::quorum::peer_queries::PeerReports;
 use tokio::net::TcpListener;
 
 use crate::fake_kafka;

@@ -14,7 +14,7 @@ use kraftlet::kafka::protocol::requests::NodeFeatures;
 use kraftlet::kafka::protocol::topics::TopicPartitionInfo;
 use kraftlet::membership::voter_change::{VoterPlan, VoterPlanner, WantedController};
 use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::sidecar::feature_upgrade;
+use kraftlet::sidecar::membership::feature_upgrade;
 use kraftlet::storage::broker_disk::{BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown};
 use kraftlet::storage::desired::{ClusterFormation, DesiredStorage};
 use kraftlet::storage::empty_disk::FormationEvidence;

@@ -9,8 +9,10 @@ use kraftlet::base::error_chain::error_chain;
 use kraftlet::kafka::protocol::endpoint::Endpoint;
 use kraftlet::kafka::protocol::io::KafkaConnection;
 use kraftlet::quorum::partitions::BrokerPartitions;
-use kraftlet::sidecar::metadata_follower::ObservedLeader;
-use kraftlet::sidecar::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
+use kraftlet::sidecar::quorum::metadata_follower::ObservedLeader;
+use kraftlet::sidecar::quorum::partition_reader::{
+    PartitionQuery, PartitionReadError, PartitionReader, PartitionReport,
+};
 use tokio::time::Instant;
 
 use crate::fake_kafka::{LONG_TIMEOUT, run};

@@ -27,9 +27,8 @@ use crate::pki::handshake::TlsClient;
 use crate::program::run_concurrently;
 use crate::reload::io as reload_io;
 use crate::reload::io::PeerProbe;
-use crate::sidecar::context::SidecarContext;
-use crate::sidecar::reload::agent_tls_client;
-use crate::sidecar::renewal_executor::{RenewalExecutor, read_source};
+use crate::sidecar::context::{SidecarContext, agent_tls_client};
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, read_source};
 
 /// How often peers are observed while a CA rotation is in progress.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(2);

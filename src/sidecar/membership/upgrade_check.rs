@@ -22,7 +22,7 @@ use crate::kafka::version::MetadataVersion;
 use crate::membership::removed_controllers::is_released;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::removed_nodes::{find_removed, release_controllers};
+use crate::sidecar::membership::removed_nodes::{find_removed, release_controllers};
 
 #[derive(Default)]
 pub struct UpgradeCheck {

@@ -23,8 +23,8 @@ use crate::program::run_concurrently;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::config_loop::config_tool;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::min_isr_check::{min_isr_change, query_min_isr};
-use crate::sidecar::removed_nodes::release_controllers;
+use crate::sidecar::membership::min_isr_check::{min_isr_change, query_min_isr};
+use crate::sidecar::membership::removed_nodes::release_controllers;
 
 /// For the requests of one step. Kafka responds within tens of milliseconds.
 const TIMEOUT: Duration = Duration::from_secs(5);

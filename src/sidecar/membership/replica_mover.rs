@@ -26,8 +26,8 @@ use crate::membership::rebalance::RebalancePlanner;
 use crate::program::run_concurrently;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::cordon::BrokerCordon;
-use crate::sidecar::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
+use crate::sidecar::membership::cordon::BrokerCordon;
+use crate::sidecar::membership::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
 
 pub struct ReplicaMover {
     context: Rc<SidecarContext>,

@@ -28,7 +28,7 @@ use crate::program::run_concurrently;
 use crate::quorum::own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::replication::ReplicationObservation;
-use crate::sidecar::metadata_follower::{FollowOutcome, MetadataFollower, ObservedLeader};
+use crate::sidecar::quorum::metadata_follower::{FollowOutcome, MetadataFollower, ObservedLeader};
 
 pub struct PartitionReader {
     broker: NodeId,

@@ -14,7 +14,7 @@ use crate::quorum::startup::io::RecoveryScanner;
 use crate::quorum::startup::tracker::{LogDir, StartupTracker};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::log_dir_observer::LogDirObserver;
+use crate::sidecar::quorum::log_dir_observer::LogDirObserver;
 
 /// A check of the locks takes a few system calls. Kafka cannot restart and lock its directories again in this time.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -26,11 +26,11 @@ use crate::membership::broker_removal::{DrainPlan, StoppedBrokers};
 use crate::membership::drain_progress::DrainProgress;
 use crate::quorum::status::BrokerStatus;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
+use crate::sidecar::membership::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
+use crate::sidecar::membership::removed_nodes::has_stopped;
+use crate::sidecar::membership::replica_mover::{ReplicaMover, connect, replica_bytes};
+use crate::sidecar::membership::replication_throttle::begin_step;
 use crate::sidecar::orders::RebalanceOrder;
-use crate::sidecar::removed_nodes::has_stopped;
-use crate::sidecar::replica_mover::{ReplicaMover, connect, replica_bytes};
-use crate::sidecar::replication_throttle::begin_step;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// The interval between the moves of a few replicas each.

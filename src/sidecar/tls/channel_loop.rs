@@ -29,8 +29,8 @@ use crate::reload::verify::{ListenerReport, ListenerVerdict};
 use crate::reload::{channel_status, io as reload_io};
 use crate::sidecar::certificate_stores::CertificateProfile;
 use crate::sidecar::context::{LastVerification, SidecarContext};
-use crate::sidecar::publish_renewal::issuing_anchor;
-use crate::sidecar::reload::listener_checks;
+use crate::sidecar::tls::publish_renewal::issuing_anchor;
+use crate::sidecar::tls::reload::listener_checks;
 
 /// One iteration of the loop, with the certificates that were installed when it began.
 struct ChannelRound<'a> {

@@ -17,8 +17,8 @@ use crate::cluster::settings::ReloadSetting;
 use crate::kafka::protocol::endpoint::Endpoint;
 use crate::node::channels::peer_tls_client;
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
+use crate::pki::chain as pki_chain;
 use crate::pki::handshake::TlsClient;
-use crate::pki::{chain as pki_chain, io as pki_io};
 use crate::reload::channel::ReloadMethod;
 use crate::reload::engine::EngineState;
 use crate::reload::io as reload_io;
@@ -28,7 +28,7 @@ use crate::reload::node_properties::ListenerName;
 use crate::reload::verify::{ExpectedLeaf, ListenerReport, ListenerVerdict, first_not_served};
 use crate::sidecar::certificate_stores::CertificateProfile;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::renewal_executor::RenewalExecutor;
+use crate::sidecar::tls::renewal_executor::RenewalExecutor;
 
 /// A request to a node that is busy reloading takes up to 7 s (observed on 4.4.0). This allows for two requests.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(14);
@@ -196,10 +196,4 @@ fn outdated_engine(states: &[EngineState], prefixes: &[String], bundle: &Certifi
         None => (Reason::EngineStoresOutdated, format!("has not loaded leaf {leaf} yet")),
     };
     Some(RenewalError::new(reason, format!("the engine of listener {listener} {found}")))
-}
-
-/// The TLS client for agents of other nodes; `None` if the controller listener has no TLS.
-pub(crate) fn agent_tls_client(context: &SidecarContext) -> Result<Option<TlsClient>, RenewalError> {
-    let controllers = context.controllers();
-    controllers.tls_listener().map(|listener| peer_tls_client(&context.installed_bundle(listener)?)).transpose()
 }

@@ -14,7 +14,7 @@ use crate::health::pod_events;
 use crate::health::snapshot::{AnchorSnapshot, InstalledLeaf, RenewalOutcome, RenewalPhase};
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::program::log::LoggedReasons;
-use crate::sidecar::renewal_executor::RenewalExecutor;
+use crate::sidecar::tls::renewal_executor::RenewalExecutor;
 
 /// The failures since the last successful renewal.
 #[derive(Default)]

@@ -18,8 +18,7 @@ use crate::program::run_concurrently;
 use crate::quorum::status::QuorumEvaluation;
 use crate::quorum::stop::PeerShutdown;
 use crate::quorum::visibility::UnknownPeer;
-use crate::sidecar::context::SidecarContext;
-use crate::sidecar::reload::agent_tls_client;
+use crate::sidecar::context::{SidecarContext, agent_tls_client};
 
 /// The result of one query of all peers. A peer on which no agent runs is in none of the lists.
 #[derive(Debug, Default)]

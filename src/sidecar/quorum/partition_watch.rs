@@ -19,8 +19,8 @@ use crate::quorum::status::BrokerStatus;
 use crate::quorum::stop::MAX_OBSERVATION_AGE;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::metadata_follower::ObservedLeader;
-use crate::sidecar::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
+use crate::sidecar::quorum::metadata_follower::ObservedLeader;
+use crate::sidecar::quorum::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Default)]

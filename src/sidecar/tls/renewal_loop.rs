@@ -18,12 +18,13 @@ use crate::certificates::renewal_task::{
 };
 use crate::sidecar::certificate_stores::CertificateStores;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::file_watch::FileWatch;
-use crate::sidecar::orders::{CertificateOrder, OpenOrders};
-use crate::sidecar::publish_renewal;
-use crate::sidecar::publish_renewal::RenewalErrorLog;
-use crate::sidecar::renewal_executor::{RenewalExecutor, renewal_leaf};
-use crate::sidecar::rotation_planner::RotationPlanner;
+use crate::sidecar::orders::CertificateOrder;
+use crate::sidecar::tls::file_watch::FileWatch;
+use crate::sidecar::tls::open_orders::OpenOrders;
+use crate::sidecar::tls::publish_renewal;
+use crate::sidecar::tls::publish_renewal::RenewalErrorLog;
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, renewal_leaf};
+use crate::sidecar::tls::rotation_planner::RotationPlanner;
 
 /// The clock and the executor of the renewal loop. Tests replace both.
 pub trait RenewalEnvironment {

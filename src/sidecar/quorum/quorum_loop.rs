@@ -32,12 +32,12 @@ use crate::quorum::stop::{PeerShutdown, StopInputs};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
-use crate::sidecar::partition_watch::PartitionWatch;
-use crate::sidecar::peer_queries::{PeerReports, query_peer_agents, unknown_peers};
-use crate::sidecar::port_checks::{access_obstacles, check_ports};
+use crate::sidecar::membership::upgrade_check::UpgradeCheck;
+use crate::sidecar::membership::voter_changes::VoterChanges;
+use crate::sidecar::quorum::partition_watch::PartitionWatch;
+use crate::sidecar::quorum::peer_queries::{PeerReports, query_peer_agents, unknown_peers};
+use crate::sidecar::quorum::port_checks::{access_obstacles, check_ports};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-use crate::sidecar::upgrade_check::UpgradeCheck;
-use crate::sidecar::voter_changes::VoterChanges;
 use crate::storage::io as storage_io;
 
 /// The interval between observations. Each node adds its own offset, so that the agents of a cluster do not query

@@ -1,0 +1,52 @@
+//! Dispatches orders to the loops or to Kafka.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use tokio::sync::mpsc;
+
+use crate::base::reason::Reason;
+use crate::base::reporting::text::BoundedText;
+use crate::health::order::{AcceptedOrder, OrderKind, OrderState};
+use crate::program::log;
+use crate::sidecar::context::SidecarContext;
+use crate::sidecar::membership::feature_upgrade;
+use crate::sidecar::orders::{CertificateOrder, OrderProgress, RebalanceOrder};
+
+/// Dispatches orders to the broker loop or to the renewal loops of their certificates, and executes the others. Returns
+/// when `orders` is closed.
+pub async fn dispatch(
+    context: Rc<SidecarContext>,
+    mut orders: mpsc::Receiver<AcceptedOrder>,
+    renewal_loops: BTreeMap<String, mpsc::Sender<CertificateOrder>>,
+    broker_loop: mpsc::Sender<RebalanceOrder>,
+) {
+    while let Some(order) = orders.recv().await {
+        let progress = Rc::new(OrderProgress::new(context.publisher.clone(), order.number));
+        if let OrderKind::UpgradeFeatures(upgrade) = order.kind {
+            let (state, reason, message) = feature_upgrade::execute(&context, upgrade).await;
+            progress.report(state, reason, &message);
+            continue;
+        }
+        if let OrderKind::Rebalance(step) = order.kind {
+            if broker_loop.try_send(RebalanceOrder { step, progress: Rc::clone(&progress) }).is_err() {
+                progress.report_limit_exceeded();
+            }
+            continue;
+        }
+        if let OrderKind::SetLogLevel(level) = order.kind {
+            log::set_level(level);
+            let message = format!("the log level is {level} until the agent restarts");
+            progress.report(OrderState::Done, Reason::LogLevelChanged, &message);
+            continue;
+        }
+        let wanted = order.kind.certificate().map(BoundedText::as_str);
+        let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted == name);
+        for (_, renewal_loop) in renewal_loops.iter().filter(|(name, _)| is_wanted(name)) {
+            let request = CertificateOrder { kind: order.kind.clone(), progress: Rc::clone(&progress) };
+            if renewal_loop.try_send(request).is_err() {
+                progress.report_limit_exceeded();
+            }
+        }
+    }
+}

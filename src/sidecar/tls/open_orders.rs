@@ -1,0 +1,86 @@
+//! The orders that the renewal loop of one certificate has accepted.
+
+use std::rc::Rc;
+
+use crate::base::reason::Reason;
+use crate::certificates::ca_rotation::AnchorFingerprints;
+use crate::certificates::renewal::RenewalState;
+use crate::certificates::renewal_task::{LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult};
+use crate::health::order::{OrderKind, OrderState};
+use crate::sidecar::orders::{CertificateOrder, OrderProgress};
+use crate::sidecar::tls::publish_renewal;
+use crate::sidecar::tls::renewal_executor::RenewalExecutor;
+
+/// Accepted orders that have not ended.
+#[derive(Default)]
+pub struct OpenOrders {
+    renewals: Vec<Rc<OrderProgress>>,
+    anchor_removals: Vec<Rc<OrderProgress>>,
+    /// Whether the truststore had a CA that these orders remove.
+    has_found_old_ca: bool,
+}
+
+/// People give one order at a time, but orders accumulate while a renewal waits for peers.
+const MAX_OPEN_ORDERS: usize = 32;
+
+impl OpenOrders {
+    /// Accepts or refuses an order, and returns the event for the state machine.
+    pub fn accept(&mut self, executor: &RenewalExecutor, order: CertificateOrder) -> RenewalEvent {
+        if MAX_OPEN_ORDERS <= self.renewals.len() + self.anchor_removals.len() {
+            order.progress.report_limit_exceeded();
+            return RenewalEvent::Tick;
+        }
+        match order.kind {
+            OrderKind::Renew { .. } => {
+                self.renewals.push(order.progress);
+                return RenewalEvent::Ordered;
+            }
+            OrderKind::ForgetOldTrust { .. } if executor.stores.profile().is_managed => {
+                executor.forgotten_anchors.replace(Some(AnchorFingerprints::new()));
+                self.anchor_removals.push(order.progress);
+            }
+            OrderKind::ForgetOldTrust { .. } => {
+                let message = "kraftlet does not write this truststore: the node is attached";
+                order.progress.report(OrderState::Failed, Reason::StoreNotManaged, message);
+            }
+            // `dispatch` does not send them here.
+            OrderKind::UpgradeFeatures(_) | OrderKind::Rebalance(_) | OrderKind::SetLogLevel(_) => {}
+        }
+        RenewalEvent::Tick
+    }
+
+    /// Reports the progress of all open orders, and drops those that have ended. `outcome` is that of a renewal that
+    /// has just ended.
+    pub fn report_progress(&mut self, executor: &RenewalExecutor, state: &RenewalState, outcome: Option<&LastRenewal>) {
+        let (order_state, ending) = match &state.order {
+            RenewalOrderState::None | RenewalOrderState::Given => (OrderState::Running, None),
+            RenewalOrderState::Running | RenewalOrderState::Installed => {
+                (OrderState::Running, outcome.map(|outcome| &outcome.result))
+            }
+            RenewalOrderState::Finished(ending) => match ending {
+                RenewalResult::Renewed | RenewalResult::Verified => (OrderState::Done, Some(ending)),
+                RenewalResult::Failed(_) | RenewalResult::Waiting(_) => (OrderState::Failed, Some(ending)),
+            },
+        };
+        if let Some(ending) = ending {
+            let (reason, message) = publish_renewal::reason_and_message(executor, ending);
+            self.renewals.iter().for_each(|one| one.report(order_state, reason, &message));
+            self.renewals.retain(|_| order_state == OrderState::Running);
+        }
+        match &*executor.forgotten_anchors.borrow() {
+            Some(remaining) => self.has_found_old_ca |= !remaining.is_empty(),
+            None => self.end_anchor_removals(),
+        }
+    }
+
+    fn end_anchor_removals(&mut self) {
+        let (reason, message) = if std::mem::take(&mut self.has_found_old_ca) {
+            (Reason::OldCaRemoved, "the old CA is no longer trusted")
+        } else {
+            let message = "no CA was removed, because the source names all of them; if it has changed in the last \
+                           ten minutes, renew the certificate and try again";
+            (Reason::TrustAnchorsCurrent, message)
+        };
+        self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Done, reason, message));
+    }
+}
