@@ -70,12 +70,12 @@
 //! `init` has three parts:
 //!
 //! 1. **Observe**: [`storage::io::observe`] reads the log directories. It decides nothing.
-//! 2. **Plan**: [`storage::plan::plan`] returns a list of [`DiskStep`](base::disk::step::DiskStep)s, or all
+//! 2. **Plan**: [`storage::plan::plan_storage`] returns a list of [`DiskStep`](base::disk::step::DiskStep)s, or all
 //!    refusals at once.
 //! 3. **Apply**: [`base::disk::io::apply`] executes the steps in their order. It decides nothing.
 //!
 //! Every step can be repeated, so the next run completes the work of a run that was killed. Processes that
-//! never end are state machines: [`certificates::renewal::step`] takes a state, an event and the time, and
+//! never end are state machines: [`certificates::renewal::step_renewal`] takes a state, an event and the time, and
 //! returns the next state and an action. The caller executes the action and passes its result as the next
 //! event.
 //!
@@ -100,18 +100,18 @@
 //!
 //! 1. [`sidecar::tls::file_watch`]: `FileWatch::wait_for_change` returns when the kubelet has replaced the mounted
 //!    files.
-//! 2. [`sidecar::tls::renewal_loop`]: `run` passes the event `SourceChanged` to [`certificates::renewal::step`].
+//! 2. [`sidecar::tls::renewal_loop`]: `run` passes the event `SourceChanged` to [`certificates::renewal::step_renewal`].
 //!    It returns the task `Fetch` at the time for this node ([`certificates::schedule`]), then one task after
 //!    the other.
 //! 3. [`sidecar::tls::renewal_executor`]: `RenewalExecutor::execute` executes each task:
 //!    - `Fetch`: [`certificates::sources::mounted`] reads key, chain and trust anchors.
 //!    - `Preflight`: [`certificates::preflight::preflight`] checks them against the requirements of Kafka.
-//!    - `CheckPeers`: [`certificates::ca_rotation::next_step`] decides whether the peers trust the new leaf.
+//!    - `CheckPeers`: [`certificates::ca_rotation::next_rotation_step`] decides whether the peers trust the new leaf.
 //!    - `Install`: [`certificates::install::install_steps`] plans the new files, [`base::disk::io::apply`] writes
 //!      them.
 //!    - `Reload`: nothing with `reload: engine`, because the engine in Kafka loads changed files itself. With
 //!      `adminApi`, [`sidecar::tls::reload`] sends a request to Kafka.
-//!    - `Verify`: [`reload::io::verify`] makes handshakes with every listener until all present the new leaf,
+//!    - `Verify`: [`reload::io::verify_listeners`] makes handshakes with every listener until all present the new leaf,
 //!      and [`reload::verify::evaluate`] evaluates them. [`reload::io::read_engine_report`] reads what the
 //!      engine has loaded.
 //!    - `RollBack`: restores the previous leaf. It only follows on the verdict

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anstream::adapter::strip_str;
 use anyhow::{Result, ensure};
-use kraftlet::on_call::table::{Cell, render};
+use kraftlet::on_call::table::{Cell, render_table};
 
 use crate::process::{BUILD_DEADLINE, output_within};
 use crate::repository;
@@ -77,7 +77,7 @@ impl BenchmarkFigure {
 /// Adds the figures to the report at the end of the run, and fails if one misses its limit.
 pub fn report(context: &CaseContext<'_>, figures: &[BenchmarkFigure]) -> Result<()> {
     let rows: Vec<[Cell; 5]> = figures.iter().map(BenchmarkFigure::row).collect();
-    context.report(&strip_str(&render(["FIGURE", "MEASURED", "GOAL", "LIMIT", ""], &rows)).to_string());
+    context.report(&strip_str(&render_table(["FIGURE", "MEASURED", "GOAL", "LIMIT", ""], &rows)).to_string());
     let missed: Vec<&str> = figures.iter().filter(|one| !one.meets(one.limit)).map(|one| one.name.as_str()).collect();
     ensure!(missed.is_empty(), "figures miss their limits: {missed:?}");
     Ok(())

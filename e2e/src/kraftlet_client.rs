@@ -127,7 +127,7 @@ impl KraftletClient {
                 },
             });
         }
-        let reports = self.runtime.block_on(reload::verify(&checks, deadline()));
+        let reports = self.runtime.block_on(reload::verify_listeners(&checks, deadline()));
         let verified = reports.iter().all(|one| one.verdict == ListenerVerdict::Served);
         Ok(wait::holds(verified, || reports.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")))
     }

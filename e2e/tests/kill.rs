@@ -94,7 +94,7 @@ fn normalised_content(path: &Path, root: &Path) -> Vec<u8> {
         let (key, chain) = stores::read_keystore_pem(&bytes).unwrap();
         assert!(key.matches(&chain[0]));
         chain[0].subject().as_bytes().to_vec()
-    } else if name == accepted_settings::FILE_NAME {
+    } else if name == accepted_settings::ACCEPTED_SETTINGS_FILE {
         // Its hash is different in each folder, but must always match the properties beside it.
         let properties = fs::read(path.with_file_name("server.properties")).unwrap();
         let accepted = AcceptedSettings::decode(&bytes, &properties).unwrap();

@@ -119,7 +119,7 @@ fn kraftlet_reads_what_java_reads() {
         .run(&file(), |file| {
             let java = oracle.borrow_mut().read(&file);
             *rejected.borrow_mut() += u32::from(java.is_none());
-            prop_assert_eq!(properties::parse(&file).ok(), java, "{:?}", String::from_utf8_lossy(&file));
+            prop_assert_eq!(properties::parse_properties(&file).ok(), java, "{:?}", String::from_utf8_lossy(&file));
             Ok(())
         })
         .unwrap_or_else(|failure| panic!("{failure}"));
@@ -134,7 +134,7 @@ fn java_reads_what_kraftlet_writes() {
     runner("writing")
         .run(&pairs, |pairs| {
             let lines: Vec<String> =
-                pairs.iter().map(|(key, value)| properties::render_line(key, value) + "\n").collect();
+                pairs.iter().map(|(key, value)| properties::render_property(key, value) + "\n").collect();
             prop_assert!(lines.concat().is_ascii());
             prop_assert_eq!(oracle.borrow_mut().read(lines.concat().as_bytes()), Some(pairs));
             Ok(())

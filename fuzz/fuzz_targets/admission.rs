@@ -19,19 +19,20 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
     - {statefulSet: events, roles: [broker, controller], replicas: 3}\n\
     certificates: {node: {source: {signer: {}}}}\n";
 
-static CLUSTER: LazyLock<Arc<Cluster>> =
-    LazyLock::new(|| Arc::new(parse::parse("cluster.yaml", SETTINGS.as_bytes()).expect("the settings are valid")));
+static CLUSTER: LazyLock<Arc<Cluster>> = LazyLock::new(|| {
+    Arc::new(parse::parse_settings("cluster.yaml", SETTINGS.as_bytes()).expect("the settings are valid"))
+});
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(text) = std::str::from_utf8(bytes) {
         let _ = manifests::inject_files(&[text], &ManifestInputs::default());
     }
-    let Ok(request) = admission_review::parse(bytes) else { return };
+    let Ok(request) = admission_review::parse_review(bytes) else { return };
     let result = plan_injection(&request);
-    let _ = admission_review::render(&request.uid, &result);
+    let _ = admission_review::render_review(&request.uid, &result);
     let Ok(plan) = result else { return };
     let mut patched = request;
-    pod_patch::apply(&mut patched.object, "", &plan.operations).expect("a planned patch applies to its pod");
+    pod_patch::apply_patch(&mut patched.object, "", &plan.operations).expect("a planned patch applies to its pod");
     if let Ok(second) = plan_injection(&patched) {
         assert!(second.operations.is_empty(), "patched twice: {:?}", second.operations);
     }
@@ -39,7 +40,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn plan_injection(request: &AdmissionRequest) -> Result<InjectionPlan, InjectionRefusal> {
     let config = InjectionConfig { image: "kraftlet".to_owned(), signer_ca: Some("PEM".to_owned()) };
-    match admission::requested(request)? {
+    match admission::requested_injection(request)? {
         InjectionRequest::NotRequested => Ok(InjectionPlan::default()),
         InjectionRequest::Attach(attach) => admission::plan_attached(request, &attach, &config),
         InjectionRequest::Manage { .. } => admission::plan_managed(request, Ok(Arc::clone(&CLUSTER)), &config),

@@ -4,11 +4,11 @@
 use libfuzzer_sys::fuzz_target;
 
 use kraftlet::kafka::formats::checkpoint::decode_checkpoint;
-use kraftlet::storage::finalized_level::levels;
+use kraftlet::storage::finalized_level::finalized_levels;
 
 fuzz_target!(|bytes: &[u8]| {
     let _ = decode_checkpoint(bytes);
-    let _ = levels(bytes, 0).count();
+    let _ = finalized_levels(bytes, 0).count();
     let mut bytes = bytes.to_vec();
     correct_checksums(&mut bytes);
     let _ = decode_checkpoint(&bytes);

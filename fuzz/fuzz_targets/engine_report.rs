@@ -6,7 +6,7 @@ use libfuzzer_sys::fuzz_target;
 use kraftlet::reload::engine;
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Err(error) = engine::parse(bytes) {
+    if let Err(error) = engine::parse_engine_report(bytes) {
         let _ = error.to_string();
     }
 });

@@ -6,7 +6,7 @@ use libfuzzer_sys::fuzz_target;
 use kraftlet::cluster::parse;
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Err(errors) = parse::parse("cluster.yaml", bytes) {
+    if let Err(errors) = parse::parse_settings("cluster.yaml", bytes) {
         let _ = errors.to_string();
     }
 });

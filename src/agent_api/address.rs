@@ -63,7 +63,7 @@ mod tests {
             "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: demo\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
              kafkaVersion: 4.4.0\npools:\n- {{statefulSet: demo, roles: [broker, controller], replicas: 2}}\n{settings}"
         );
-        let cluster = parse::parse("test", text.as_bytes()).unwrap();
+        let cluster = parse::parse_settings("test", text.as_bytes()).unwrap();
         let nodes = cluster.nodes(Some("prod"));
         let node = &nodes[1];
         let bound = listen_addresses(&cluster, node).unwrap();

@@ -30,7 +30,8 @@ impl AgentTarget {
     pub fn between_nodes(cluster: &Cluster, node: &ClusterNode, client: Option<&TlsClient>) -> Option<Self> {
         let address = address::read_address(cluster, node).ok()?;
         let certificate = cluster.agent_certificate();
-        let host = certificate.and_then(|certificate| certificate_names::node_specific(cluster, node, certificate));
+        let host =
+            certificate.and_then(|certificate| certificate_names::node_specific_name(cluster, node, certificate));
         let Some((client, host)) = client.zip(host) else { return Some(Self::Direct(address)) };
         Some(Self::Tls { address, tls: Box::new(EndpointTls::new(client.clone(), &host.to_string())?) })
     }
@@ -67,7 +68,7 @@ mod tests {
         let settings = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
             clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
             pools: [{statefulSet: events, roles: [broker, controller], replicas: 1}]\n";
-        let cluster = parse::parse("cluster.yaml", settings.as_bytes()).unwrap();
+        let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
         let ca = testing::root("ca");
         let client = tls_client(&ca.private_key(), [&ca.certificate], std::slice::from_ref(&ca.certificate)).unwrap();
         let target = AgentTarget::between_nodes(&cluster, &cluster.nodes(Some("prod"))[0], Some(&client));

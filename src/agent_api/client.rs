@@ -116,7 +116,7 @@ impl<'a> AgentRequest<'a> {
 }
 
 pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Snapshot, AgentError> {
-    let mut snapshot = fetch(target, "/v1/status", status_document::parse, deadline).await?;
+    let mut snapshot = fetch(target, "/v1/status", status_document::parse_status, deadline).await?;
     for condition in &mut snapshot.conditions {
         // A person may run this command, and the response may come from an attacker. So only known commands are kept.
         condition.remedy = condition.remedy.take().filter(|one| REMEDIES.contains(&one.as_str()));
@@ -129,12 +129,12 @@ pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Sna
 /// An agent of 3f19185 has no TLS. Its response is not authenticated, so only an announced stop is taken from it: that
 /// makes this node wait, and permits nothing.
 pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Result<PeerStatus, AgentError> {
-    let error = match fetch(target, "/v1/status", peer_status::parse, deadline).await {
+    let error = match fetch(target, "/v1/status", peer_status::parse_peer_status, deadline).await {
         Err(error) if error.is_from_port_without_tls() => error,
         result => return result,
     };
     let without_tls = AgentTarget::Direct(target.to_string());
-    match fetch(&without_tls, "/v1/status", peer_status::parse, deadline).await {
+    match fetch(&without_tls, "/v1/status", peer_status::parse_peer_status, deadline).await {
         Ok(PeerStatus { shutdown, .. }) if shutdown != PeerShutdownPhase::NotAnnounced => {
             Ok(PeerStatus { shutdown, quorum: None })
         }

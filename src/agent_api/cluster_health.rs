@@ -17,7 +17,7 @@ pub type MissingPods = Result<Vec<String>, ApiError>;
 
 /// Returns the health of the least healthy node, and a message for each one that is not healthy; unknown ones first.
 /// `nodes` has the name of each agent and its response. `missing` is `None` if there is no API server.
-pub fn evaluate<'a>(
+pub fn evaluate_cluster<'a>(
     nodes: impl Iterator<Item = (&'a str, &'a Result<Snapshot, AgentError>)>,
     missing: Option<&MissingPods>,
     now: SystemTime,

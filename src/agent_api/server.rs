@@ -132,11 +132,11 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::Rebalance(step)) => accept_order(&server, Ok(OrderKind::Rebalance(step))),
         Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, &body),
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
-        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &status_document::to_json(&snapshots.borrow())),
+        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &status_document::status_to_json(&snapshots.borrow())),
         Ok(HttpRoute::Metrics) => {
             let (resident_bytes, durations) = (resident_bytes(), server.probe_durations.clone());
-            let text = metrics::render(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);
-            response(StatusCode::OK, metrics::CONTENT_TYPE, text)
+            let text = metrics::render_metrics(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);
+            response(StatusCode::OK, metrics::METRICS_CONTENT_TYPE, text)
         }
         Ok(HttpRoute::OrderStatus(number)) => order_status_response(&server, number),
         Err(refusal) => {
@@ -225,12 +225,12 @@ async fn wait_for_stop(context: &AgentServerContext, may_stop: impl Fn(Option<&S
     };
     let snapshot = snapshots.borrow();
     let stop = snapshot.stop.as_ref();
-    let (is_safe, message) = prestop::outcome(waited, stop);
+    let (is_safe, message) = prestop::prestop_outcome(waited, stop);
     response(StatusCode::OK, "application/json", status_document::render_stop(is_safe, &message, stop))
 }
 
 fn page_response(snapshot: &Snapshot) -> HttpResponse {
-    let mut answer = response(StatusCode::OK, page::CONTENT_TYPE, page::render(snapshot, SystemTime::now()));
+    let mut answer = response(StatusCode::OK, page::PAGE_CONTENT_TYPE, page::render_page(snapshot, SystemTime::now()));
     let policy = HeaderValue::from_static(page::CONTENT_SECURITY_POLICY);
     answer.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
     answer
@@ -293,5 +293,5 @@ fn refusal_response(status: StatusCode, reason: Reason, message: impl fmt::Displ
 }
 
 fn json_response(status: StatusCode, value: &impl Serialize) -> HttpResponse {
-    response(status, "application/json", status_document::render(value))
+    response(status, "application/json", status_document::render_document(value))
 }

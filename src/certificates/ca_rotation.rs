@@ -128,8 +128,9 @@ pub fn verifying_anchors<'a>(
     anchors: impl IntoIterator<Item = &'a Certificate>,
     now: SystemTime,
 ) -> AnchorFingerprints {
-    let verifies =
-        |anchor: &&Certificate| chain::verify(leaf, intermediates, std::slice::from_ref(*anchor), now, None).is_ok();
+    let verifies = |anchor: &&Certificate| {
+        chain::verify_chain(leaf, intermediates, std::slice::from_ref(*anchor), now, None).is_ok()
+    };
     anchors.into_iter().filter(verifies).map(Certificate::fingerprint).collect()
 }
 
@@ -140,7 +141,7 @@ pub fn is_regular_renewal(leaf: Option<&AnchorFingerprints>, next: &AnchorFinger
     next.is_empty() || leaf.is_none_or(|leaf| intersects(leaf, next))
 }
 
-pub fn next_step(situation: &CaRotationObservation, now: SystemTime) -> CaRotationStep {
+pub fn next_rotation_step(situation: &CaRotationObservation, now: SystemTime) -> CaRotationStep {
     let installed: AnchorFingerprints = situation.installed_anchors.keys().copied().collect();
     if !situation.source_anchors.is_subset(&installed) {
         let union = &installed | &situation.source_anchors;
@@ -343,7 +344,7 @@ mod tests {
     }
 
     fn check(situation: &CaRotationObservation, want: &CaRotationStep) {
-        assert_eq!(next_step(situation, testing::now()), *want, "{situation:?}");
+        assert_eq!(next_rotation_step(situation, testing::now()), *want, "{situation:?}");
     }
 
     fn waits(stage: CaRotationStage, for_whom: &[&str]) -> CaRotationStep {
@@ -455,7 +456,7 @@ mod tests {
     fn leaf_of_former_source_ca_is_fetched_again() {
         let moving = with_next(situation(&[OLD, NEW, "newest"], &["newest"], OLD, &[]), &[NEW]);
         check(&moving, &CaRotationStep::FetchLeaf);
-        assert!(matches!(next_step(&moving, testing::now()).task_result(), TaskResult::LeafOutdated(_)));
+        assert!(matches!(next_rotation_step(&moving, testing::now()).task_result(), TaskResult::LeafOutdated(_)));
     }
 
     #[test]

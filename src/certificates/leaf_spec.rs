@@ -31,7 +31,7 @@ impl LeafSpec {
         node: &ClusterNode,
         certificate: &CertificateConfig,
     ) -> Result<Self, ReportedError> {
-        let hosts = certificate_names::all(cluster, node, certificate)
+        let hosts = certificate_names::certificate_names(cluster, node, certificate)
             .map_err(|error| ReportedError::new(error.reason(), error))?;
         Self::new(&certificate.common_name, hosts, certificate.key_algorithm, certificate.lifetime)
     }

@@ -16,7 +16,7 @@ use crate::cluster::settings::{Authorizer, ClientAuth, SecurityProtocol};
 use crate::pki::certificate::Certificate;
 
 /// `bundles` has the certificates of this node by their names.
-pub fn warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<PreflightFinding> {
+pub fn node_trust_warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<PreflightFinding> {
     let between_nodes = cluster.listeners.iter().filter(|listener| listener.is_between_nodes());
     let of_nodes: Vec<&CertificateConfig> =
         between_nodes.filter_map(|listener| cluster.certificate(listener)).collect();
@@ -131,8 +131,8 @@ mod tests {
                  certificates: {{clients: {{}}}}\nlisteners: [{{name: A, port: 1, for: [controllers]}}, \
                  {{name: B, port: 2, for: [brokers]}}, {{name: C, port: 3, for: [clients], {listener}}}]\n"
             );
-            let cluster = parse::parse("cluster.yaml", settings.as_bytes()).unwrap();
-            let found = warnings(&cluster, &BTreeMap::from([("node", node), ("clients", clients)]));
+            let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
+            let found = node_trust_warnings(&cluster, &BTreeMap::from([("node", node), ("clients", clients)]));
             assert_eq!(Vec::from_iter(found.iter().map(PreflightFinding::reason)), want, "{listener}");
         }
     }

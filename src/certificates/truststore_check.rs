@@ -27,7 +27,7 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
     }
     // Validity is already reported, so trust is verified for a time at which the whole chain is valid.
     let at = bundle.valid_time(now);
-    let verify = |usage| chain::verify(leaf, bundle.intermediates(), &anchors, at, usage);
+    let verify = |usage| chain::verify_chain(leaf, bundle.intermediates(), &anchors, at, usage);
     let mut refused = Vec::new();
     match verify(None) {
         Ok(()) => {
@@ -60,7 +60,7 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
 
 /// Java's `KeyStore` rejects a chain that is not in order (`Certificate chain is not valid`), and Kafka does not start.
 pub fn order_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
-    let error = chain::check_order(bundle.chain()).err()?;
+    let error = chain::check_chain_order(bundle.chain()).err()?;
     Some(PreflightFinding::refusal(error.reason(), format!("the chain is not in order: {error}")))
 }
 

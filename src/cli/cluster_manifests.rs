@@ -152,5 +152,5 @@ spec:
 
 /// With quotes if kubectl would otherwise read a number or a boolean.
 fn scalar(text: &str) -> String {
-    write::inline(&text.into())
+    write::render_inline(&text.into())
 }

@@ -179,7 +179,7 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
         CliCommand::Inject(args) => inject::run(args)?,
         CliCommand::Uninject(args) => inject::uninject(args)?,
         CliCommand::Signer(args) => signer::run(args).map(|()| String::new())?,
-        CliCommand::Explain(args) => return explain::run(args),
+        CliCommand::Explain(args) => return explain::explain(args),
         CliCommand::Status(args) => return status::run(args),
         CliCommand::Doctor(args) => return doctor::run(args),
         CliCommand::Renew(args) => orders::renew(args).map(|()| String::new())?,
@@ -190,7 +190,7 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
                 .map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))?;
             format!("{id}\n")
         }
-        CliCommand::Schema => format!("{:#}\n", parse::schema()),
+        CliCommand::Schema => format!("{:#}\n", parse::settings_schema()),
         CliCommand::EngineJar => print_engine_jar().map(|()| String::new())?,
         CliCommand::Completions { shell } => {
             let mut script = Vec::new();

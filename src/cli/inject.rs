@@ -98,7 +98,7 @@ pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
                        kraftlet.dev/inject: \"true\"";
         return Err(CommandError::new(Exit::Usage, Reason::InjectionNotRequested, message));
     }
-    Ok(write::documents(&admission_policy::policies(&changes)))
+    Ok(write::render_documents(&admission_policy::admission_policies(&changes)))
 }
 
 pub fn uninject(args: &UninjectArgs) -> Result<String, CommandError> {

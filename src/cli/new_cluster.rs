@@ -166,7 +166,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
         text.push_str(&args.on_this_machine(&folder.display().to_string(), &loopback_range(&cluster_id)));
     }
     text.extend(source.map(|source| source.certificates(&args.name, args.lifetime.as_deref())));
-    let cluster = parse::parse("<new cluster>", text.as_bytes())
+    let cluster = parse::parse_settings("<new cluster>", text.as_bytes())
         .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
     let config_map = cluster_manifests::config_map(&cluster, &text);
     let permission = match source {

@@ -9,7 +9,7 @@ use crate::cluster::template::TemplateError;
 use crate::pki::hostname::Host;
 
 /// The names under which peers and clients connect to `node` on a listener with `certificate`, without duplicates.
-pub fn advertised(
+pub fn advertised_names(
     cluster: &Cluster,
     node: &ClusterNode,
     certificate: &CertificateConfig,
@@ -26,8 +26,12 @@ pub fn advertised(
 }
 
 /// All names: the advertised ones, then the pod's own name, then the additional names of the settings.
-pub fn all(cluster: &Cluster, node: &ClusterNode, certificate: &CertificateConfig) -> Result<Vec<Host>, TemplateError> {
-    let mut hosts = advertised(cluster, node, certificate)?;
+pub fn certificate_names(
+    cluster: &Cluster,
+    node: &ClusterNode,
+    certificate: &CertificateConfig,
+) -> Result<Vec<Host>, TemplateError> {
+    let mut hosts = advertised_names(cluster, node, certificate)?;
     for template in std::iter::once(&cluster.templates.host).chain(&certificate.names) {
         hosts.push(cluster.render(template, node)?.parse::<Host>()?);
     }
@@ -36,10 +40,10 @@ pub fn all(cluster: &Cluster, node: &ClusterNode, certificate: &CertificateConfi
 
 /// A name that the certificate contains and that belongs to this node only. For a certificate that kraftlet requests,
 /// this is the pod's own name; for one that is issued elsewhere, the name of a listener that uses it.
-pub fn node_specific(cluster: &Cluster, node: &ClusterNode, certificate: &CertificateConfig) -> Option<Host> {
+pub fn node_specific_name(cluster: &Cluster, node: &ClusterNode, certificate: &CertificateConfig) -> Option<Host> {
     match certificate.source {
         ConfiguredSource::Mounted(_) | ConfiguredSource::Secret(_) => {
-            advertised(cluster, node, certificate).ok()?.into_iter().next()
+            advertised_names(cluster, node, certificate).ok()?.into_iter().next()
         }
         ConfiguredSource::Signer(_)
         | ConfiguredSource::PodCertificate(_)

@@ -105,14 +105,14 @@ impl ConfigComparison<'_> {
             if !self.roles.is_broker() {
                 return None;
             }
-            let wanted = number(line)?;
+            let wanted = config_number(line)?;
             // With eligible leader replicas, Kafka does not remove the value of the cluster (KIP-966).
             let command = if dynamic.source == ConfigSource::Cluster {
                 self.tool.set_min_insync_replicas(wanted)
             } else {
                 self.delete(dynamic.source, &dynamic.key)
             };
-            (Reason::MinIsrOverridden, command, number(dynamic).is_none_or(|value| value < wanted))
+            (Reason::MinIsrOverridden, command, config_number(dynamic).is_none_or(|value| value < wanted))
         } else if let Some(listener) = store_listener(&dynamic.key) {
             (Reason::StoreOverridden, self.delete(dynamic.source, &self.store_keys(listener)), true)
         } else {
@@ -148,7 +148,7 @@ impl ConfigTool {
     }
 }
 
-pub fn number(synonym: &ConfigSynonym) -> Option<u64> {
+pub fn config_number(synonym: &ConfigSynonym) -> Option<u64> {
     synonym.value.as_ref()?.trim().parse().ok()
 }
 
@@ -170,9 +170,9 @@ fn dynamic_value(config: &NodeConfig) -> Option<&ConfigSynonym> {
 fn has_same_value(dynamic: &ConfigSynonym, line: &ConfigSynonym) -> bool {
     let (Some(value), Some(wanted)) = (&dynamic.value, &line.value) else { return false };
     let in_common_unit = |synonym: &ConfigSynonym| match synonym.key.rsplit('.').next() {
-        Some("hours") => number(synonym)?.checked_mul(3_600_000),
-        Some("minutes") => number(synonym)?.checked_mul(60_000),
-        _ => number(synonym),
+        Some("hours") => config_number(synonym)?.checked_mul(3_600_000),
+        Some("minutes") => config_number(synonym)?.checked_mul(60_000),
+        _ => config_number(synonym),
     };
     match in_common_unit(dynamic).zip(in_common_unit(line)) {
         Some((value, wanted)) => value == wanted,
@@ -197,7 +197,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::property_line::PropertyOrigin;
-    use crate::kafka::protocol::node_configs::tests::config;
+    use crate::kafka::testing::config;
 
     const LOCATION: &str = "listener.name.a.ssl.keystore.location";
 

@@ -20,7 +20,7 @@ pub type FolderFile = (PathBuf, Zeroizing<Vec<u8>>);
 
 /// The whole file, or `MAX_BYTES + 1` bytes of a larger one, so that the caller can see that it is too large. The
 /// content may be a password, so it is wiped on drop.
-pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, ReportedError> {
+pub fn read_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, ReportedError> {
     read_with(path, SymlinkHandling::Follow).map_err(|error| unreadable(path, &error))
 }
 
@@ -63,5 +63,5 @@ pub fn read_folder(folder: &Path) -> Result<Vec<FolderFile>, ReportedError> {
     let mut paths: Vec<PathBuf> = entries.iter().map(|entry| entry.path()).collect();
     paths.retain(|path| !path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".")));
     paths.sort();
-    paths.into_iter().map(|path| read(&path).map(|bytes| (path, bytes))).collect()
+    paths.into_iter().map(|path| read_file(&path).map(|bytes| (path, bytes))).collect()
 }

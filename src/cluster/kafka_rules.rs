@@ -14,7 +14,7 @@ use crate::kafka::formats::config_names::ConfigLineEffect;
 use crate::kafka::version::KafkaVersion;
 
 /// A message for each rule that the lines violate, with the origin of the line.
-pub fn violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
+pub fn rule_violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
     let lines = lines.iter().map(|line| (line.key.as_str(), line)).collect();
     let mut check = KafkaRulesCheck { lines, roles, version, violations: Vec::new() };
     check.quorum();
@@ -120,8 +120,8 @@ impl<'a> KafkaRulesCheck<'a> {
 }
 
 /// A message for each line that keeps the node from starting, with the line's origin. With `strict_properties` (the
-/// setting of that name) these include the lines for which [`ignored`] returns a warning.
-pub fn rejected(lines: &[PropertyLine], version: KafkaVersion, strict_properties: bool) -> Vec<String> {
+/// setting of that name) these include the lines for which [`ignored_properties`] returns a warning.
+pub fn rejected_properties(lines: &[PropertyLine], version: KafkaVersion, strict_properties: bool) -> Vec<String> {
     let is_refused = |effect: &ConfigLineEffect| match effect {
         ConfigLineEffect::InvalidValue(_) => true,
         ConfigLineEffect::Removed { .. } | ConfigLineEffect::NeedsRelease(_) | ConfigLineEffect::Misspelt(_) => {
@@ -133,7 +133,7 @@ pub fn rejected(lines: &[PropertyLine], version: KafkaVersion, strict_properties
 }
 
 /// A warning or a note for each line that Kafka would ignore, with the line's origin.
-pub fn ignored(lines: &[PropertyLine], version: KafkaVersion) -> Vec<String> {
+pub fn ignored_properties(lines: &[PropertyLine], version: KafkaVersion) -> Vec<String> {
     let ignored = messages(lines, version).filter_map(|(effect, message)| match effect {
         ConfigLineEffect::Used | ConfigLineEffect::InvalidValue(_) => None,
         ConfigLineEffect::Removed { .. } | ConfigLineEffect::NeedsRelease(_) | ConfigLineEffect::Misspelt(_) => {
@@ -179,7 +179,7 @@ fn effect_of_unknown_listener(key: &str, listeners: &[&str]) -> Option<ConfigLin
     }
     let with_listener =
         |near: &str| ConfigLineEffect::Misspelt(format!("listener.name.{}.{rest}", near.to_lowercase()));
-    Some(schema_check::nearest(name, listeners).map_or(ConfigLineEffect::Unknown, with_listener))
+    Some(schema_check::nearest_name(name, listeners).map_or(ConfigLineEffect::Unknown, with_listener))
 }
 
 #[cfg(test)]
@@ -198,7 +198,7 @@ mod tests {
             .map(|pair| pair.split_once('=').unwrap())
             .map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::File("x".to_owned())))
             .collect();
-        assert_eq!(violations(&lines, roles, version.parse().unwrap()), want, "{text}");
+        assert_eq!(rule_violations(&lines, roles, version.parse().unwrap()), want, "{text}");
     }
 
     #[test]
@@ -284,10 +284,10 @@ mod tests {
                         log.retention.hours?";
         let wrong = "num.partitions (env KAFKA_NUM_PARTITIONS): the value is \"three\"; want a whole number from 1 to \
                      2147483647";
-        assert_eq!(rejected(&lines, version, false), [wrong]);
-        assert_eq!(rejected(&lines, version, true), [misspelt, wrong]);
+        assert_eq!(rejected_properties(&lines, version, false), [wrong]);
+        assert_eq!(rejected_properties(&lines, version, true), [misspelt, wrong]);
         assert_eq!(
-            ignored(&lines, version),
+            ignored_properties(&lines, version),
             [
                 format!("warning: {misspelt}"),
                 "note: my.plugin.setting (file /p/all.properties): Kafka 4.4.0 ignores this key; it is kept for plug-ins"

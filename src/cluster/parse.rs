@@ -11,20 +11,20 @@ use crate::cluster::{schema_check, settings_tree, validate};
 use crate::deprecated;
 
 /// The JSON schema of the settings (draft 2020-12).
-pub fn schema() -> Json {
+pub fn settings_schema() -> Json {
     deprecated::settings::add_to_schema(schema_for!(ClusterSettings).to_value())
 }
 
 /// Parses and validates the settings; `file` is their name in messages.
-pub fn parse(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError> {
+pub fn parse_settings(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError> {
     let invalid = |findings| SettingsError::new(file, bytes, findings);
-    let root = settings_tree::parse(bytes).map_err(|finding| invalid(vec![finding]))?;
-    let findings = schema_check::check(&root, &schema());
+    let root = settings_tree::parse_settings_tree(bytes).map_err(|finding| invalid(vec![finding]))?;
+    let findings = schema_check::check(&root, &settings_schema());
     if !findings.is_empty() {
         return Err(invalid(findings));
     }
     let text = std::str::from_utf8(bytes).unwrap_or_default();
-    let text = deprecated::settings::translate(text, &root)
+    let text = deprecated::settings::translate_settings(text, &root)
         .map_err(|error| invalid(vec![SettingsFinding::new(error.position, error.message)]))?;
     // A tree that matches the schema is expected to deserialize. If it does not, serde's message is reported. The
     // limits of the tree also apply here, because the text is the same and serde-saphyr's own limits (`Budget`: depth
@@ -66,7 +66,7 @@ mod tests {
     const POOL: &str = "pools:\n- {statefulSet: kafka, roles: [broker, controller], replicas: 3}\n";
 
     fn findings(yaml: &str) -> Vec<String> {
-        match parse("cluster.yaml", yaml.as_bytes()) {
+        match parse_settings("cluster.yaml", yaml.as_bytes()) {
             Ok(_) => Vec::new(),
             Err(found) => {
                 let line = |p: &SettingsFinding| format!("{}:{} {}", p.position.line, p.position.column, p.message);
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn minimal_settings_are_valid() {
-        let cluster = parse("cluster.yaml", format!("{HEAD}{POOL}").as_bytes()).unwrap();
+        let cluster = parse_settings("cluster.yaml", format!("{HEAD}{POOL}").as_bytes()).unwrap();
         let nodes = cluster.nodes(Some("prod"));
         let controller = cluster.controller_listener().unwrap();
         let voters: Vec<String> = nodes
@@ -102,7 +102,7 @@ mod tests {
     fn a_pool_may_start_at_node_id_1000() {
         let pools = "pools:\n- {statefulSet: kf-broker, roles: [broker], replicas: 2}\n\
                      - {statefulSet: kf-controller, roles: [controller], replicas: 3, nodeIds: {first: 1000}}\n";
-        let cluster = parse("f", format!("{HEAD}{pools}").as_bytes()).unwrap();
+        let cluster = parse_settings("f", format!("{HEAD}{pools}").as_bytes()).unwrap();
         let ids: Vec<String> = cluster.nodes(None).iter().map(|node| node.node_id.to_string()).collect();
         assert_eq!(ids, ["0", "1", "1000", "1001", "1002"]);
     }
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_pod_outside_the_pools_is_rejected() {
-        let cluster = parse("f", format!("{HEAD}{POOL}").as_bytes()).unwrap();
+        let cluster = parse_settings("f", format!("{HEAD}{POOL}").as_bytes()).unwrap();
         let check = |pod: &str, want: &str| {
             let facts =
                 PodMetadata { name: pod.parse().unwrap(), namespace: None, ip: None, node_name: None, zone: None };
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_template_has_the_values_of_its_node() {
-        let cluster = parse("f", format!("{HEAD}{POOL}").as_bytes()).unwrap();
+        let cluster = parse_settings("f", format!("{HEAD}{POOL}").as_bytes()).unwrap();
         let facts = PodMetadata {
             name: "kafka-2".parse().unwrap(),
             namespace: None,
@@ -207,7 +207,7 @@ mod tests {
     fn a_host_is_a_dns_name_or_an_address() {
         let address = |host: &str| {
             let yaml = format!("{HEAD}{POOL}host: {host:?}\n");
-            let cluster = parse("f", yaml.as_bytes()).unwrap();
+            let cluster = parse_settings("f", yaml.as_bytes()).unwrap();
             let nodes = cluster.nodes(None);
             cluster.address(&nodes[0], cluster.controller_listener().unwrap()).map_err(|error| error.to_string())
         };
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn every_list_and_map_has_a_limit() {
-        let mut open = vec![schema()];
+        let mut open = vec![settings_schema()];
         let mut found = 0;
         while let Some(one) = open.pop() {
             let is_map = one.get("additionalProperties").is_some_and(Json::is_object);
@@ -335,13 +335,13 @@ mod tests {
             format!("{HEAD}{POOL}certificates: {{{}: {{lifetime: 1s, store: pkcs12}}}}\n", "A".repeat(30_000)),
             format!("{HEAD}{POOL}superUsers: [{}]\n", "a,".repeat(1000)),
         ] {
-            let error = parse("f", yaml.as_bytes()).unwrap_err();
+            let error = parse_settings("f", yaml.as_bytes()).unwrap_err();
             assert!(error.findings.len() <= MAX_FINDINGS, "{}", error.findings.len());
             let bytes: usize = error.findings.iter().map(|one| one.message.len()).sum();
             assert!(bytes < 120_000, "{bytes} bytes in {} problems", error.findings.len());
             assert!(error.to_string().len() < 40_000);
         }
-        let many = parse("f", format!("{HEAD}{POOL}{unknown}").as_bytes()).unwrap_err().to_string();
+        let many = parse_settings("f", format!("{HEAD}{POOL}{unknown}").as_bytes()).unwrap_err().to_string();
         assert!(many.ends_with("\nf: 81 more like these; the check stopped there"), "{many}");
     }
 }

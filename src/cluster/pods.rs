@@ -102,7 +102,7 @@ const DEFAULT_READ_PORT: u16 = 9640;
 
 /// The pods by namespace and cluster, sorted by StatefulSet and ordinal. Names that Kubernetes does not allow are
 /// ignored, because they would become part of suggested commands.
-pub fn by_cluster(mut pods: Vec<ClusterPod>) -> BTreeMap<(String, String), Vec<ClusterPod>> {
+pub fn pods_by_cluster(mut pods: Vec<ClusterPod>) -> BTreeMap<(String, String), Vec<ClusterPod>> {
     pods.sort_by_cached_key(|pod| pod.name().parse::<PodName>().ok());
     let mut clusters: BTreeMap<_, Vec<ClusterPod>> = BTreeMap::new();
     for pod in pods {
@@ -121,7 +121,8 @@ pub fn choose_cluster(
     wanted: Option<&str>,
     namespace: &str,
 ) -> Result<(String, Vec<ClusterPod>), String> {
-    let mut clusters: BTreeMap<_, _> = by_cluster(pods).into_iter().map(|((_, name), pods)| (name, pods)).collect();
+    let mut clusters: BTreeMap<_, _> =
+        pods_by_cluster(pods).into_iter().map(|((_, name), pods)| (name, pods)).collect();
     let existing = Vec::from_iter(clusters.keys().cloned()).join(", ");
     let chosen = match wanted {
         Some(wanted) => clusters.remove_entry(wanted),

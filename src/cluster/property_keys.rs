@@ -5,7 +5,7 @@
 //! much later. The message names the setting to use instead.
 
 /// The message for a key that users cannot set; `None` if they can.
-pub fn rejection(key: &str) -> Option<String> {
+pub fn key_rejection(key: &str) -> Option<String> {
     // The name of a variable, and so its key, may have megabytes.
     let shown = || key.chars().take(200).collect::<String>();
     if key.is_empty() || key.chars().any(|c| c.is_whitespace() || c.is_control()) {
@@ -81,12 +81,12 @@ mod tests {
             assert!(origin_of_value(key).is_some(), "{key}");
         }
         for key in ["", " node.id", "a b", "config.providers.vault.param.password"] {
-            assert!(rejection(key).is_some(), "{key}");
+            assert!(key_rejection(key).is_some(), "{key}");
         }
-        assert!(rejection(&"\x7f".repeat(1_000_000)).unwrap().len() < 2000);
-        assert!(rejection(&format!("ssl.keystore.{}", "x".repeat(1_000_000))).unwrap().len() < 2000);
+        assert!(key_rejection(&"\x7f".repeat(1_000_000)).unwrap().len() < 2000);
+        assert!(key_rejection(&format!("ssl.keystore.{}", "x".repeat(1_000_000))).unwrap().len() < 2000);
         for key in ["num.partitions", "ssl.cipher.suites", "listener.name.client.ssl.cipher.suites", "listener.name."] {
-            assert_eq!(rejection(key), None, "{key}");
+            assert_eq!(key_rejection(key), None, "{key}");
         }
         for (key, want) in [
             ("node.id", "`node.id` cannot be set here; its value comes from `pools[].nodeIds` and the pod's ordinal"),
@@ -98,7 +98,7 @@ mod tests {
                  provider cannot supply the settings of another",
             ),
         ] {
-            assert_eq!(rejection(key).unwrap(), want);
+            assert_eq!(key_rejection(key).unwrap(), want);
         }
     }
 

@@ -44,7 +44,7 @@ impl PropertyLine {
 
     /// The line as it is written in the file, without its line break.
     pub fn render(&self) -> String {
-        properties::render_line(&self.key, &self.value)
+        properties::render_property(&self.key, &self.value)
     }
 }
 
@@ -63,7 +63,7 @@ impl PropertyOrigin {
 
 /// The differences, sorted by key, without secrets. The order of the lines has no effect on Kafka, and the last value
 /// of a duplicate key counts.
-pub fn differences(before: &[(String, String)], after: &[(String, String)]) -> Vec<PropertyDifference> {
+pub fn property_differences(before: &[(String, String)], after: &[(String, String)]) -> Vec<PropertyDifference> {
     let mut values: BTreeMap<&String, (Option<&String>, Option<&String>)> = BTreeMap::new();
     for (key, value) in before {
         values.entry(key).or_default().0 = Some(value);
@@ -108,7 +108,7 @@ mod tests {
         let pairs = |text: &str| -> Vec<(String, String)> {
             text.split(' ').map(|pair| pair.split_once('=').unwrap()).map(|(k, v)| (k.into(), v.into())).collect()
         };
-        let found = differences(&pairs("a=1 b=2 b=3 x.password=old"), &pairs("b=3 c=4 x.password=new"));
+        let found = property_differences(&pairs("a=1 b=2 b=3 x.password=old"), &pairs("b=3 c=4 x.password=new"));
         let shown: Vec<String> =
             found.iter().map(|one| format!("{} {:?} {:?}", one.key, one.before, one.after)).collect();
         assert_eq!(

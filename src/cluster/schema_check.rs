@@ -71,7 +71,7 @@ impl<'a> SchemaCheck<'a> {
             } else {
                 let current = properties.into_iter().flatten().filter(|(_, schema)| schema.get("deprecated").is_none());
                 let known: Vec<&str> = current.map(|(key, _)| key.as_str()).collect();
-                let hint = match nearest(key, &known) {
+                let hint = match nearest_name(key, &known) {
                     Some(near) => format!("did you mean `{near}`?"),
                     None => format!("known here: {}", known.join(", ")),
                 };
@@ -178,7 +178,7 @@ fn bounds(schema: &Json) -> RangeInclusive<i128> {
 }
 
 /// The known key that differs in at most two characters, for "did you mean".
-pub fn nearest<'k>(key: &str, known: &[&'k str]) -> Option<&'k str> {
+pub fn nearest_name<'k>(key: &str, known: &[&'k str]) -> Option<&'k str> {
     // A key may be as long as the file.
     let key = key.chars().take(64).collect::<String>().to_lowercase();
     let distance = |known: &str| strsim::levenshtein(&key, &known.to_lowercase());
@@ -191,11 +191,11 @@ mod tests {
     use super::*;
 
     use crate::cluster::settings::ClusterSettings;
-    use crate::cluster::settings_tree::parse;
+    use crate::cluster::settings_tree::parse_settings_tree;
 
     fn findings(yaml: &str) -> Vec<String> {
         let schema = serde_json::to_value(schemars::schema_for!(ClusterSettings)).unwrap();
-        let found = check(&parse(yaml.as_bytes()).unwrap(), &schema);
+        let found = check(&parse_settings_tree(yaml.as_bytes()).unwrap(), &schema);
         found.iter().map(|p| format!("{}:{} {}", p.position.line, p.position.column, p.message)).collect()
     }
 

@@ -25,7 +25,7 @@ pub const SECRETS_FILE: &str = "secrets.properties";
 const PROVIDER: &str = "kraftlet";
 
 /// The properties in the settings for a node with these roles: first `all`, then those of the role.
-pub fn from_settings(properties: &PropertiesByRole, roles: ProcessRoles) -> Vec<PropertyLine> {
+pub fn properties_from_settings(properties: &PropertiesByRole, roles: ProcessRoles) -> Vec<PropertyLine> {
     let mut lines = Vec::new();
     for (name, properties) in properties.by_name() {
         let applied = properties.iter().filter(|(key, _)| applies(name, key, roles));
@@ -43,7 +43,7 @@ fn applies(group: &str, key: &str, roles: ProcessRoles) -> bool {
 
 /// The properties in `all.properties` and `<role>.properties`, or the findings in any file. `files` are sorted by name.
 /// Those of other roles are checked as well: an error there would only appear when a node of that role starts.
-pub fn from_files<'a>(
+pub fn properties_from_files<'a>(
     files: impl IntoIterator<Item = (&'a Path, &'a [u8])>,
     roles: ProcessRoles,
 ) -> Result<Vec<PropertyLine>, Vec<String>> {
@@ -59,12 +59,12 @@ pub fn from_files<'a>(
         };
         // Some editors write a byte order mark, which would become a part of the first key.
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        let pairs = properties::parse(bytes).unwrap_or_else(|error| {
+        let pairs = properties::parse_properties(bytes).unwrap_or_else(|error| {
             findings.push(format!("{file}: {error}"));
             Vec::new()
         });
         for (key, value) in pairs {
-            findings.extend(property_keys::rejection(&key).map(|message| format!("{file}: {message}")));
+            findings.extend(property_keys::key_rejection(&key).map(|message| format!("{file}: {message}")));
             if applies(role, &key, roles) {
                 lines.push(PropertyLine::new(key, value, PropertyOrigin::File(file.clone())));
             }
@@ -75,7 +75,11 @@ pub fn from_files<'a>(
 
 /// Merges the lines. A later line overrides an earlier one with the same key, but derived lines cannot be overridden.
 /// Keys that users may not set have been rejected before.
-pub fn merge(run_folder: &Path, derived: Vec<PropertyLine>, overrides: Vec<PropertyLine>) -> ServerProperties {
+pub fn merge_properties(
+    run_folder: &Path,
+    derived: Vec<PropertyLine>,
+    overrides: Vec<PropertyLine>,
+) -> ServerProperties {
     let is_derived = |line: &PropertyLine| line.origin == PropertyOrigin::Derived;
     let (derived, defaults): (Vec<_>, Vec<_>) = derived.into_iter().partition(is_derived);
     let mut by_key = BTreeMap::new();
@@ -120,7 +124,7 @@ fn has_reference(value: &str) -> bool {
 }
 
 /// The text of a properties file: a comment, then the lines. It has no date, so equal inputs give equal bytes.
-pub fn render(comment: &str, lines: &[PropertyLine]) -> String {
+pub fn render_properties(comment: &str, lines: &[PropertyLine]) -> String {
     // Appended to one text, because the caller wipes only the result, which may contain passwords.
     lines.iter().fold(format!("# {comment}\n"), |text, line| text + &line.render() + "\n")
 }
@@ -130,7 +134,7 @@ mod tests {
     use super::*;
 
     fn merged(derived: Vec<PropertyLine>, overrides: Vec<PropertyLine>) -> ServerProperties {
-        merge(Path::new("/run/kraftlet"), derived, overrides)
+        merge_properties(Path::new("/run/kraftlet"), derived, overrides)
     }
 
     #[test]
@@ -147,7 +151,7 @@ mod tests {
                 PropertyLine::new("node.id", "2", file()),
             ],
         );
-        assert_eq!(render("c", &result.lines), "# c\na=file\nnode.id=1\n");
+        assert_eq!(render_properties("c", &result.lines), "# c\na=file\nnode.id=1\n");
     }
 
     #[test]
@@ -171,7 +175,7 @@ mod tests {
             ],
         );
         assert_eq!(
-            render("c", &result.lines),
+            render_properties("c", &result.lines),
             "# c\n\
              b.sasl.jaas.config=X required password=\"${vault:db:b}\";\n\
              config.providers=vault,kraftlet\n\
@@ -193,7 +197,7 @@ mod tests {
             (Path::new("/p/brokr.properties"), b""),
             (Path::new("/p/controller.properties"), b"a=\\u00"),
         ];
-        let findings = from_files(files, ProcessRoles::Broker).unwrap_err();
+        let findings = properties_from_files(files, ProcessRoles::Broker).unwrap_err();
         assert_eq!(findings.len(), 3, "{findings:?}");
         assert_eq!(
             findings[0],
@@ -209,7 +213,7 @@ mod tests {
             (Path::new("/p/combined.properties"), b"a=3"),
         ];
         let lines: Vec<String> =
-            from_files(files, ProcessRoles::Combined).unwrap().iter().map(PropertyLine::render).collect();
+            properties_from_files(files, ProcessRoles::Combined).unwrap().iter().map(PropertyLine::render).collect();
         assert_eq!(lines, ["a=1", "a=3"]);
     }
 }

@@ -15,7 +15,7 @@ const MAX_BYTES: usize = 256 * 1024;
 const LIMITS: YamlLimits = YamlLimits { depth: 32, values: 16_384, scalar_bytes: 32 * 1024 };
 
 /// The tree of `bytes`, or the first syntax error.
-pub fn parse(bytes: &[u8]) -> Result<YamlNode, SettingsFinding> {
+pub fn parse_settings_tree(bytes: &[u8]) -> Result<YamlNode, SettingsFinding> {
     let top = TextPosition::START;
     if bytes.len() > MAX_BYTES {
         let message = format!("the settings are {} bytes; want at most {MAX_BYTES}", bytes.len());
@@ -40,13 +40,13 @@ mod tests {
     use crate::base::yaml::tree::YamlValue;
 
     fn finding(bytes: &[u8]) -> String {
-        let finding = parse(bytes).unwrap_err();
+        let finding = parse_settings_tree(bytes).unwrap_err();
         format!("{}:{} {}", finding.position.line, finding.position.column, finding.message)
     }
 
     #[test]
     fn a_value_keeps_its_text_and_its_position() {
-        let root = parse(b"kafkaVersion: 4.10\npools:\n- replicas: \"3\"\n").unwrap();
+        let root = parse_settings_tree(b"kafkaVersion: 4.10\npools:\n- replicas: \"3\"\n").unwrap();
         let path = |text: &'static str| text.split('.').collect::<Vec<_>>();
         let version = root.child("kafkaVersion").unwrap();
         assert_eq!(version.kind, YamlValue::Scalar { text: "4.10".into(), plain: true });

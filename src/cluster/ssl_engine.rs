@@ -51,6 +51,6 @@ pub fn lines(listener: &Listener, run_folder: &Path) -> [PropertyLine; 2] {
 }
 
 /// Whether the properties of a node configure the engine.
-pub fn is_configured(lines: &[PropertyLine]) -> bool {
+pub fn is_engine_configured(lines: &[PropertyLine]) -> bool {
     lines.iter().any(|line| line.value == ENGINE_CLASS)
 }

@@ -353,7 +353,7 @@ impl SettingsValidator<'_> {
     fn check_properties(&mut self) {
         for (name, properties) in self.settings.properties.by_name() {
             for key in properties.keys() {
-                if let Some(message) = property_keys::rejection(key) {
+                if let Some(message) = property_keys::key_rejection(key) {
                     self.add_finding(&["properties", name, key], message);
                 }
             }

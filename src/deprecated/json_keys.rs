@@ -30,7 +30,7 @@ const RENEWAL: &[RenamedKey] = &[
 const CONTROLLER: &[RenamedKey] = &[key("", "standing", "status"), key("", "sentence", "message")];
 
 /// `/v1/status`, and each status in the output of `status`.
-pub const STATUS: &[RenamedKey] = &[
+pub const STATUS_KEYS: &[RenamedKey] = &[
     key("certificates[]", "state", "phase"),
     RenamedKey { inside: RENEWAL, ..key("certificates[]", "lastOutcome", "lastRenewal") },
     key("certificates[]", "turns", COUNTS_BY_REASON),
@@ -59,10 +59,10 @@ pub const STATUS: &[RenamedKey] = &[
 ];
 
 /// `/v1/orders/<number>`.
-pub const ORDER: &[RenamedKey] = &[key("", "at", "acceptedAt"), key("", "sentence", "message")];
+pub const ORDER_KEYS: &[RenamedKey] = &[key("", "at", "acceptedAt"), key("", "sentence", "message")];
 
 /// `/v1/safe-to-stop` and `/v1/prestop`.
-pub const STOP: &[RenamedKey] = &[
+pub const STOP_KEYS: &[RenamedKey] = &[
     key("", "sentence", "message"),
     key("stop", "seenAt", "observedAt"),
     key("stop.blockers[]", "sentence", "message"),
@@ -70,7 +70,7 @@ pub const STOP: &[RenamedKey] = &[
 ];
 
 /// The output of `doctor`.
-pub const DOCTOR: &[RenamedKey] = &[key("", "tookMs", "durationMs"), key("findings[]", "thing", "subject")];
+pub const DOCTOR_KEYS: &[RenamedKey] = &[key("", "tookMs", "durationMs"), key("findings[]", "thing", "subject")];
 
 /// The one object whose keys are reasons.
 const COUNTS_BY_REASON: &str = "renewalsByReason";
@@ -180,12 +180,12 @@ mod tests {
             "lastRenewal": renewal, "lastOutcome": {"reason": "Renewed", "tookMs": 7},
             "renewalsByReason": {"LeafRenewed": 1}, "turns": {"Renewed": 1},
         }]});
-        assert_eq!(add_old_keys(current, STATUS), want);
+        assert_eq!(add_old_keys(current, STATUS_KEYS), want);
     }
 
     #[test]
     fn only_small_documents_of_old_agents_are_translated() {
-        let translate = |document: Json| translate_old_document(document.to_string().as_bytes(), ORDER);
+        let translate = |document: Json| translate_old_document(document.to_string().as_bytes(), ORDER_KEYS);
         assert_eq!(translate(json!({"sentence": "a"})), Some(json!({"message": "a"})));
         for other in [
             json!({"sentence": "a", "message": "b"}),

@@ -37,8 +37,8 @@ pub async fn check(agent: &AttachedAgent) -> DoctorReport {
     let target = AgentTarget::Direct(agent.read_address().to_string());
     let responses = [query_agent(pod.to_owned(), node_id, target, QUERY_TIMEOUT).await];
     let now = SystemTime::now();
-    report.add_checks(2, agents::evaluate(&responses, &report.all, now));
-    recovery::evaluate(&agents::snapshots(&responses), &mut report.all);
+    report.add_checks(2, agents::check_agents(&responses, &report.all, now));
+    recovery::check_recovery(&agents::snapshots(&responses), &mut report.all);
     report.all.extend(agents::unexplained_health(&responses, &report.all, now));
     report
 }

@@ -34,14 +34,14 @@ impl ClusterObservation<'_> {
             self.check_engines(local, engines, &mut report);
         }
         self.check_quorum(&nodes.all, &mut report);
-        report.add_checks(2 * self.agents.len(), agents::evaluate(&self.agents, &report.all, now));
+        report.add_checks(2 * self.agents.len(), agents::check_agents(&self.agents, &report.all, now));
         if let Some(local) = self.node_files.first() {
             report.all.extend(formation::evaluate(local.required_storage.formation, &self.agents, now));
         }
         let snapshots = agents::snapshots(&self.agents);
-        recovery::evaluate(&snapshots, &mut report.all);
+        recovery::check_recovery(&snapshots, &mut report.all);
         let down = changed_node::nodes_without_listeners(&report.all, &snapshots);
-        changed_node::evaluate(&down, &snapshots, &[], &mut report.all);
+        changed_node::check_changed_nodes(&down, &snapshots, &[], &mut report.all);
         report.all.extend(agents::unexplained_health(&self.agents, &report.all, now));
         report
     }

@@ -22,7 +22,7 @@ pub struct NodeSettings {
 /// Fails if the mounted settings are invalid and `init` has never accepted others here.
 pub fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
     let accepted = local_agent::accepted_inputs(args);
-    let mounted = inputs::read(args).and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
+    let mounted = inputs::read_inputs(args).and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
     let address_of = |inputs: &NodeInputs| address::local_read_address(&inputs.cluster, &inputs.node);
     match (mounted, accepted) {
         (Ok((refusals, inputs)), accepted) => {

@@ -104,10 +104,10 @@ impl<'a> NodeFiles<'a> {
             stores.push(read_stores(CertificateProvisioner::new(inputs, certificate)?));
         }
         let required_storage = desired_storage::required_storage(inputs)?;
-        let observed_storage = desired_storage::observe(&required_storage);
+        let observed_storage = desired_storage::observe_storage(&required_storage);
         let mut controllers = QuorumClientConfig::from_settings(inputs, &properties, &channels)?;
         set_identity(&required_storage, &observed_storage, &mut controllers.node_config);
-        let uses_engine = ssl_engine::is_configured(&inputs.server_properties.lines);
+        let uses_engine = ssl_engine::is_engine_configured(&inputs.server_properties.lines);
         Ok(Self {
             inputs,
             pod: inputs.node.pod.to_string(),
@@ -149,7 +149,7 @@ impl<'a> NodeFiles<'a> {
 }
 
 fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
-    let found = match (std::fs::metadata(&path), cluster_io::read(&path)) {
+    let found = match (std::fs::metadata(&path), cluster_io::read_file(&path)) {
         (Err(error), _) if error.kind() == io::ErrorKind::NotFound => CheckedFile::Missing,
         (Err(error), _) => CheckedFile::Unreadable(error.to_string()),
         (Ok(_), Err(error)) => CheckedFile::Unreadable(error_chain(&error)),
@@ -162,7 +162,8 @@ fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
 fn read_engine_jar(run_folder: &Path) -> (PathBuf, CheckedFile) {
     let path = ssl_engine::jar_path(run_folder);
     let deprecated = ssl_engine::deprecated_jar_path(run_folder);
-    let is_older = deprecated.exists() && !path.exists() && !run_folder.join(accepted_settings::FILE_NAME).exists();
+    let is_older =
+        deprecated.exists() && !path.exists() && !run_folder.join(accepted_settings::ACCEPTED_SETTINGS_FILE).exists();
     read_file(if is_older { deprecated } else { path })
 }
 

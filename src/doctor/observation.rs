@@ -99,7 +99,7 @@ impl<'a> ClusterObservation<'a> {
 
 /// Without `/proc/self/mountinfo` no file system counts as read-only.
 fn read_only_devices(node_files: &[NodeFiles<'_>]) -> BTreeSet<u64> {
-    let mounts = cluster_io::read(Path::new("/proc/self/mountinfo")).ok();
+    let mounts = cluster_io::read_file(Path::new("/proc/self/mountinfo")).ok();
     let mounts = mounts.as_ref().map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let dirs = node_files.iter().flat_map(|local| &local.observed_storage.dirs);
     let devices = dirs.filter_map(|dir| {

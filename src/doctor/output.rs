@@ -96,7 +96,7 @@ impl DoctorView<'_> {
             "findings": findings,
             "notChecked": self.report.unchecked,
         });
-        json_keys::add_old_keys(report, json_keys::DOCTOR)
+        json_keys::add_old_keys(report, json_keys::DOCTOR_KEYS)
     }
 
     fn next_command(&self, finding: &DoctorFinding) -> Option<BoundedText> {

@@ -25,7 +25,7 @@ use crate::health::probe::Probe;
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, LogDirSnapshot, Snapshot};
 use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
 
-pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+pub const METRICS_CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// In seconds. A health probe should take less than 1 ms; much longer times mean that the machine is overloaded.
 const PROBE_DURATION_BOUNDS: [f64; 8] = [25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 10e-3, 100e-3];
@@ -53,7 +53,12 @@ pub fn probe_durations() -> ProbeDurations {
 }
 
 /// The metrics of a snapshot and of the process that serves it.
-pub fn render(snapshot: &Snapshot, now: SystemTime, resident_bytes: Option<u64>, durations: ProbeDurations) -> String {
+pub fn render_metrics(
+    snapshot: &Snapshot,
+    now: SystemTime,
+    resident_bytes: Option<u64>,
+    durations: ProbeDurations,
+) -> String {
     let mut metrics = Registry::default();
     let version = vec![("version", snapshot.agent.version.to_string())];
     metrics.register("kraftlet_build", "The version of this agent", Info::new(version));
@@ -275,7 +280,7 @@ mod tests {
     fn rendered(snapshot: &Snapshot, resident_bytes: Option<u64>) -> String {
         let probe_durations = probe_durations();
         record(&probe_durations, 30);
-        render(snapshot, at(60), resident_bytes, probe_durations)
+        render_metrics(snapshot, at(60), resident_bytes, probe_durations)
     }
 
     #[test]
@@ -284,7 +289,7 @@ mod tests {
         for micros in [0, 24, 25, 999, 1_000, 2_000_000] {
             record(&probe_durations, micros);
         }
-        let got = render(&full_snapshot(), at(60), None, probe_durations);
+        let got = render_metrics(&full_snapshot(), at(60), None, probe_durations);
         let value = |name: &str| -> f64 {
             let line = got.lines().find_map(|line| line.strip_prefix(name)?.split_once("path=\"/readyz\"} "));
             line.unwrap_or_else(|| panic!("no {name} in\n{got}")).1.parse().unwrap()

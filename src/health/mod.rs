@@ -29,6 +29,6 @@ pub(crate) mod testing {
 
     /// Its leaves are valid for two minutes. The raft client uses an older one.
     pub(crate) fn full_snapshot() -> Snapshot {
-        status_document::parse(include_bytes!("../../tests/fixtures/status.json")).unwrap()
+        status_document::parse_status(include_bytes!("../../tests/fixtures/status.json")).unwrap()
     }
 }

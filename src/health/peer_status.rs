@@ -64,7 +64,7 @@ struct CertificatesField {
 }
 
 /// Accepts every JSON object that has the key `stop`.
-pub fn parse(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
+pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
     let shutdown = match from_json_bytes::<StopField<Option<StopTimes>>>(bytes, &[]).map(|field| field.stop) {
         Ok(Some(StopTimes { released_at: Some(_), .. })) => PeerShutdownPhase::Released,
         Ok(Some(StopTimes { announced_at: Some(_), .. })) => PeerShutdownPhase::Announced,
@@ -73,13 +73,13 @@ pub fn parse(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
         // A stop in an unknown format counts as one in progress.
         Err(_) => require_stop_key(bytes).map(|()| PeerShutdownPhase::Released)?,
     };
-    let quorum = from_json_bytes(bytes, json_keys::STATUS).ok().and_then(|QuorumField { quorum }| quorum);
+    let quorum = from_json_bytes(bytes, json_keys::STATUS_KEYS).ok().and_then(|QuorumField { quorum }| quorum);
     Ok(PeerStatus { shutdown, quorum })
 }
 
 /// An error makes a CA rotation wait for this peer.
 pub fn parse_certificates(bytes: &[u8]) -> Result<Vec<PeerCertificate>, DocumentError> {
-    from_json_bytes(bytes, json_keys::STATUS).map(|CertificatesField { certificates, .. }| certificates)
+    from_json_bytes(bytes, json_keys::STATUS_KEYS).map(|CertificatesField { certificates, .. }| certificates)
 }
 
 fn require_stop_key(bytes: &[u8]) -> Result<(), DocumentError> {
@@ -108,7 +108,7 @@ mod tests {
         let others = document.as_object().unwrap().keys().filter(|key| *key != "stop").map(|key| format!("/{key}"));
         let inside = ["blockers", "notes", "observedAt", "announcedAt"].map(|key| format!("/stop/{key}"));
         for pointer in others.chain(inside) {
-            let status = parse(&with_value(&pointer, json!({"newer": [1]}))).unwrap();
+            let status = parse_peer_status(&with_value(&pointer, json!({"newer": [1]}))).unwrap();
             assert_eq!(status.shutdown, PeerShutdownPhase::Announced, "{pointer}");
         }
     }
@@ -124,13 +124,13 @@ mod tests {
             ("{}", None),
             ("not JSON", None),
         ] {
-            assert_eq!(parse(document.as_bytes()).ok().map(|status| status.shutdown), want, "{document}");
+            assert_eq!(parse_peer_status(document.as_bytes()).ok().map(|status| status.shutdown), want, "{document}");
         }
     }
 
     #[test]
     fn quorum_is_read_if_that_is_possible() {
-        let state = |bytes: &[u8]| parse(bytes).unwrap().quorum.map(|quorum| quorum.state);
+        let state = |bytes: &[u8]| parse_peer_status(bytes).unwrap().quorum.map(|quorum| quorum.state);
         assert_eq!(state(&with_value("/certificates", json!(7))), Some(QuorumState::Degraded));
         assert_eq!(state(&with_value("/quorum/state", json!("Newer"))), Some(QuorumState::Unknown));
         assert_eq!(state(&with_value("/quorum/voters", json!(7))), None);
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn stop_quorum_and_trust_of_3f19185_are_read() {
-        let status = parse(OLD_STATUS).unwrap();
+        let status = parse_peer_status(OLD_STATUS).unwrap();
         assert_eq!(status.shutdown, PeerShutdownPhase::Announced);
         assert_eq!(status.quorum.unwrap().spare_voters, Some(0));
         let current = json!(full_snapshot()).to_string();

@@ -28,16 +28,16 @@ const MIN_TIME_FOR_KAFKA: Duration = Duration::from_secs(30);
 const MAX_WAIT_IN_UNKNOWN_GRACE: Duration = Duration::from_secs(10);
 
 /// How long a shutdown may take. `stated_seconds` is the grace period, if the user has stated one.
-pub fn timeouts(stated_seconds: Option<u32>) -> ShutdownTimeouts {
+pub fn shutdown_timeouts(stated_seconds: Option<u32>) -> ShutdownTimeouts {
     let grace_period = Duration::from_secs(stated_seconds.unwrap_or(DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS).into());
-    let max_wait = max_wait(grace_period);
+    let max_wait = max_prestop_wait(grace_period);
     let max_wait_alone = if stated_seconds.is_some() { max_wait } else { MAX_WAIT_IN_UNKNOWN_GRACE };
     ShutdownTimeouts { max_wait, max_wait_alone, grace_period }
 }
 
 /// The longest wait of a preStop hook, which counts towards the pod's `terminationGracePeriodSeconds`. A short grace
 /// period is divided equally between the hook and Kafka.
-pub fn max_wait(grace: Duration) -> Duration {
+pub fn max_prestop_wait(grace: Duration) -> Duration {
     grace.saturating_sub(MIN_TIME_FOR_KAFKA.max(grace / 5).min(grace / 2))
 }
 
@@ -54,7 +54,7 @@ pub fn is_unblocked(stop: Option<&StopDecision>, called_at: SystemTime) -> bool 
 }
 
 /// Whether the node may be stopped, and a message with everything that still blocks the shutdown.
-pub fn outcome(waited: PrestopWait, stop: Option<&StopDecision>) -> (bool, String) {
+pub fn prestop_outcome(waited: PrestopWait, stop: Option<&StopDecision>) -> (bool, String) {
     let blockers = stop.map(|stop| stop.blockers.as_slice()).unwrap_or_default();
     let mut unresolved: Vec<_> = blockers.iter().map(|one| format!("{}: {}", one.reason, one.message)).collect();
     if unresolved.is_empty() && (waited != PrestopWait::Released || stop.is_none()) {
@@ -97,24 +97,24 @@ mod tests {
     fn stop_is_safe_only_without_blockers() {
         let blocked = crate::health::testing::full_snapshot().stop.unwrap();
         let free = StopDecision { blockers: vec![], ..blocked.clone() };
-        assert!(outcome(PrestopWait::Released, Some(&free)).0);
-        assert!(!outcome(PrestopWait::Released, Some(&blocked)).0);
-        assert!(!outcome(PrestopWait::AgentShutdown, Some(&free)).0);
-        assert!(!outcome(PrestopWait::TimedOut(Duration::ZERO), Some(&free)).0);
-        assert!(!outcome(PrestopWait::Released, None).0);
+        assert!(prestop_outcome(PrestopWait::Released, Some(&free)).0);
+        assert!(!prestop_outcome(PrestopWait::Released, Some(&blocked)).0);
+        assert!(!prestop_outcome(PrestopWait::AgentShutdown, Some(&free)).0);
+        assert!(!prestop_outcome(PrestopWait::TimedOut(Duration::ZERO), Some(&free)).0);
+        assert!(!prestop_outcome(PrestopWait::Released, None).0);
     }
 
     #[test]
     fn part_of_the_grace_period_is_left_for_kafka() {
         for (grace, want) in [(0, 0), (10, 5), (30, 15), (60, 30), (90, 60), (300, 240), (3600, 2880)] {
-            assert_eq!(max_wait(Duration::from_secs(grace)), Duration::from_secs(want), "{grace}");
+            assert_eq!(max_prestop_wait(Duration::from_secs(grace)), Duration::from_secs(want), "{grace}");
         }
     }
 
     #[test]
     fn wait_is_short_unless_the_grace_period_is_stated() {
         for (stated, want) in [(None, [10, 240, 300]), (Some(300), [240, 240, 300]), (Some(10), [5, 5, 10])] {
-            let ShutdownTimeouts { max_wait_alone, max_wait, grace_period } = timeouts(stated);
+            let ShutdownTimeouts { max_wait_alone, max_wait, grace_period } = shutdown_timeouts(stated);
             assert_eq!([max_wait_alone, max_wait, grace_period], want.map(Duration::from_secs), "{stated:?}");
         }
     }
@@ -137,7 +137,7 @@ mod tests {
             (too_long, None, format!("this node has waited for 240 s{not_checked}")),
             (PrestopWait::AgentShutdown, None, format!("the agent is shutting down{not_checked}")),
         ] {
-            assert_eq!(outcome(waited, stop).1, want);
+            assert_eq!(prestop_outcome(waited, stop).1, want);
         }
     }
 }

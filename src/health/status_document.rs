@@ -40,48 +40,48 @@ pub struct StopReport {
     pub stop: Option<StopDecision>,
 }
 
-pub fn render(document: &impl Serialize) -> String {
+pub fn render_document(document: &impl Serialize) -> String {
     // All keys are strings and all values can be represented in JSON, so this cannot fail.
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
 }
 
 /// The document as it is published, with its deprecated keys.
-pub fn to_json(snapshot: &Snapshot) -> Json {
-    json_keys::add_old_keys(json!(snapshot), json_keys::STATUS)
+pub fn status_to_json(snapshot: &Snapshot) -> Json {
+    json_keys::add_old_keys(json!(snapshot), json_keys::STATUS_KEYS)
 }
 
 /// The same for the status of an order.
 pub fn order_to_json(order: &OrderStatus) -> Json {
-    json_keys::add_old_keys(json!(order), json_keys::ORDER)
+    json_keys::add_old_keys(json!(order), json_keys::ORDER_KEYS)
 }
 
 /// Renders whether this node can be stopped safely, with a message and the details.
 pub fn render_stop(safe: bool, message: &str, stop: Option<&StopDecision>) -> String {
     let document = json!({"safe": safe, "message": BoundedText::new(message), "stop": stop});
-    render(&json_keys::add_old_keys(document, json_keys::STOP))
+    render_document(&json_keys::add_old_keys(document, json_keys::STOP_KEYS))
 }
 
 /// Renders whether this node can be removed. It has no details, because the webhook reads only a short response.
 pub fn render_removal(safe: bool, message: &str) -> String {
-    render(&json!({"safe": safe, "message": BoundedText::new(message), "stop": null}))
+    render_document(&json!({"safe": safe, "message": BoundedText::new(message), "stop": null}))
 }
 
-pub fn parse(bytes: &[u8]) -> Result<Snapshot, DocumentError> {
-    from_json_bytes(bytes, json_keys::STATUS)
+pub fn parse_status(bytes: &[u8]) -> Result<Snapshot, DocumentError> {
+    from_json_bytes(bytes, json_keys::STATUS_KEYS)
 }
 
 pub fn parse_order(bytes: &[u8]) -> Result<OrderStatus, DocumentError> {
-    from_json_bytes(bytes, json_keys::ORDER)
+    from_json_bytes(bytes, json_keys::ORDER_KEYS)
 }
 
 /// Parses the output of [`render_stop`] or [`render_removal`]. The inner error is the reason why the node must stay.
 pub fn parse_stop(bytes: &[u8]) -> Result<Result<(), BoundedText>, DocumentError> {
-    let StopVerdict { safe, message } = from_json_bytes(bytes, json_keys::STOP)?;
+    let StopVerdict { safe, message } = from_json_bytes(bytes, json_keys::STOP_KEYS)?;
     Ok(if safe { Ok(()) } else { Err(message) })
 }
 
 pub fn parse_stop_report(bytes: &[u8]) -> Result<StopReport, DocumentError> {
-    from_json_bytes(bytes, json_keys::STOP)
+    from_json_bytes(bytes, json_keys::STOP_KEYS)
 }
 
 /// `old_keys` are those that an old agent has in this document instead of the current ones.
@@ -108,10 +108,10 @@ mod tests {
     #[test]
     fn snapshot_round_trips() {
         let snapshot = full_snapshot();
-        assert_eq!(render(&snapshot), include_str!("../../tests/fixtures/status.json"));
-        assert_eq!(parse(render(&snapshot).as_bytes()).unwrap(), snapshot);
+        assert_eq!(render_document(&snapshot), include_str!("../../tests/fixtures/status.json"));
+        assert_eq!(parse_status(render_document(&snapshot).as_bytes()).unwrap(), snapshot);
         for order in snapshot.orders.iter() {
-            assert_eq!(parse_order(render(order).as_bytes()).unwrap(), *order);
+            assert_eq!(parse_order(render_document(order).as_bytes()).unwrap(), *order);
         }
     }
 
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn json_keys_and_formats_are_stable() {
-        let json: serde_json::Value = serde_json::from_str(&render(&full_snapshot())).unwrap();
+        let json: serde_json::Value = serde_json::from_str(&render_document(&full_snapshot())).unwrap();
         for (pointer, want) in [
             ("/apiVersion", "kraftlet.dev/v1"),
             ("/at", "2027-01-15T08:01:00Z"),
@@ -147,9 +147,9 @@ mod tests {
 
     /// Parses the document after one replacement, and compares the result or a part of the error message.
     fn check(from: &str, to: &str, want: Result<(), &str>) {
-        let text = render(&full_snapshot());
+        let text = render_document(&full_snapshot());
         assert!(text.contains(from), "{from}");
-        match (parse(text.replacen(from, to, 1).as_bytes()), want) {
+        match (parse_status(text.replacen(from, to, 1).as_bytes()), want) {
             (Ok(_), Ok(())) => {}
             (Err(error), Err(want)) => assert!(error.to_string().contains(want), "{error}"),
             (got, want) => panic!("{to}: {got:?}, want {want:?}"),
@@ -158,7 +158,10 @@ mod tests {
 
     #[test]
     fn deprecated_keys_do_not_change_what_is_read() {
-        assert_eq!(parse(render(&to_json(&full_snapshot())).as_bytes()).unwrap(), full_snapshot());
+        assert_eq!(
+            parse_status(render_document(&status_to_json(&full_snapshot())).as_bytes()).unwrap(),
+            full_snapshot()
+        );
     }
 
     #[test]
@@ -206,18 +209,18 @@ mod tests {
             vec![b' '; MAX_BYTES + 1],
             b"{} {}".to_vec(),
         ] {
-            let error = parse(&bytes).unwrap_err();
+            let error = parse_status(&bytes).unwrap_err();
             assert!(error.to_string().len() < 1000, "{error}");
         }
-        let text = render(&full_snapshot());
+        let text = render_document(&full_snapshot());
         for length in 0..text.len().saturating_sub(1) {
-            assert!(parse(&text.as_bytes()[..length]).is_err(), "{length}");
+            assert!(parse_status(&text.as_bytes()[..length]).is_err(), "{length}");
         }
     }
 
     #[test]
     fn control_characters_of_a_peer_are_removed() {
-        let text = render(&full_snapshot()).replace("demo-0", "a\\u001b[2Jb\\u0000");
-        assert_eq!(parse(text.as_bytes()).unwrap().node.pod.as_str(), "a [2Jb ");
+        let text = render_document(&full_snapshot()).replace("demo-0", "a\\u001b[2Jb\\u0000");
+        assert_eq!(parse_status(text.as_bytes()).unwrap().node.pod.as_str(), "a [2Jb ");
     }
 }

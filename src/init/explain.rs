@@ -43,7 +43,7 @@ pub struct ExplainArgs {
 /// Returns the text to print. It is coloured; the caller strips the colours if the output is no terminal.
 ///
 /// A refusal of `init` is printed after the properties, because both help to find out why a pod does not start.
-pub fn run(args: &ExplainArgs) -> Result<CommandOutput, CommandError> {
+pub fn explain(args: &ExplainArgs) -> Result<CommandOutput, CommandError> {
     let inputs = inputs::read_with_stateful_set(&args.inputs)?;
     let path = inputs.run_folder.join("server.properties");
     let changes = path.exists().then(|| changes(&path, &inputs.server_properties.lines));
@@ -69,7 +69,7 @@ pub fn render_lines(lines: &[PropertyLine]) -> String {
 
 /// The warnings and notes about lines that Kafka ignores, after an empty line.
 pub fn render_ignored_lines(lines: &[PropertyLine], version: KafkaVersion) -> String {
-    let ignored = kafka_rules::ignored(lines, version);
+    let ignored = kafka_rules::ignored_properties(lines, version);
     if ignored.is_empty() { String::new() } else { format!("\n{}\n", ignored.join("\n")) }
 }
 
@@ -94,8 +94,8 @@ struct ExplainView {
 fn changes(path: &Path, lines: &[PropertyLine]) -> Result<Vec<PropertyDifference>, String> {
     let after: Vec<(String, String)> = lines.iter().map(|line| (line.key.clone(), line.value.clone())).collect();
     let bytes = cluster_io::read_no_follow(path).map_err(|error| error_chain(&error))?;
-    let before = properties::parse(&bytes).map_err(|error| error.to_string())?;
-    Ok(property_line::differences(&before, &after))
+    let before = properties::parse_properties(&bytes).map_err(|error| error.to_string())?;
+    Ok(property_line::property_differences(&before, &after))
 }
 
 fn describe_sources(inputs: &NodeInputs) -> Result<Vec<(String, String)>, CommandError> {
@@ -104,7 +104,7 @@ fn describe_sources(inputs: &NodeInputs) -> Result<Vec<(String, String)>, Comman
 }
 
 fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<String, CommandError> {
-    let fetch = certificates::source(inputs, certificate)?.describe();
+    let fetch = certificates::certificate_source(inputs, certificate)?.describe();
     // Outside the pod there are no stores, and the files with further trust anchors are missing too.
     if !certificates::stores_folder(inputs, &certificate.name).exists() {
         return Ok(fetch);
@@ -120,7 +120,7 @@ fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) ->
 /// The plan for the storage without queries to other controllers: `explain` may run where it cannot reach them.
 fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandError> {
     let wanted = desired_storage::required_storage(inputs)?;
-    let found = desired_storage::observe(&wanted);
+    let found = desired_storage::observe_storage(&wanted);
     let ids = desired_storage::random_ids(&found)?;
     let plan = storage::plan_with_responses(&wanted, &found, &[], &ids)?;
     // `init` generates other ids.
@@ -182,7 +182,7 @@ impl ExplainView {
             "roles": node.pool.roles.to_string(),
             "file": self.path.display().to_string(),
             "lines": lines_to_json(&server_properties.lines),
-            "ignored": kafka_rules::ignored(&server_properties.lines, cluster.kafka_version),
+            "ignored": kafka_rules::ignored_properties(&server_properties.lines, cluster.kafka_version),
             "changes": changes,
             "warnings": Vec::from_iter(&self.inputs.ineffective_variables),
             "certificates": sources.collect::<Json>(),

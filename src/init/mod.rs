@@ -89,7 +89,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 /// cannot be taken back; and notes on what other nodes have reported.
 fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> Result<InitPlan, CommandError> {
     let wanted = crate::node::desired_storage::required_storage(inputs)?;
-    let found = crate::node::desired_storage::observe(&wanted);
+    let found = crate::node::desired_storage::observe_storage(&wanted);
     let mut errors = Vec::new();
     let needed = inputs.cluster.certificates_of(&inputs.node).into_iter();
     let provisioners = needed.map(|certificate| CertificateProvisioner::new(inputs, certificate));
@@ -102,7 +102,7 @@ fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> 
     let client = installed.map(|checked| crate::node::certificates::tls_client(&checked.bundle)).transpose()?;
     let is_ca_missing = creating_ca.iter().any(|provisioner| Some(&provisioner.name) == name);
     let client = if is_ca_missing { Err("the local CA does not exist yet") } else { Ok(client.as_ref()) };
-    let engine_steps = successes([crate::node::engine::steps(inputs, engine_jar)], &mut errors);
+    let engine_steps = successes([crate::node::engine::engine_steps(inputs, engine_jar)], &mut errors);
     let plan = storage::plan(inputs, &wanted, &found, client, &certificates);
     if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
         return Err(plan.err().into_iter().fold(error, CommandError::combine));
@@ -156,7 +156,11 @@ fn disk_error(error: DiskError) -> CommandError {
 fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {
     let server_properties = render_properties(inputs, &inputs.server_properties.lines);
     let accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
-    DiskStep::replace(inputs.run_folder.join(accepted_settings::FILE_NAME), accepted.encode(), PROPERTIES_MODE)
+    DiskStep::replace(
+        inputs.run_folder.join(accepted_settings::ACCEPTED_SETTINGS_FILE),
+        accepted.encode(),
+        PROPERTIES_MODE,
+    )
 }
 
 fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
@@ -175,7 +179,7 @@ fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
 
 fn render_properties(inputs: &NodeInputs, lines: &[PropertyLine]) -> String {
     let by = format!("{}, written by kraftlet init; the next start overwrites changes", inputs.node.pod);
-    server_properties::render(&by, lines)
+    server_properties::render_properties(&by, lines)
 }
 
 /// A summary for the container's log.
@@ -193,12 +197,12 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
         lines.extend(checked.warnings.iter().map(|warning| format!("warning: {warning}")));
     }
     let bundles = prepared.certificates.iter().map(|checked| (checked.name.as_str(), &checked.bundle)).collect();
-    let of_trust = node_trust::warnings(cluster, &bundles);
+    let of_trust = node_trust::node_trust_warnings(cluster, &bundles);
     lines.extend(of_trust.iter().map(|warning| format!("warning: {warning} [{}]", warning.reason())));
     lines.extend(prepared.storage.directories.iter().map(ToString::to_string));
     lines.extend(inputs.ineffective_variables.iter().map(|names| format!("warning: {names}")));
     lines.extend(prepared.storage.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));
-    lines.extend(kafka_rules::ignored(&server_properties.lines, cluster.kafka_version));
+    lines.extend(kafka_rules::ignored_properties(&server_properties.lines, cluster.kafka_version));
     let (path, count) = (run_folder.join("server.properties"), server_properties.lines.len());
     lines.push(format!("wrote {} ({count} lines) in {} ms", path.display(), begun.elapsed().as_millis()));
     let variable = crate::node::engine::kafka_environment(inputs);

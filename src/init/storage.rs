@@ -125,7 +125,7 @@ fn check_broker_disk(
     } else if observation.quorum_leader.is_err() {
         observation.is_unregistered = has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
     }
-    match broker_disk::evaluate(&observation) {
+    match broker_disk::evaluate_broker_disk(&observation) {
         Ok(evidence) => {
             let message = format!("{subject}, and may be formatted: {evidence}");
             Ok(Some(StorageFinding::new(Reason::EmptyDiskVerified, message)))
@@ -143,7 +143,7 @@ pub fn plan_with_responses(
 ) -> Result<StoragePlan, CommandError> {
     let mut ids = ids.iter().copied();
     let fresh_id = || ids.next().expect("there is an id for each directory");
-    plan::plan(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
+    plan::plan_storage(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
         let failures = refusals.iter().map(CommandError::from_reported);
         let refused = || CommandError::new(Exit::ActionRequired, Reason::StorageRefused, "the storage cannot be used");
         failures.reduce(CommandError::combine).unwrap_or_else(refused)

@@ -1,4 +1,4 @@
-//! From an AdmissionRequest to a plan. The settings are read in between: [`requested`] tells which ones are needed.
+//! From an AdmissionRequest to a plan. The settings are read in between: [`requested_injection`] tells which ones are needed.
 //!
 //! StatefulSets and settings are checked when they are applied. Otherwise a refused pod would only be seen in an Event,
 //! after the pod that it replaces has ended.
@@ -30,7 +30,7 @@ use crate::kubernetes::fields::{annotation, annotation_lists, object_name, text}
 pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;
 
 /// What a Pod or a StatefulSet requests. Settings are checked, and request nothing, as all other objects.
-pub fn requested(request: &AdmissionRequest) -> Result<InjectionRequest, InjectionRefusal> {
+pub fn requested_injection(request: &AdmissionRequest) -> Result<InjectionRequest, InjectionRefusal> {
     let resource = request.resource.resource.as_str();
     if resource == "configmaps" {
         check_settings(&request.object, &request.old_object)?;
@@ -109,7 +109,7 @@ pub fn parse_settings(config_map: &Value) -> SettingsResult {
         return Err(InjectionRefusal::new(Reason::SettingsMissing, message));
     };
     // The text of the settings is not in the message, because it may contain a password.
-    let parsed = parse::parse(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
+    let parsed = parse::parse_settings(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
     parsed.map_err(|error| InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets()))
 }
 

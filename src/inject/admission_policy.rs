@@ -20,7 +20,7 @@ pub struct StatefulSetChanges {
 }
 
 /// The policies for these StatefulSets, and one that rejects pods which request kraftlet and were not injected.
-pub fn policies(decided: &[StatefulSetChanges]) -> Vec<Value> {
+pub fn admission_policies(decided: &[StatefulSetChanges]) -> Vec<Value> {
     let mutating = decided.iter().flat_map(|one| {
         let name = format!("kraftlet.{}.{}", one.namespace, one.stateful_set);
         with_binding("MutatingAdmissionPolicy", &name, mutating_policy(one), json!({"policyName": name}))
@@ -178,7 +178,7 @@ mod tests {
             pointer: "/spec/containers/0".to_owned(),
             operations: Vec::new(),
         };
-        let kinds: Vec<String> = policies(&[one])
+        let kinds: Vec<String> = admission_policies(&[one])
             .iter()
             .map(|object| {
                 format!("{} {}", object["kind"].as_str().unwrap(), object["metadata"]["name"].as_str().unwrap())

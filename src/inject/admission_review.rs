@@ -68,7 +68,7 @@ struct AdmissionReviewRequest {
     request: AdmissionRequest,
 }
 
-pub fn parse(bytes: &[u8]) -> Result<AdmissionRequest, String> {
+pub fn parse_review(bytes: &[u8]) -> Result<AdmissionRequest, String> {
     let AdmissionReviewRequest { api_version, request } = serde_json::from_slice(bytes)
         .map_err(|error| format!("the request body is not an AdmissionReview: {error}"))?;
     let shown = |text: &str| text.chars().take(100).collect::<String>();
@@ -86,7 +86,7 @@ pub fn parse(bytes: &[u8]) -> Result<AdmissionRequest, String> {
 }
 
 #[expect(clippy::indexing_slicing, reason = "the indexed values are objects that are made here")]
-pub fn render(uid: &str, outcome: &Result<InjectionPlan, InjectionRefusal>) -> Vec<u8> {
+pub fn render_review(uid: &str, outcome: &Result<InjectionPlan, InjectionRefusal>) -> Vec<u8> {
     let response = json!({"uid": uid, "allowed": outcome.is_ok()});
     let mut review = json!({"apiVersion": API_VERSION, "kind": "AdmissionReview", "response": response});
     let response = &mut review["response"];
@@ -123,14 +123,14 @@ mod tests {
         let version = format!("v{}", "ä".repeat(150));
         let review = json!({"apiVersion": version, "request": {"uid": "1", "resource": {}}}).to_string();
         let want = format!("the AdmissionReview has apiVersion \"v{}\"; want \"admission.k8s.io/v1\"", "ä".repeat(99));
-        assert_eq!(parse(review.as_bytes()).unwrap_err().to_string(), want);
+        assert_eq!(parse_review(review.as_bytes()).unwrap_err().to_string(), want);
     }
 
     #[test]
     fn a_namespace_that_is_not_a_dns_name_is_refused() {
         let parse_namespace = |namespace: &str| {
             let request = json!({"uid": "1", "resource": {}, "namespace": namespace});
-            parse(json!({"apiVersion": API_VERSION, "request": request}).to_string().as_bytes())
+            parse_review(json!({"apiVersion": API_VERSION, "request": request}).to_string().as_bytes())
         };
         assert_eq!(parse_namespace("prod").unwrap().namespace, "prod");
         assert_eq!(parse_namespace("").unwrap().namespace, "");

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::base::reason::Reason;
 use crate::base::reporting::text::quoted;
-use crate::cluster::schema_check::nearest;
+use crate::cluster::schema_check::nearest_name;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::protocol::sasl::LoginMechanism;
 use crate::kafka::version::KafkaVersion;
@@ -106,7 +106,7 @@ pub fn unknown_annotation_warnings(pod: &Value) -> Vec<String> {
     let is_unknown =
         |name: &&String| name.starts_with("kraftlet.dev/") && !annotations::POD_ANNOTATIONS.contains(&name.as_str());
     let warning = |name: &String| {
-        let hint = nearest(name, &annotations::POD_ANNOTATIONS).map(|near| format!("; did you mean {near}?"));
+        let hint = nearest_name(name, &annotations::POD_ANNOTATIONS).map(|near| format!("; did you mean {near}?"));
         format!("annotation {} has no effect{}", quoted(name), hint.unwrap_or_default())
     };
     all.into_iter().flat_map(|all| all.keys()).filter(is_unknown).take(MAX_WARNINGS).map(warning).collect()

@@ -97,7 +97,7 @@ pub fn readiness_probe(port: u16) -> Value {
 pub fn pre_stop_hook(orders_port: u16, grace: Duration) -> Value {
     let request =
         format!(r"POST {PRESTOP_PATH} HTTP/1.1\r\nHost: localhost\r\n{ORDER_HEADER}: {ORDER_HEADER_VALUE}\r\n\r\n");
-    let within = prestop::max_wait(grace).as_secs() + 1;
+    let within = prestop::max_prestop_wait(grace).as_secs() + 1;
     let script =
         format!("exec 3<>/dev/tcp/127.0.0.1/{orders_port} && printf '{request}' >&3 && read -r -t {within} <&3");
     json!({"exec": {"command": ["/bin/bash", "-c", script]}})

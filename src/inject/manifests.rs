@@ -97,7 +97,7 @@ pub fn kafka_variables(file: &str, stateful_set: &str) -> Option<(BTreeMap<Strin
     let mut sets = objects.filter(|object| text(object, "kind") == Some("StatefulSet"));
     let kafka =
         KafkaContainer::find(sets.find(|set| object_name(set) == stateful_set)?.pointer("/spec/template")?).ok()?;
-    let mut variables = entry_point::environment(kafka.list("env"));
+    let mut variables = entry_point::entry_point_environment(kafka.list("env"));
     variables.retain(|_, value| !value.is_empty());
     Some((variables, kafka.profile()))
 }
@@ -201,7 +201,7 @@ const SIGNER_CA_WARNING: &str =
 impl<'a> ManifestDocument<'a> {
     fn read_all(file_name: &'a str, file: &'a str) -> Vec<Self> {
         let (mut documents, mut lines_before) = (Vec::new(), 0);
-        for text in tree::documents(file) {
+        for text in tree::split_documents(file) {
             let mut value = tree::parse(text).map(|tree| tree.map(|node| node.value()));
             if let Err(error) = &mut value {
                 error.position.line += lines_before;
@@ -216,7 +216,7 @@ impl<'a> ManifestDocument<'a> {
     fn settings(&self, config_map: &Value) -> SettingsResult {
         let block = admission::settings_text(config_map).and_then(|yaml| Some((yaml, self.find_block(yaml)?)));
         let Some((yaml, (lines, indentation))) = block else { return admission::parse_settings(config_map) };
-        parse::parse(self.file_name, yaml.as_bytes()).map(Arc::new).map_err(|mut error| {
+        parse::parse_settings(self.file_name, yaml.as_bytes()).map(Arc::new).map_err(|mut error| {
             for finding in &mut error.findings {
                 finding.position.line += lines;
                 finding.position.column += indentation;
@@ -269,8 +269,8 @@ impl<'a> ManifestDocument<'a> {
             let plan = removal::plan(pod).map_err(|refusal| object.refusal(refusal.reason(), refusal))?;
             let Some(plan) = plan else { continue };
             let root = format!("{}{template}", object.root);
-            let remove = |text: String, pointer: &String| remove::remove(&text, &format!("{root}{pointer}"));
-            let edited = edit::apply(&text, &root, &plan.operations);
+            let remove = |text: String, pointer: &String| remove::remove_from_yaml(&text, &format!("{root}{pointer}"));
+            let edited = edit::edit_yaml(&text, &root, &plan.operations);
             let edited = edited.and_then(|text| plan.removed.iter().try_fold(text, remove));
             text = edited.map_err(|error| object.refusal(Reason::ManifestInvalid, error))?;
         }

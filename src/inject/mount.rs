@@ -170,7 +170,7 @@ mod tests {
 
     /// The mounts of `init` if the settings name `file` and Kafka's container has a volume at `folder`.
     fn mount_paths(folder: &str, file: &str) -> Result<Vec<String>, &'static str> {
-        let cluster = parse::parse("f", SETTINGS.replace("FILE", file).as_bytes()).unwrap();
+        let cluster = parse::parse_settings("f", SETTINGS.replace("FILE", file).as_bytes()).unwrap();
         let mounts = json!([{"name": "data", "mountPath": "/var/lib/kafka/data"}, {"name": "ca", "mountPath": folder}]);
         let pod = json!({"spec": {"containers": [{"name": "kafka", "volumeMounts": mounts}]}});
         let mounts = AgentMounts::of(&KafkaContainer::find(&pod).unwrap(), &cluster);
@@ -200,7 +200,7 @@ mod tests {
         let files = (0..64).map(|number| format!("/{number}/ca.crt")).collect::<Vec<_>>().join(", ");
         let more: String = (1..64).map(|number| format!(", c{number}: {{trust: [{files}]}}")).collect();
         let settings = SETTINGS.replace("FILE]}", &format!("{files}]}}{more}"));
-        let cluster = parse::parse("f", settings.as_bytes()).unwrap();
+        let cluster = parse::parse_settings("f", settings.as_bytes()).unwrap();
         let folders = iter::once(String::new()).chain((0..50_000).map(|number| number.to_string()));
         let mounts: Value = folders.map(|name| json!({"mountPath": format!("/{name}")})).collect();
         let pod = json!({"spec": {"containers": [{"name": "kafka", "volumeMounts": mounts}]}});

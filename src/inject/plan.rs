@@ -63,8 +63,8 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     let mut kafka = KafkaContainer::find(pod)?;
     let (name, profile) = (kafka.name, kafka.profile());
     let pool = pool(set.name, cluster)?;
-    let environment = entry_point::environment(kafka.list("env"));
-    let properties = entry_point::property_lines(&environment, profile, cluster).map_err(|findings| {
+    let environment = entry_point::entry_point_environment(kafka.list("env"));
+    let properties = entry_point::properties_from_variables(&environment, profile, cluster).map_err(|findings| {
         InjectionRefusal::new(Reason::PropertiesInvalid, format!("container {name}: {}", findings.join("; ")))
     });
     let (user, kafka_mounts) = (kafka.user(), AgentMounts::of(&kafka, cluster));
@@ -78,14 +78,14 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
         add_cluster_label(&mut kafka.patch, &cluster.name).err(),
     ])?;
     let ((_, group), kafka_mounts) = (user?, kafka_mounts?);
-    let grace = prestop::timeouts(cluster.agent.termination_grace_period_seconds).grace_period.as_secs();
+    let grace = prestop::shutdown_timeouts(cluster.agent.termination_grace_period_seconds).grace_period.as_secs();
     set_pod_fields(&mut kafka.patch, group, grace);
     let is_formed_voter = cluster.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
     kafka_mounts.check_disks(&mut kafka, is_formed_voter)?;
     kafka.patch.warnings.extend(release_warning(&kafka, cluster));
     let (volumes, own_mounts) = agent_containers::volumes(pod, cluster, set.namespace)?;
     add_items(&mut kafka.patch, "volumes", volumes);
-    let without_effect = entry_point::without_effect(&environment, profile);
+    let without_effect = entry_point::variables_without_effect(&environment, profile);
     kafka.patch.warnings.extend(without_effect.map(|names| format!("container {name}: {names}")));
     kafka_changes::manage(&mut kafka, cluster)?;
     kafka_changes::add_probe_and_hook(&mut kafka, &cluster.agent, grace);

@@ -70,7 +70,7 @@ fn find<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
 
 /// Applies the operations to a value. Their paths are relative to `root`, a JSON pointer. `None` if an operation
 /// needs an object or a list that does not exist.
-pub fn apply(value: &mut Value, root: &str, operations: &[PatchOperation]) -> Option<()> {
+pub fn apply_patch(value: &mut Value, root: &str, operations: &[PatchOperation]) -> Option<()> {
     for operation in operations {
         let (parent, last) = operation.path.rsplit_once('/')?;
         match value.pointer_mut(&format!("{root}{parent}"))? {

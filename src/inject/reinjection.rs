@@ -94,7 +94,7 @@ fn uninjected(pod: &Value, kafka_name: &str) -> Result<Value, InjectionRefusal> 
 }
 
 fn patched(mut pod: Value, operations: &[PatchOperation]) -> Result<Value, InjectionRefusal> {
-    pod_patch::apply(&mut pod, "", operations).ok_or_else(not_editable)?;
+    pod_patch::apply_patch(&mut pod, "", operations).ok_or_else(not_editable)?;
     Ok(pod)
 }
 

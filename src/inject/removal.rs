@@ -47,7 +47,7 @@ impl RemovalPlan {
     /// The pod after the removal; `None` if this is not the plan for it.
     pub fn apply(&self, pod: &Value) -> Option<Value> {
         let mut pod = pod.clone();
-        pod_patch::apply(&mut pod, "", &self.operations)?;
+        pod_patch::apply_patch(&mut pod, "", &self.operations)?;
         self.removed.iter().try_for_each(|pointer| remove(&mut pod, pointer))?;
         Some(pod)
     }

@@ -223,7 +223,7 @@ mod tests {
              kafkaVersion: 4.4.0\npools:\n- {{statefulSet: broker, roles: {roles}, replicas: 3}}\n\
              - {{statefulSet: other, roles: [controller], replicas: 1, nodeIds: {{first: 1000}}}}\n{more}"
         );
-        parse::parse("cluster.yaml", settings.as_bytes()).unwrap()
+        parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap()
     }
 
     /// The agents to query if a StatefulSet with ordinals from 10 on is scaled from 5 replicas to 3.

@@ -9,3 +9,6 @@ pub mod wire;
 pub mod scram;
 pub mod formats;
 pub mod protocol;
+
+#[cfg(test)]
+pub(crate) mod testing;

@@ -302,7 +302,7 @@ fn port_forward_error(error: kube::Error) -> ApiError {
 fn connector(roots: &Path) -> Result<HttpsConnector<HttpConnector>, BoxError> {
     let pem = read_service_account_file(roots)?;
     let mut store = RootCertStore::empty();
-    for block in pem::blocks(pem.as_bytes()).map_err(|error| format!("{}: {error}", roots.display()))? {
+    for block in pem::pem_blocks(pem.as_bytes()).map_err(|error| format!("{}: {error}", roots.display()))? {
         let unusable = |_| format!("{}: line {}: no CA certificate", roots.display(), block.line);
         store.add(CertificateDer::from(block.der.as_slice())).map_err(unusable)?;
     }

@@ -16,14 +16,19 @@ const SILENT_MS: i64 = 10_000;
 pub const RELEASED_HOST: &str = "removed.invalid";
 
 /// The `registered` controllers that are not `wanted` by the settings, have no vote, and have not fetched lately.
-pub fn find(mut registered: Vec<ListedBroker>, quorum: &QuorumInfo, wanted: &BTreeSet<NodeId>) -> Vec<ListedBroker> {
-    let members: BTreeSet<NodeId> = quorum.voters.iter().map(|one| one.replica_id).chain(fetching(quorum)).collect();
+pub fn find_removed_controllers(
+    mut registered: Vec<ListedBroker>,
+    quorum: &QuorumInfo,
+    wanted: &BTreeSet<NodeId>,
+) -> Vec<ListedBroker> {
+    let members: BTreeSet<NodeId> =
+        quorum.voters.iter().map(|one| one.replica_id).chain(fetching_controllers(quorum)).collect();
     registered.retain(|one| !wanted.contains(&one.node_id) && !members.contains(&one.node_id));
     registered
 }
 
 /// The observers that have fetched lately: running brokers, and running controllers without a vote.
-pub fn fetching(quorum: &QuorumInfo) -> impl Iterator<Item = NodeId> {
+pub fn fetching_controllers(quorum: &QuorumInfo) -> impl Iterator<Item = NodeId> {
     let now = quorum.voters.iter().filter_map(|voter| voter.last_fetch_timestamp_ms).max();
     let is_silent =
         move |last_fetch: Option<i64>| now.zip(last_fetch).is_some_and(|(now, at)| now.saturating_sub(at) >= SILENT_MS);
@@ -47,7 +52,7 @@ mod tests {
         let mut quorum = info(1, 1, 100, &[(1, 0), (2, 60_000)]);
         let without_time = ReplicaState { last_fetch_timestamp_ms: None, ..replica(6, 0, 100) };
         quorum.observers = vec![replica(4, 9_999, 100), replica(5, 10_000, 100), without_time];
-        let found = find((1..=7).map(listed).collect(), &quorum, &[node(1), node(3)].into());
+        let found = find_removed_controllers((1..=7).map(listed).collect(), &quorum, &[node(1), node(3)].into());
         assert_eq!(found, [listed(5), listed(7)]);
     }
 }

@@ -10,7 +10,7 @@ use crate::kafka::node_id::NodeId;
 
 /// The list that replaces `present`; `None` if it needs no change. `moving` has the partitions that are being moved
 /// from or to the broker `own_id`, once with each of their replicas.
-pub fn plan(present: &str, own_id: NodeId, moving: &BTreeSet<(i32, NodeId)>) -> Option<String> {
+pub fn plan_throttle(present: &str, own_id: NodeId, moving: &BTreeSet<(i32, NodeId)>) -> Option<String> {
     // `*` throttles all replicas, and Kafka accepts no other entries beside it.
     let entries = parse(present)?;
     let marker = i32::MAX - own_id.get();
@@ -24,7 +24,7 @@ pub fn plan(present: &str, own_id: NodeId, moving: &BTreeSet<(i32, NodeId)>) -> 
 }
 
 /// Whether a list has the marker of any agent.
-pub fn is_marked(list: &str) -> bool {
+pub fn is_throttle_marked(list: &str) -> bool {
     parse(list).is_some_and(|entries| entries.iter().any(|(_, broker)| *broker > i32::MAX / 2))
 }
 
@@ -62,12 +62,15 @@ mod tests {
             ("*", &[(0, 4), (0, 1)], None),
         ] {
             let moving = moving.iter().map(|(partition, broker)| (*partition, node(*broker))).collect();
-            assert_eq!(plan(&list(present), node(4), &moving), want.map(list), "{present}");
+            assert_eq!(plan_throttle(&list(present), node(4), &moving), want.map(list), "{present}");
         }
     }
 
     #[test]
     fn lists_of_other_tools_are_not_marked() {
-        assert_eq!(["", "*", "0:4", "0:4,0:M5"].map(|text| is_marked(&list(text))), [false, false, false, true]);
+        assert_eq!(
+            ["", "*", "0:4", "0:4,0:M5"].map(|text| is_throttle_marked(&list(text))),
+            [false, false, false, true]
+        );
     }
 }

@@ -34,7 +34,7 @@ pub enum AcceptedSettingsError {
 }
 
 /// The name of the file in the run folder.
-pub const FILE_NAME: &str = "accepted-settings.json";
+pub const ACCEPTED_SETTINGS_FILE: &str = "accepted-settings.json";
 
 const FORMAT_VERSION: u32 = 1;
 
@@ -67,7 +67,7 @@ impl AcceptedSettings {
 fn render(node: &YamlNode) -> String {
     match &node.kind {
         YamlValue::Scalar { text, .. } => match node.value() {
-            value @ Value::String(_) => write::json(&value),
+            value @ Value::String(_) => write::render_json(&value),
             _ if text.is_empty() => "null".to_owned(),
             _ => text.clone(),
         },
@@ -78,7 +78,7 @@ fn render(node: &YamlNode) -> String {
 
 fn render_mapping<'a>(entries: impl Iterator<Item = &'a YamlEntry>) -> String {
     let render_entry =
-        |entry: &YamlEntry| format!("{}: {}", write::inline(&entry.key.as_str().into()), render(&entry.value));
+        |entry: &YamlEntry| format!("{}: {}", write::render_inline(&entry.key.as_str().into()), render(&entry.value));
     format!("{{{}}}", entries.map(render_entry).collect::<Vec<_>>().join(", "))
 }
 
@@ -94,12 +94,17 @@ mod tests {
         runFolder: /run/a [b]/{pod}\npools:\n- statefulSet: kafka\n  service:\n  roles: [broker, controller]\n  replicas: 3\n";
 
     fn accepted(settings: &str) -> AcceptedSettings {
-        AcceptedSettings::new("kafka-0".to_owned(), &settings_tree::parse(settings.as_bytes()).unwrap(), PROPERTIES)
+        AcceptedSettings::new(
+            "kafka-0".to_owned(),
+            &settings_tree::parse_settings_tree(settings.as_bytes()).unwrap(),
+            PROPERTIES,
+        )
     }
 
     #[test]
     fn settings_keep_their_meaning_and_lose_their_passwords() {
-        let cluster = |settings: &str| format!("{:?}", parse::parse("cluster.yaml", settings.as_bytes()).unwrap());
+        let cluster =
+            |settings: &str| format!("{:?}", parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap());
         let accepted = accepted(&format!("{SETTINGS}properties:\n  all:\n    ssl.key.password: hunter2\n"));
         assert_eq!(cluster(&accepted.settings), cluster(SETTINGS));
         assert!(!accepted.encode().contains("hunter2"));

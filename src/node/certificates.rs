@@ -54,7 +54,10 @@ pub struct CheckedCertificate {
     pub is_kept: bool,
 }
 
-pub fn source(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<Box<dyn BundleSource>, CommandError> {
+pub fn certificate_source(
+    inputs: &NodeInputs,
+    certificate: &CertificateConfig,
+) -> Result<Box<dyn BundleSource>, CommandError> {
     let name = &certificate.name;
     let (mounted, stores) = (mounted_folder(name), stores_folder(inputs, name));
     let render = |template| inputs.cluster.render(template, &inputs.node).map(PathBuf::from);
@@ -75,7 +78,7 @@ pub fn stores_folder(inputs: &NodeInputs, name: &str) -> PathBuf {
 }
 
 /// When this node's leaves are due. Every node sorts the nodes in the same order, so each gets its own slot.
-pub fn schedule(inputs: &NodeInputs, certificate: &CertificateConfig) -> RenewalSchedule {
+pub fn renewal_schedule(inputs: &NodeInputs, certificate: &CertificateConfig) -> RenewalSchedule {
     let NodeInputs { cluster, node, .. } = inputs;
     let mut nodes = cluster.nodes(None);
     nodes.sort_by_key(|one| (!one.pool.roles.is_controller(), one.node_id));
@@ -87,11 +90,11 @@ pub fn schedule(inputs: &NodeInputs, certificate: &CertificateConfig) -> Renewal
 impl CertificateProvisioner {
     /// Prepares everything that follows from the settings. It does not contact the source.
     pub fn new(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<Self, CommandError> {
-        let source = source(inputs, certificate)?;
+        let source = certificate_source(inputs, certificate)?;
         let invalid = CommandError::invalid_input;
         let mut request = LeafSpec::for_node(&inputs.cluster, &inputs.node, certificate).map_err(invalid)?;
         for file in &certificate.trust_anchor_files {
-            let pem = cluster_io::read(file).map_err(invalid)?;
+            let pem = cluster_io::read_file(file).map_err(invalid)?;
             request = request.with_further_anchors(&pem).map_err(invalid)?;
         }
         let store_kind = match (certificate.store_type, inputs.store_passwords.get(&certificate.name)) {
@@ -106,7 +109,7 @@ impl CertificateProvisioner {
             request,
             requirements: requirements(inputs, certificate)?,
             store_kind,
-            schedule: schedule(inputs, certificate),
+            schedule: renewal_schedule(inputs, certificate),
         })
     }
 
@@ -256,7 +259,7 @@ fn requirements(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<
     let listeners = inputs.cluster.listeners.iter().filter(|one| one.certificate.as_ref() == Some(&certificate.name));
     let peer_listeners: Vec<&Listener> = listeners.filter(|listener| listener.is_between_nodes()).collect();
     Ok(CertificateRequirements {
-        hosts: certificate_names::advertised(&inputs.cluster, &inputs.node, certificate)?,
+        hosts: certificate_names::advertised_names(&inputs.cluster, &inputs.node, certificate)?,
         audience: if peer_listeners.is_empty() { LeafAudience::Clients } else { LeafAudience::Peers },
         authorization: authorization(inputs, &peer_listeners),
         warn_within: WARN_WITHIN,

@@ -13,7 +13,7 @@ use crate::reload::channel::NodeChannels;
 use crate::reload::node_properties::NodeProperties;
 
 pub fn node_channels(inputs: &NodeInputs) -> Result<(NodeProperties, NodeChannels), CommandError> {
-    let text = server_properties::render("", &inputs.server_properties.lines);
+    let text = server_properties::render_properties("", &inputs.server_properties.lines);
     let properties = NodeProperties::parse(text.as_bytes())
         .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PropertiesInvalid, &error))?;
     let channels =

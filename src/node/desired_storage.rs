@@ -53,7 +53,7 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
     })
 }
 
-pub fn observe(wanted: &DesiredStorage) -> ObservedStorage {
+pub fn observe_storage(wanted: &DesiredStorage) -> ObservedStorage {
     storage_io::observe(wanted.directories())
 }
 

@@ -28,12 +28,12 @@ const JAR_MODE: u32 = 0o644;
 /// The environment variable for Kafka's container; `None` if the node does not use the engine.
 pub fn kafka_environment(inputs: &NodeInputs) -> Option<String> {
     let jar = ssl_engine::jar_path(&inputs.run_folder);
-    ssl_engine::is_configured(&inputs.server_properties.lines).then(|| format!("CLASSPATH={}", jar.display()))
+    ssl_engine::is_engine_configured(&inputs.server_properties.lines).then(|| format!("CLASSPATH={}", jar.display()))
 }
 
 /// The steps that install the jar; none if the node does not use the engine. `source` is `--engine-jar`.
-pub fn steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<DiskStep>, CommandError> {
-    if !ssl_engine::is_configured(&inputs.server_properties.lines) {
+pub fn engine_steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<DiskStep>, CommandError> {
+    if !ssl_engine::is_engine_configured(&inputs.server_properties.lines) {
         return Ok(Vec::new());
     }
     let jar = read_jar(source).map_err(|error| {
@@ -67,8 +67,8 @@ fn read_optional_jar(path: &Path) -> Result<Vec<u8>, ReportedError> {
 }
 
 fn read_jar_file(path: &Path) -> Result<Vec<u8>, ReportedError> {
-    let bytes =
-        cluster_io::read(path).map_err(|error| ReportedError::new(Reason::EngineJarUnreadable, error_chain(&error)))?;
+    let bytes = cluster_io::read_file(path)
+        .map_err(|error| ReportedError::new(Reason::EngineJarUnreadable, error_chain(&error)))?;
     if bytes.len() > MAX_JAR_BYTES || !bytes.starts_with(JAR_MAGIC) {
         let message = format!("{} is not the jar of kraftlet's engine", path.display());
         return Err(ReportedError::new(Reason::EngineJarInvalid, message));

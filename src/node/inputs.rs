@@ -73,17 +73,17 @@ pub struct NodeInputs {
 }
 
 /// Reads all inputs and renders the properties. It changes nothing.
-pub fn read(args: &InputArgs) -> Result<NodeInputs, CommandError> {
+pub fn read_inputs(args: &InputArgs) -> Result<NodeInputs, CommandError> {
     read_for_pod(read_cluster(&args.settings)?, args)
 }
 
-/// Like [`read`], and also returns the settings as YAML, without the manifests that they may be in.
+/// Like [`read_inputs`], and also returns the settings as YAML, without the manifests that they may be in.
 pub fn read_with_settings(args: &InputArgs) -> Result<(NodeInputs, YamlNode), CommandError> {
     let bytes = read_settings_file(&args.settings)?;
     let inputs = read_for_pod(parse_settings_file(&args.settings, &bytes)?, args)?;
     let in_manifests = manifests::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
     let text = in_manifests.as_ref().map_or(bytes.as_slice(), |text| text.as_bytes());
-    let settings = settings_tree::parse(text)
+    let settings = settings_tree::parse_settings_tree(text)
         .map_err(|finding| CommandError::new(Exit::Usage, Reason::SettingsInvalid, finding.message))?;
     Ok((inputs, settings))
 }
@@ -106,7 +106,7 @@ pub fn with_written_properties(
     let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
     let client_lines = derived_properties::client_lines(&cluster, &context, &server_properties.lines)?;
     Ok(NodeInputs {
-        client_properties: server_properties::merge(&run_folder, client_lines, Vec::new()),
+        client_properties: server_properties::merge_properties(&run_folder, client_lines, Vec::new()),
         ineffective_variables: None,
         image_release: None,
         login: login(&cluster)?,
@@ -119,7 +119,7 @@ pub fn with_written_properties(
     })
 }
 
-/// Like [`read`]. If the settings are in manifests that also have the pod's StatefulSet, its variables and its image
+/// Like [`read_inputs`]. If the settings are in manifests that also have the pod's StatefulSet, its variables and its image
 /// apply, as they will in the pod.
 pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandError> {
     let bytes = read_settings_file(&args.settings)?;
@@ -147,8 +147,8 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
     let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
     let client_lines = derived_properties::client_lines(&cluster, &context, &server_properties.lines)?;
     Ok(NodeInputs {
-        client_properties: server_properties::merge(&run_folder, client_lines, Vec::new()),
-        ineffective_variables: entry_point::without_effect(&pod.environment, pod.image_profile),
+        client_properties: server_properties::merge_properties(&run_folder, client_lines, Vec::new()),
+        ineffective_variables: entry_point::variables_without_effect(&pod.environment, pod.image_profile),
         image_release: args.image_release,
         facts: pod.facts,
         cluster,
@@ -183,21 +183,21 @@ pub fn server_properties(
 ) -> Result<ServerProperties, CommandError> {
     let run_folder = PathBuf::from(cluster.render(&cluster.templates.run_folder, node)?);
     let context = RenderContext { node, run_folder: &run_folder, store_passwords };
-    let mut lines = derived_properties::lines(cluster, &context)?;
+    let mut lines = derived_properties::derived_lines(cluster, &context)?;
     let added = user_lines(cluster, node, pod, folder)?;
-    lines.extend(principal_mapping::lines(cluster, node, &derived_properties::super_users(cluster), &added));
+    lines.extend(principal_mapping::mapping_lines(cluster, node, &derived_properties::super_users(cluster), &added));
     lines.extend(plugin_clients::tiered_storage_lines(cluster, &context, &added));
-    let server = server_properties::merge(&run_folder, lines, added);
+    let server = server_properties::merge_properties(&run_folder, lines, added);
     let (version, strict) = (cluster.kafka_version, cluster.strict_properties);
-    let mut violations = kafka_rules::violations(&server.lines, node.pool.roles, version);
-    violations.extend(principal_mapping::violations(cluster, node, &server.lines));
-    violations.extend(kafka_rules::rejected(&server.lines, version, strict));
+    let mut violations = kafka_rules::rule_violations(&server.lines, node.pool.roles, version);
+    violations.extend(principal_mapping::mapping_violations(cluster, node, &server.lines));
+    violations.extend(kafka_rules::rejected_properties(&server.lines, version, strict));
     let violations = violations.into_iter().map(|message| (message, Reason::PropertiesInvalid)).collect();
     match CommandError::from_messages(Exit::Usage, violations) {
         None => Ok(server),
         Some(error) if strict => Err(error),
         // With the warnings, so that one edit can correct all lines.
-        Some(error) => Err(error.with_notes(kafka_rules::ignored(&server.lines, version))),
+        Some(error) => Err(error.with_notes(kafka_rules::ignored_properties(&server.lines, version))),
     }
 }
 
@@ -210,11 +210,11 @@ pub struct PodInputs {
 }
 
 pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
-    let (mut environment, unreadable) = pod_io::environment();
+    let (mut environment, unreadable) = pod_io::read_environment();
     if let Some(variable) = unreadable.iter().find(|name| name.starts_with("KAFKA_") || name.starts_with("POD_")) {
         return Err(CommandError::new(Exit::Usage, Reason::EnvironmentInvalid, format!("{variable} is not UTF-8")));
     }
-    let mut files = pod_io::downward_api(&args.pod_info)
+    let mut files = pod_io::read_downward_api(&args.pod_info)
         .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PodMetadataInvalid, &error))?;
     if let Some(name) = &args.pod_name {
         // The downward API describes the pod that the command runs in. The selected pod only has the same namespace.
@@ -226,7 +226,7 @@ pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
         files.remove("namespace");
         environment.insert("POD_NAMESPACE".to_owned(), namespace.clone());
     }
-    let facts = metadata::parse(&environment, &args.pod_info.display().to_string(), &files)
+    let facts = metadata::parse_pod_metadata(&environment, &args.pod_info.display().to_string(), &files)
         .map_err(CommandError::invalid_input)?;
     Ok(PodInputs { environment, image_profile: args.image_profile.unwrap_or(ImageProfile::Apache), facts })
 }
@@ -237,14 +237,14 @@ pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
 }
 
 fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
-    let bytes = if path == Path::new("-") { cluster_io::read_standard_input() } else { cluster_io::read(path) };
+    let bytes = if path == Path::new("-") { cluster_io::read_standard_input() } else { cluster_io::read_file(path) };
     bytes.map_err(CommandError::invalid_input)
 }
 
 /// The file has the settings, or manifests with their ConfigMap.
 fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
     let file = path.display().to_string();
-    parse::parse(&file, bytes).or_else(|problems| {
+    parse::parse_settings(&file, bytes).or_else(|problems| {
         match manifests::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {
             [] => Err(CommandError::new(Exit::Usage, problems.reason(), problems)),
             [Ok(cluster)] => Ok(Cluster::clone(cluster)),
@@ -259,7 +259,7 @@ fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandErro
 
 /// Reads a password from a file, without trailing line breaks.
 pub fn read_password(path: &Path) -> Result<Zeroizing<String>, CommandError> {
-    let bytes = cluster_io::read(path).map_err(CommandError::invalid_input)?;
+    let bytes = cluster_io::read_file(path).map_err(CommandError::invalid_input)?;
     let failure = |message: &str| {
         CommandError::new(Exit::Usage, Reason::PasswordInvalid, format!("{}: {message}", path.display()))
     };
@@ -314,12 +314,12 @@ fn user_lines(
     pod: &PodInputs,
     folder: Option<&Path>,
 ) -> Result<Vec<PropertyLine>, CommandError> {
-    let mut lines = server_properties::from_settings(&cluster.properties, node.pool.roles);
+    let mut lines = server_properties::properties_from_settings(&cluster.properties, node.pool.roles);
     let files = folder.map_or(Ok(Vec::new()), cluster_io::read_folder).map_err(CommandError::invalid_input)?;
     let files = files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice()));
-    let of_files = server_properties::from_files(files, node.pool.roles);
+    let of_files = server_properties::properties_from_files(files, node.pool.roles);
     let mut errors = Vec::new();
-    for result in [of_files, entry_point::property_lines(&pod.environment, pod.image_profile, cluster)] {
+    for result in [of_files, entry_point::properties_from_variables(&pod.environment, pod.image_profile, cluster)] {
         match result {
             Ok(more) => lines.extend(more),
             Err(problems) => errors.extend(problems),

@@ -38,7 +38,7 @@ pub fn certificate_refusals(present: &NodeInputs, started_with: &Cluster, now: S
 /// the other controllers decide: only `init` itself has the mounts and the responses for that.
 pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, CommandError> {
     let wanted = desired_storage::required_storage(present)?;
-    let found = desired_storage::observe(&wanted);
+    let found = desired_storage::observe_storage(&wanted);
     let mut contents = found.dirs.iter().map(|dir| dir.contents());
     let is_formatted = contents.all(|dir| dir.is_some_and(|dir| dir.meta_properties != ObservedFile::Absent));
     if !is_formatted || metadata_dir::needs_quorum_query(&found, &wanted) {
@@ -46,7 +46,7 @@ pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, Com
     }
     let mut ids = desired_storage::random_ids(&found)?.into_iter();
     let fresh_id = || ids.next().expect("there is an id for each directory");
-    Ok(plan::plan(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
+    Ok(plan::plan_storage(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
 }
 
 fn has_same_files(earlier: &CertificateConfig, present: &CertificateConfig) -> bool {

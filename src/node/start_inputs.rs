@@ -25,14 +25,14 @@ const SERVER_PROPERTIES: &str = "server.properties";
 
 /// The accepted inputs. If `init` has not recorded them, or if they are unusable, the mounted ones. `run_folder` is
 /// `--run-folder`.
-pub fn read(args: &InputArgs, run_folder: Option<&Path>) -> Result<NodeInputs, CommandError> {
+pub fn read_start_inputs(args: &InputArgs, run_folder: Option<&Path>) -> Result<NodeInputs, CommandError> {
     match read_recorded(args, run_folder) {
         Ok(Some(accepted)) => Ok(accepted),
-        Ok(None) => inputs::read(args),
+        Ok(None) => inputs::read_inputs(args),
         Err(error) => {
             let problem = error_chain(&error);
             tracing::warn!(reason = error.reason().name(), "{problem}; the sidecar runs on the mounted settings");
-            inputs::read(args)
+            inputs::read_inputs(args)
         }
     }
 }
@@ -44,13 +44,13 @@ pub fn read_recorded(args: &InputArgs, run_folder: Option<&Path>) -> Result<Opti
         [run_folder.map(Path::to_owned), mounted_run_folder(args, &pod), Some(default_run_folder().into())];
     let initialized = candidates.into_iter().flatten().find(|folder| folder.join(SERVER_PROPERTIES).exists());
     let Some(folder) = initialized else { return Ok(None) };
-    let file = folder.join(accepted_settings::FILE_NAME);
+    let file = folder.join(accepted_settings::ACCEPTED_SETTINGS_FILE);
     read_accepted(&folder, pod).map_err(|error| error.context(format!("{} cannot be used", file.display())))
 }
 
 /// `None` if the folder has no accepted settings of this pod.
 fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, ReportedError> {
-    let path = folder.join(accepted_settings::FILE_NAME);
+    let path = folder.join(accepted_settings::ACCEPTED_SETTINGS_FILE);
     if !path.exists() {
         return Ok(None);
     }
@@ -60,7 +60,7 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
     if accepted.pod != pod.name.to_string() {
         return Ok(None);
     }
-    let cluster = parse::parse(accepted_settings::FILE_NAME, accepted.settings.as_bytes())
+    let cluster = parse::parse_settings(accepted_settings::ACCEPTED_SETTINGS_FILE, accepted.settings.as_bytes())
         .map_err(|error| ReportedError::new(Reason::SettingsInvalid, error.without_snippets()))?;
     let lines = property_lines(SERVER_PROPERTIES, &server_properties)?;
     let mut written = ServerProperties { lines, secrets: Vec::new() };
@@ -77,7 +77,7 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
 
 fn property_lines(file: &str, bytes: &[u8]) -> Result<Vec<PropertyLine>, ReportedError> {
     let line = |(key, value): (String, String)| PropertyLine::new(key, value, PropertyOrigin::File(file.to_owned()));
-    Ok(properties::parse(bytes)?.into_iter().map(line).collect())
+    Ok(properties::parse_properties(bytes)?.into_iter().map(line).collect())
 }
 
 /// The run folder of this pod in the mounted settings, even if they are invalid.
@@ -87,7 +87,7 @@ fn mounted_run_folder(args: &InputArgs, pod: &PodMetadata) -> Option<PathBuf> {
     {
         return cluster.render(&cluster.templates.run_folder, &node).ok().map(PathBuf::from);
     }
-    let bytes = cluster_io::read(&args.settings).ok()?;
+    let bytes = cluster_io::read_file(&args.settings).ok()?;
     run_folder_in(&String::from_utf8_lossy(&bytes), pod)
 }
 

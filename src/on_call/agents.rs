@@ -99,8 +99,8 @@ fn select_agents(
 
 /// The namespace of the pods, if it is known. The command may run outside a pod.
 fn namespace(args: &AgentArgs) -> Result<Option<String>, CommandError> {
-    let (mut environment, _) = pod_io::environment();
-    let mut files = pod_io::downward_api(&args.inputs.pod_info)
+    let (mut environment, _) = pod_io::read_environment();
+    let mut files = pod_io::read_downward_api(&args.inputs.pod_info)
         .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PodMetadataInvalid, &error))?;
     let given = args.inputs.namespace.clone().or(environment.remove("POD_NAMESPACE"));
     Ok(given.or_else(|| Some(files.remove("namespace")?.trim().to_owned())))

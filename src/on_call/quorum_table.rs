@@ -35,7 +35,7 @@ pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
             let _ = writeln!(text, "{YELLOW}{message}{YELLOW:#}");
         }
         let voters: Vec<_> = quorum.voters.iter().map(voter_row).collect();
-        table::section(&mut text, &table::render(["VOTER", "STATUS", "LAG", "LAST FETCH"], &voters));
+        table::section(&mut text, &table::render_table(["VOTER", "STATUS", "LAG", "LAST FETCH"], &voters));
     }
     let (mut nodes, mut not_ready) = (Vec::new(), String::new());
     for snapshot in snapshots.iter().filter(|one| reports_quorum(one)) {
@@ -45,7 +45,7 @@ pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
             let _ = writeln!(not_ready, "{} is not ready: {failure}", snapshot.node.pod);
         }
     }
-    table::section(&mut text, &table::render(["NODE", "QUORUM", "BROKER", "READY"], &nodes));
+    table::section(&mut text, &table::render_table(["NODE", "QUORUM", "BROKER", "READY"], &nodes));
     table::section(&mut text, &not_ready);
     text
 }

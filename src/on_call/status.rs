@@ -82,7 +82,7 @@ impl StatusView {
     /// The health of the cluster, and the error for the exit code.
     pub fn evaluate(&self) -> (NodeHealth, Option<CommandError>) {
         let nodes = self.responses.iter().map(|(agent, status)| (agent.name.as_str(), status));
-        let (health, messages) = cluster_health::evaluate(nodes, self.missing.as_ref(), self.now);
+        let (health, messages) = cluster_health::evaluate_cluster(nodes, self.missing.as_ref(), self.now);
         (health, CommandError::from_messages(exit_for(health), messages))
     }
 
@@ -103,10 +103,10 @@ impl StatusView {
         table::section(&mut text, &quorum_table::render(&snapshots, self.now));
         let certificates = snapshots.iter().flat_map(|one| one.certificates.iter().map(|it| self.certificate(one, it)));
         let header = ["NODE", "CERTIFICATE", "STATE", "LEAF", "NEXT RENEWAL", "LAST RENEWAL"];
-        table::section(&mut text, &table::render(header, &certificates.collect::<Vec<_>>()));
+        table::section(&mut text, &table::render_table(header, &certificates.collect::<Vec<_>>()));
         let channels = snapshots.iter().flat_map(|one| one.channels.iter().map(|it| self.channel(one, it)));
         let header = ["NODE", "CHANNEL", "LEAF", "NOT AFTER", "LEFT", "STATUS"];
-        table::section(&mut text, &table::render(header, &channels.collect::<Vec<_>>()));
+        table::section(&mut text, &table::render_table(header, &channels.collect::<Vec<_>>()));
         table::section(&mut text, &self.conditions());
         text
     }
@@ -193,7 +193,7 @@ impl StatusView {
                     "verdict": snapshot.health(self.now).name(),
                     "ready": not_ready.as_ref().map(Vec::is_empty),
                     "notReady": not_ready,
-                    "status": status_document::to_json(snapshot),
+                    "status": status_document::status_to_json(snapshot),
                 })
             }
             Err(error) => json!({

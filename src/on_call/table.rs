@@ -41,7 +41,7 @@ impl Cell {
 }
 
 /// Renders a header and rows, each column as wide as its widest cell, up to a limit. Without rows the result is empty.
-pub fn render<const N: usize>(header: [&str; N], rows: &[[Cell; N]]) -> String {
+pub fn render_table<const N: usize>(header: [&str; N], rows: &[[Cell; N]]) -> String {
     if rows.is_empty() {
         return String::new();
     }
@@ -109,15 +109,15 @@ mod tests {
             [Cell::plain("demo-0"), Cell::styled("Käse", bold), Cell::plain("x")],
             [Cell::plain("d"), Cell::plain("served"), Cell::plain("")],
         ];
-        let rendered = anstream::adapter::strip_str(&render(["NODE", "A", "B"], &rows)).to_string();
+        let rendered = anstream::adapter::strip_str(&render_table(["NODE", "A", "B"], &rows)).to_string();
         assert_eq!(rendered, "NODE    A       B\ndemo-0  Käse    x\nd       served  \n");
-        assert_eq!(render(["A"], &[]), "");
+        assert_eq!(render_table(["A"], &[]), "");
     }
 
     #[test]
     fn one_long_cell_does_not_widen_the_other_rows() {
         let rows = ["x".repeat(600), "a".to_owned()].map(|name| [Cell::plain(name), Cell::plain("b")]);
-        let rendered = anstream::adapter::strip_str(&render(["NAME", "X"], &rows)).to_string();
+        let rendered = anstream::adapter::strip_str(&render_table(["NAME", "X"], &rows)).to_string();
         assert_eq!(rendered.lines().last().map(str::len), Some(MAX_COLUMN_CHARS + "  b".len()));
     }
 }

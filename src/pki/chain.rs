@@ -90,7 +90,7 @@ pub fn parse_public_pem(pem: &[u8]) -> Result<Vec<Certificate>, ReportedError> {
 /// Sorts the certificates of a file into a chain, from the leaf to its issuers. `None` if they are already in order,
 /// or if their names allow several orders or do not connect all of them.
 pub fn sort_chain(chain: &[Certificate]) -> Option<Vec<Certificate>> {
-    if check_order(chain).is_ok() {
+    if check_chain_order(chain).is_ok() {
         return None;
     }
     let issued_none = |one: &Certificate| chain.iter().all(|other| other == one || !other.names_as_issuer(one));
@@ -108,7 +108,7 @@ pub fn sort_chain(chain: &[Certificate]) -> Option<Vec<Certificate>> {
 ///
 /// Java's key stores reject any other order ("Certificate chain is not valid"), so Kafka would not start. Names are
 /// compared byte for byte, as verifiers do.
-pub fn check_order<'a>(chain: impl IntoIterator<Item = &'a Certificate>) -> Result<(), ReportedError> {
+pub fn check_chain_order<'a>(chain: impl IntoIterator<Item = &'a Certificate>) -> Result<(), ReportedError> {
     let mut seen = BTreeSet::new();
     let mut last: Option<&Certificate> = None;
     for (index, certificate) in chain.into_iter().enumerate() {
@@ -133,7 +133,7 @@ pub fn verified_intermediates<T>(intermediates: &[T]) -> &[T] {
 /// peer does in a handshake, except for the host name. Without `usage`, any usage is accepted.
 ///
 /// The dates of trust anchors are ignored, as in Java's PKIX validation.
-pub fn verify(
+pub fn verify_chain(
     leaf: &Certificate,
     intermediates: &[Certificate],
     anchors: &[Certificate],
@@ -165,7 +165,7 @@ fn blocks(pem: &[u8]) -> Result<Vec<PemBlock>, ReportedError> {
         let message = format!("{} bytes of certificates; want at most {MAX_PEM_BYTES}", pem.len());
         return Err(ReportedError::new(Reason::CertificateTooLarge, message));
     }
-    pem::blocks(pem).map_err(|error| ReportedError::new(Reason::CertificateInvalid, error))
+    pem::pem_blocks(pem).map_err(|error| ReportedError::new(Reason::CertificateInvalid, error))
 }
 
 fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> {
@@ -249,7 +249,7 @@ mod tests {
         usage: Option<ExtendedKeyUsage>,
     ) -> String {
         let list = |all: &[&TestCertificate]| all.iter().map(|one| one.certificate.clone()).collect::<Vec<_>>();
-        match verify(&leaf.certificate, &list(between), &list(anchors), testing::now(), usage) {
+        match verify_chain(&leaf.certificate, &list(between), &list(anchors), testing::now(), usage) {
             Ok(()) => "verified".to_owned(),
             Err(error) => error.reason().to_string(),
         }
@@ -343,7 +343,7 @@ mod tests {
         let middle = root.sign(testing::ca_params("middle"));
         let leaf = middle.sign(testing::leaf_params("node", &["a"]));
         let check = |chain: &[&TestCertificate], want: &str| {
-            let found = check_order(chain.iter().map(|issued| &issued.certificate));
+            let found = check_chain_order(chain.iter().map(|issued| &issued.certificate));
             assert_eq!(found.map_or_else(|error| error.to_string(), |()| "in order".to_owned()), want);
         };
         check(&[&leaf], "in order");

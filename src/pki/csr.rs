@@ -27,7 +27,7 @@ pub struct KeyOnlyRequest {
 }
 
 /// A request with an RSA key of 8192 bits has 2.3 KiB as DER and 3.2 KiB as PEM.
-pub const MAX_BYTES: usize = 16 * 1024;
+pub const MAX_CSR_BYTES: usize = 16 * 1024;
 
 impl KeyOnlyRequest {
     /// Parses the only request in a PEM text.
@@ -50,10 +50,10 @@ impl KeyOnlyRequest {
 
     /// Returns the key and the common name. The subject may have at most `subject_parts` attributes.
     fn parse(der: &[u8], subject_parts: usize) -> Result<(Self, Option<String>), ReportedError> {
-        check_size("request", der, MAX_BYTES, Reason::CsrTooLarge)?;
-        let (rest, request) = X509CertificationRequest::from_der(der).map_err(malformed)?;
+        check_size("request", der, MAX_CSR_BYTES, Reason::CsrTooLarge)?;
+        let (rest, request) = X509CertificationRequest::from_der(der).map_err(malformed_csr)?;
         if !rest.is_empty() {
-            return Err(malformed(format!("{} bytes follow it", rest.len())));
+            return Err(malformed_csr(format!("{} bytes follow it", rest.len())));
         }
         let info = &request.certification_request_info;
         if info.subject.iter().count() > subject_parts || info.subject.iter_attributes().count() > subject_parts {
@@ -88,8 +88,8 @@ impl KeyOnlyRequest {
 
 /// The DER of the only request in a PEM text.
 fn only_request(pem: &[u8]) -> Result<Vec<u8>, ReportedError> {
-    check_size("request", pem, MAX_BYTES, Reason::CsrTooLarge)?;
-    let mut found = pem::blocks(pem).map_err(malformed)?;
+    check_size("request", pem, MAX_CSR_BYTES, Reason::CsrTooLarge)?;
+    let mut found = pem::pem_blocks(pem).map_err(malformed_csr)?;
     found.retain(|block| block.label == PemLabel::CertificateRequest);
     let [request] = found.as_slice() else {
         let message = format!("{} PEM blocks CERTIFICATE REQUEST; want one", found.len());
@@ -99,12 +99,12 @@ fn only_request(pem: &[u8]) -> Result<Vec<u8>, ReportedError> {
 }
 
 /// Creates a request, as PEM, that contains only the public key.
-pub fn create_key_only(key: &PrivateKey) -> Result<String, SignError> {
+pub fn create_key_only_csr(key: &PrivateKey) -> Result<String, SignError> {
     create(key, DistinguishedName::new(), &[])
 }
 
 /// Creates a request, as PEM, with subject and hosts, for signers that take them from the request.
-pub fn create_with_names(key: &PrivateKey, common_name: &str, hosts: &[Host]) -> Result<String, SignError> {
+pub fn create_csr_with_names(key: &PrivateKey, common_name: &str, hosts: &[Host]) -> Result<String, SignError> {
     create(key, sign::common_name_only(common_name), hosts)
 }
 
@@ -120,7 +120,7 @@ fn extra_content(what: &str) -> ReportedError {
     ReportedError::new(Reason::CsrContentNotAllowed, format!("the request contains {what}; {want}"))
 }
 
-pub fn malformed(what: impl fmt::Display) -> ReportedError {
+pub fn malformed_csr(what: impl fmt::Display) -> ReportedError {
     ReportedError::new(Reason::CsrInvalid, format!("not a PKCS#10 request: {what}"))
 }
 
@@ -143,7 +143,7 @@ mod tests {
     fn request_gives_the_key_and_its_kind() {
         for algorithm in [KeyAlgorithm::EcdsaP256, KeyAlgorithm::EcdsaP384, KeyAlgorithm::Rsa2048] {
             let key = generate_key(algorithm).unwrap();
-            let read = KeyOnlyRequest::from_pem(create_key_only(&key).unwrap().as_bytes()).unwrap();
+            let read = KeyOnlyRequest::from_pem(create_key_only_csr(&key).unwrap().as_bytes()).unwrap();
             assert_eq!(*read.kind(), algorithm.kind());
             assert_eq!(read.public_key_info(), sign::public_key_info(&key).unwrap());
         }
@@ -153,8 +153,8 @@ mod tests {
     fn requests_with_names_or_extensions_are_refused() {
         let key = generate_key(KeyAlgorithm::EcdsaP256).unwrap();
         let hosts: Vec<Host> = vec!["kafka-0.kafka".parse().unwrap()];
-        assert_eq!(refused(&create_with_names(&key, "kafka-node", &[]).unwrap()), "CsrContentNotAllowed");
-        assert_eq!(refused(&create_with_names(&key, "kafka-node", &hosts).unwrap()), "CsrContentNotAllowed");
+        assert_eq!(refused(&create_csr_with_names(&key, "kafka-node", &[]).unwrap()), "CsrContentNotAllowed");
+        assert_eq!(refused(&create_csr_with_names(&key, "kafka-node", &hosts).unwrap()), "CsrContentNotAllowed");
         assert_eq!(refused(&create(&key, DistinguishedName::new(), &hosts).unwrap()), "CsrContentNotAllowed");
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
@@ -172,7 +172,7 @@ mod tests {
             let info = sign::public_key_info(key).unwrap();
             info[info.len() - 64..].to_vec()
         };
-        let mut request = der(&create_key_only(&one).unwrap());
+        let mut request = der(&create_key_only_csr(&one).unwrap());
         let at = request.windows(64).position(|bytes| bytes == point(&one)).unwrap();
         request[at..at + 64].copy_from_slice(&point(&other));
         assert_eq!(KeyOnlyRequest::from_der(&request).unwrap_err().reason().name(), "CsrSignatureInvalid");
@@ -181,17 +181,17 @@ mod tests {
         let at = request.windows(algorithm.len()).position(|bytes| bytes == algorithm).unwrap();
         request[at + 7] = 4;
         assert_eq!(KeyOnlyRequest::from_der(&request).unwrap_err().reason().name(), "KeyAlgorithmUnsupported");
-        let pem = create_key_only(&one).unwrap();
+        let pem = create_key_only_csr(&one).unwrap();
         assert_eq!(refused(&format!("{pem}{pem}")), "CsrInvalid");
         assert_eq!(refused("hello"), "CsrInvalid");
-        assert_eq!(refused(&"x".repeat(MAX_BYTES + 1)), "CsrTooLarge");
+        assert_eq!(refused(&"x".repeat(MAX_CSR_BYTES + 1)), "CsrTooLarge");
     }
 
     proptest! {
         #[test]
         fn no_bytes_make_it_panic(at in 0usize..200, byte in any::<u8>()) {
             let key = generate_key(KeyAlgorithm::EcdsaP256).unwrap();
-            let pem = create_key_only(&key).unwrap();
+            let pem = create_key_only_csr(&key).unwrap();
             let der = CertificateSigningRequestDer::from_pem_slice(pem.as_bytes()).unwrap();
             let mut bytes = der.as_ref().to_vec();
             let at = at % bytes.len();

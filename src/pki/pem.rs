@@ -54,7 +54,7 @@ impl PemLabel {
 
 /// Parses every block, and ignores text between blocks. An error has the number of the malformed line and not its text,
 /// which may be part of a key.
-pub(crate) fn blocks(text: &[u8]) -> Result<Vec<PemBlock>, String> {
+pub(crate) fn pem_blocks(text: &[u8]) -> Result<Vec<PemBlock>, String> {
     // Windows PowerShell redirects output as UTF-16.
     if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
         return Err("line 1: the file is encoded as UTF-16; want UTF-8".to_owned());
@@ -175,7 +175,7 @@ mod tests {
     fn read(text: &str) -> String {
         let shown =
             |block: &PemBlock| format!("{} {:?} {}", block.line, block.label, String::from_utf8_lossy(&block.der));
-        match blocks(text.as_bytes()) {
+        match pem_blocks(text.as_bytes()) {
             Ok(blocks) => blocks.iter().map(shown).collect::<Vec<_>>().join(", "),
             Err(error) => error,
         }
@@ -217,7 +217,7 @@ mod tests {
             "line 4: PEM block is neither a certificate nor a private key of a supported type",
         );
         let utf_16: Vec<u8> = "\u{feff}-----".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let error = blocks(&utf_16).err().unwrap();
+        let error = pem_blocks(&utf_16).err().unwrap();
         assert_eq!(error, "line 1: the file is encoded as UTF-16; want UTF-8");
     }
 
@@ -227,7 +227,7 @@ mod tests {
         fn no_begin_is_passed_over(parts in prop::collection::vec(0..9usize, 0..12)) {
             let of = [ONE, TWO, KEY, ONE.trim(), "\u{feff}", "-----", "-", "\n", "-----BEGIN CERTIFICATE"];
             let text: String = parts.iter().map(|part| of[*part]).collect();
-            if let Ok(blocks) = blocks(text.as_bytes()) {
+            if let Ok(blocks) = pem_blocks(text.as_bytes()) {
                 prop_assert_eq!(blocks.len(), text.matches("-----BEGIN").count());
             }
         }

@@ -41,7 +41,7 @@ impl PrivateKey {
     /// kraftlet does not guess which one was meant.
     pub fn from_pem(pem: &[u8]) -> Result<Self, ReportedError> {
         check_size("key file", pem, Self::MAX_PEM_BYTES, Reason::KeyTooLarge)?;
-        let blocks = pem::blocks(pem).map_err(|error| ReportedError::new(Reason::KeyInvalid, error))?;
+        let blocks = pem::pem_blocks(pem).map_err(|error| ReportedError::new(Reason::KeyInvalid, error))?;
         let keys = blocks.iter().filter_map(|block| match block.label {
             PemLabel::PrivateKey(format) => Some((format, &block.der)),
             PemLabel::Certificate | PemLabel::CertificateRequest | PemLabel::Parameters => None,

@@ -148,7 +148,7 @@ impl CertificateAuthority {
         let leaf = parse_created(&params.signed_by(&public_key, &self.issuer()?)?)?;
         // A trust anchor limits no usage, so the signature need not be verified again for servers.
         let anchors = std::slice::from_ref(ca);
-        chain::verify(&leaf, &[], anchors, now, Some(ExtendedKeyUsage::ClientAuth)).map_err(|error| {
+        chain::verify_chain(&leaf, &[], anchors, now, Some(ExtendedKeyUsage::ClientAuth)).map_err(|error| {
             let message = format!("the new certificate does not verify against the CA {:?}", ca.subject());
             SignError(ReportedError::new(Reason::ChainNotVerified, message).with_source(&error))
         })?;

@@ -27,7 +27,7 @@ pub async fn show(sessions: Vec<ClusterSession>, output: OutputFormat) -> Comman
     let queries = sessions.into_iter().map(ClusterSummary::fetch);
     let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, queries).await;
     let header = ["NAMESPACE", "CLUSTER", "STATUS", "PODS", "HEALTHY", "QUORUM", "FIRST EXPIRY", "REASON"];
-    let table = || table::render(header, &clusters.iter().map(ClusterSummary::row).collect::<Vec<_>>());
+    let table = || table::render_table(header, &clusters.iter().map(ClusterSummary::row).collect::<Vec<_>>());
     let json = || json!({"clusters": clusters.iter().map(ClusterSummary::json).collect::<Json>()});
     CommandOutput { text: output.render(table, json), exit_error: exit_error(&clusters) }
 }

@@ -80,17 +80,17 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<CommandOutp
 async fn check(cluster: &ClusterArgs, api: &ApiClient, is_before_installation: bool) -> ApiResult<DoctorReport> {
     let mut report = DoctorReport::default();
     let version = for_first_request(api).get(&ResourcePath::version()).await?;
-    report.add_check(installation::kubernetes_version(&version));
+    report.add_check(installation::check_kubernetes_version(&version));
     let configuration = api.find::<Value>(&ApiResource::MUTATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await;
     if is_before_installation {
         for (group, resource) in CREATED_RESOURCES {
             report.add_check(may_create(api, group, resource).await?);
         }
-        report.add_check(configuration.ok().flatten().map(|_| installation::exists()));
+        report.add_check(configuration.ok().flatten().map(|_| installation::installation_exists()));
     } else if let Some(configuration) = configuration? {
         check_components(cluster, api, &configuration, &mut report).await?;
     } else {
-        report.add_check([installation::missing(CONFIGURATION)]);
+        report.add_check([installation::installation_missing(CONFIGURATION)]);
     }
     Ok(report)
 }
@@ -109,24 +109,25 @@ async fn check_components(
     let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
     // They are only evidence, so they may be unreadable.
     let pods = api.list(&ApiResource::PODS.in_namespace(NAMESPACE)?, COMPONENT).await.unwrap_or_default();
-    let unavailable: Vec<_> = deployments.iter().filter_map(|one| installation::replicas(one, &pods)).collect();
+    let unavailable: Vec<_> = deployments.iter().filter_map(|one| installation::check_replicas(one, &pods)).collect();
     let is_down = unavailable.iter().any(|one| one.severity == DoctorSeverity::Critical);
     report.add_checks(deployments.len(), unavailable);
     if is_down {
         report.add_unchecked("whether webhook and signer work, until this is repaired");
         return Ok(());
     }
-    report.add_check(installation::images(&deployments));
+    report.add_check(installation::check_images(&deployments));
     if let Some(image) = deployments.iter().find_map(installation::injected_image) {
         match ClusterSession::open_all(cluster, api).await {
-            Ok(all) => report.add_check(installation::agents(image, all.iter().flat_map(|session| &session.pods))),
+            Ok(all) => report
+                .add_check(installation::check_agent_versions(image, all.iter().flat_map(|session| &session.pods))),
             Err(error) if error.reason() == Reason::ClusterNotFound => {}
             Err(error) => report.add_unchecked(format_args!("the images of the agents: {}", error.message())),
         }
     }
     let validating = api.find(&ApiResource::VALIDATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
     for configuration in [mutating, &validating.unwrap_or_default()] {
-        report.add_check(installation::ca_bundles(configuration, now));
+        report.add_check(installation::check_ca_bundles(configuration, now));
     }
     report.add_check(call_webhook(api).await?);
     if !has_signer {
@@ -134,16 +135,16 @@ async fn check_components(
         return Ok(());
     }
     let lease = find(ApiResource::LEASES, annotations::SIGNER_LEASE).await?;
-    report.add_check(installation::signer_leader(&lease.unwrap_or_default(), now));
+    report.add_check(installation::check_signer_leader(&lease.unwrap_or_default(), now));
     let ca = find(ApiResource::CONFIG_MAPS, annotations::SERVING_CA_CONFIG_MAP).await?;
-    report.add_check(installation::signer_ca(&ca.unwrap_or_default(), now));
+    report.add_check(installation::check_signer_ca(&ca.unwrap_or_default(), now));
     Ok(())
 }
 
 async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<Option<DoctorFinding>> {
     let review = json!({"spec": {"resourceAttributes": {"verb": "create", "group": group, "resource": resource}}});
     let review: Value = api.create(&ApiResource::SELF_ACCESS_REVIEWS.all(), &review).await?;
-    Ok(installation::permission(resource, &review))
+    Ok(installation::check_permission(resource, &review))
 }
 
 /// Every user may create a SelfSubjectReview. It is not stored, but has a time of creation.
@@ -160,5 +161,5 @@ async fn call_webhook(api: &ApiClient) -> ApiResult<Option<DoctorFinding>> {
     let config_map = json!({"metadata": {"generateName": "kraftlet-check-"}, "data": data});
     let api = api.clone().with_response_timeout(ADMISSION_TIMEOUT);
     let response = api.create(&ApiResource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await;
-    Ok(installation::webhook(namespace, response))
+    Ok(installation::check_webhook(namespace, response))
 }

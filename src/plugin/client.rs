@@ -119,7 +119,7 @@ async fn manifests(
     let object_name = &format!("{cluster}-client-{}", args.name);
     if let Some(issuer) = cert_manager_issuer(&settings, listener).filter(|_| args.ca_secret.is_none()) {
         let client = CertManagerClient { name: &args.name, namespace, object_name, lifetime: args.lifetime, issuer };
-        let manifests = write::documents(&client.objects(listener, &servers));
+        let manifests = write::render_documents(&client.objects(listener, &servers));
         return Ok((manifests.into(), format!("cert-manager issues and renews the certificate. {access}")));
     }
     if std::io::stdout().is_terminal() {
@@ -156,7 +156,7 @@ async fn issue_secret(
         ("ssl.truststore.type", "PEM"),
         ("ssl.truststore.certificates", trust.as_str()),
     ] {
-        client.push_str(&Zeroizing::new(properties::render_line(property, value)));
+        client.push_str(&Zeroizing::new(properties::render_property(property, value)));
         client.push('\n');
     }
     // The names have quotes, because YAML would read 123 as a number.

@@ -17,7 +17,7 @@ use crate::plugin::session::{ClusterSession, CommandAccess};
 use crate::plugin::signer;
 use crate::program::command_error::{CommandError, Exit};
 use crate::signer::ca_secret;
-use crate::signer::client_certificates::{ClientRequest, new_request};
+use crate::signer::client_certificates::{ClientRequest, new_client_request};
 use crate::signer::objects::CaSecret;
 use crate::signer::refusal::SignerRefusal;
 
@@ -50,13 +50,13 @@ impl WantedCertificate<'_> {
             let message = format!("the signer has published no CA of cluster {cluster}; {want}");
             CommandError::new(Exit::ActionRequired, Reason::CaSecretMissing, message)
         })?;
-        let csr_pem = csr::create_with_names(self.key, self.name, &[]).map_err(signing_failure)?;
+        let csr_pem = csr::create_csr_with_names(self.key, self.name, &[]).map_err(signing_failure)?;
         let failure = |verb: &'static str| {
             move |error: ApiError| {
                 session.access.api_failure(&format!("cannot {verb} a CertificateSigningRequest"), &error)
             }
         };
-        let new = new_request(api.namespace(), cluster, &csr_pem, self.lifetime);
+        let new = new_client_request(api.namespace(), cluster, &csr_pem, self.lifetime);
         let mut request: ClientRequest = api.create(&requests.all(), &new).await.map_err(failure("create"))?;
         let path = requests.cluster_scoped(&request.metadata.name).map_err(failure("read"))?;
         let approval = request.with_condition("Approved", "KubectlKraftlet", "by its creator");
@@ -97,7 +97,7 @@ impl WantedCertificate<'_> {
         let mut secret: CaSecret = session.api.get(&path).await.map_err(failure)?;
         // The label marks the Secrets that the signer may use. Here the person has chosen the Secret.
         secret.metadata.labels.insert(ca_secret::COMPONENT.to_owned(), ca_secret::COMPONENT_CA.to_owned());
-        let issuer = ca_secret::parse(&secret).map_err(|error| CommandError::from_reported(&error))?;
+        let issuer = ca_secret::parse_ca_secret(&secret).map_err(|error| CommandError::from_reported(&error))?;
         let request = LeafRequest {
             public_key_info: &public_key_info(self.key).map_err(signing_failure)?,
             common_name: self.name,

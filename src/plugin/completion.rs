@@ -64,7 +64,8 @@ fn names_in_namespace(root: &Command, words: &[String]) -> Vec<(String, Vec<Stri
     let matches = root.clone().no_binary_name(true).ignore_errors(true).try_get_matches_from(words);
     let Ok(args) = matches.and_then(|matches| ClusterArgs::from_arg_matches(&matches)) else { return Vec::new() };
     let list = async |api| Ok(list_labelled_pods(&api).await.unwrap_or_default());
-    let clusters = pods::by_cluster(with_api(&args, CommandAccess::ReadOnly, list).unwrap_or_default()).into_iter();
+    let clusters =
+        pods::pods_by_cluster(with_api(&args, CommandAccess::ReadOnly, list).unwrap_or_default()).into_iter();
     let selected = clusters.filter(|((_, cluster), _)| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
     selected.map(|((_, cluster), pods)| (cluster, pods.iter().map(|pod| pod.name().to_owned()).collect())).collect()
 }

@@ -123,12 +123,12 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
     let snapshots = agents::snapshots(&responses);
     let down = check_containers(session, &snapshots, &mut report).await;
     let now = SystemTime::now();
-    report.add_checks(session.pods.len(), pods::evaluate(&session.pods, &snapshots, &missing, now));
+    report.add_checks(session.pods.len(), pods::check_pods(&session.pods, &snapshots, &missing, now));
     report.add_check(pods::outdated_template(&outdated));
     report.add_check(pods::different_reports(&snapshots));
-    report.add_checks(2 * responses.len(), agents::evaluate(&responses, &report.all, now));
-    recovery::evaluate(&snapshots, &mut report.all);
-    changed_node::evaluate(&down, &snapshots, &outdated, &mut report.all);
+    report.add_checks(2 * responses.len(), agents::check_agents(&responses, &report.all, now));
+    recovery::check_recovery(&snapshots, &mut report.all);
+    changed_node::check_changed_nodes(&down, &snapshots, &outdated, &mut report.all);
     report.all.extend(agents::unexplained_health(&responses, &report.all, now));
     report
 }
@@ -142,7 +142,7 @@ async fn check_containers(
     let now = SystemTime::now();
     let mut faults = Vec::new();
     for pod in &session.pods {
-        faults.extend(containers::faults(pod, now).into_iter().map(|fault| (pod.name(), fault)));
+        faults.extend(containers::container_faults(pod, now).into_iter().map(|fault| (pod.name(), fault)));
     }
     let reads = faults.iter().map(|(pod, fault)| read_log(session.api.clone(), (*pod).to_owned(), fault.clone()));
     let logs = program::run_concurrently(MAX_CONCURRENT_LOGS, reads).await;

@@ -68,7 +68,8 @@ async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesV
     let pod = session.pod_named(&ObjectName::Pod(pod.to_owned()))?;
     let cluster = SettingsConfigMap::read(session, pod).await?.cluster;
     let (environment, mut unknown) = pod.environment(session.api.namespace());
-    let facts = metadata::parse(&environment, "", &BTreeMap::new()).map_err(CommandError::invalid_input)?;
+    let facts =
+        metadata::parse_pod_metadata(&environment, "", &BTreeMap::new()).map_err(CommandError::invalid_input)?;
     let node = cluster.node(&facts).map_err(CommandError::invalid_input)?;
     let variable = annotations::IMAGE_PROFILE_VARIABLE;
     let image_profile = environment.get(variable).map_or(Ok(ImageProfile::Apache), |name| {
@@ -112,7 +113,7 @@ impl PodPropertiesView {
             "nodeId": self.node.node_id.get(),
             "roles": self.node.pool.roles.to_string(),
             "lines": explain::lines_to_json(&self.lines),
-            "ignored": kafka_rules::ignored(&self.lines, self.cluster.kafka_version),
+            "ignored": kafka_rules::ignored_properties(&self.lines, self.cluster.kafka_version),
             "changes": self.changed.as_ref().ok(),
             "notRead": self.unknown,
         })

@@ -101,7 +101,7 @@ impl PageServer {
                 response
             }
             (PageTokenLocation::Cookie, &Method::GET, path) if path == self.token.path => {
-                let mut response = https_server::response(StatusCode::OK, page::CONTENT_TYPE, self.page().await);
+                let mut response = https_server::response(StatusCode::OK, page::PAGE_CONTENT_TYPE, self.page().await);
                 let policy = HeaderValue::from_static(page::CONTENT_SECURITY_POLICY);
                 response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
                 response
@@ -129,7 +129,7 @@ impl PageServer {
             Err(error) => (vec![(BoundedText::new("the API server"), Err(message(&error)))], Ok(Vec::new())),
         };
         let cluster = BoundedText::new(&self.session.cluster);
-        let page = Bytes::from(cluster_page::render(&cluster, &statuses, &missing, SystemTime::now()));
+        let page = Bytes::from(cluster_page::render_cluster_page(&cluster, &statuses, &missing, SystemTime::now()));
         *last = Some((Instant::now(), page.clone()));
         page
     }

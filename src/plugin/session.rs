@@ -158,7 +158,7 @@ impl ClusterSession {
     pub async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
         let pods = for_first_request(api).list(&ApiResource::PODS.all(), annotations::CLUSTER_ANNOTATION).await;
         let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
-        let mut clusters = pods::by_cluster(pods);
+        let mut clusters = pods::pods_by_cluster(pods);
         clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
         if clusters.is_empty() {
             let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();

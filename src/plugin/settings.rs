@@ -35,7 +35,7 @@ impl SettingsConfigMap {
             let message = format!("{object} has the keys {keys:?}; want {SETTINGS_KEY}");
             CommandError::new(Exit::Usage, Reason::SettingsMissing, message)
         })?;
-        let cluster = parse::parse(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
+        let cluster = parse::parse_settings(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
             .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
         Ok(Self { name: name.clone(), resource_version: metadata.resource_version, text, cluster })
     }

@@ -78,7 +78,7 @@ impl StatusFormat {
         let mut output = show(format).await;
         if self == Self::Wide {
             let header = ["NAMESPACE", "POD", "IP", "MACHINE", "AGENT IMAGE"];
-            table::section(&mut output.text, &table::render(header, &Vec::from_iter(pods.iter().map(wide_row))));
+            table::section(&mut output.text, &table::render_table(header, &Vec::from_iter(pods.iter().map(wide_row))));
         }
         output
     }

@@ -91,14 +91,14 @@ pub fn termination_signal() -> Result<impl Future<Output = ()> + Unpin, CommandE
     }))
 }
 
-pub async fn listen(port: u16) -> Result<TcpListener, CommandError> {
+pub async fn listen_https(port: u16) -> Result<TcpListener, CommandError> {
     http_server::bind_all(port).map_err(|error| {
         CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on port {port}: {error}"))
     })
 }
 
 /// Serves until `end` completes, and then until the responses that have begun are written.
-pub async fn serve<A, F>(
+pub async fn serve_https<A, F>(
     listener: TcpListener,
     response_timeout: Duration,
     limits: ConnectionLimits,

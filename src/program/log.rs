@@ -60,8 +60,8 @@ impl LoggedReasons {
 }
 
 /// Writes `tracing` events to standard error from now on. A second call has no effect.
-pub fn install(format: LogFormat, level: &LogLevelArgs) {
-    set_level(level.log_level);
+pub fn install_log(format: LogFormat, level: &LogLevelArgs) {
+    set_log_level(level.log_level);
     let lines = tracing_subscriber::fmt()
         .with_max_level(Level::DEBUG)
         .with_writer(|| EventWriter(io::stderr()))
@@ -75,7 +75,7 @@ pub fn install(format: LogFormat, level: &LogLevelArgs) {
     };
 }
 
-pub fn set_level(level: LogLevel) {
+pub fn set_log_level(level: LogLevel) {
     *lock(&LEVEL) = match level {
         LogLevel::Error => Level::ERROR,
         LogLevel::Warn => Level::WARN,
@@ -135,7 +135,7 @@ mod tests {
         let lines = tracing_subscriber::fmt().with_max_level(Level::DEBUG).with_writer(log.reopen().unwrap());
         tracing::subscriber::with_default(lines.finish().with(filter_fn(is_logged)), || {
             for level in [LogLevel::Warn, LogLevel::Debug, LogLevel::Info] {
-                set_level(level);
+                set_log_level(level);
                 tracing::info!("info at {level}");
                 tracing::debug!("debug at {level}");
                 tracing::debug!(target: "kube", "library at {level}");

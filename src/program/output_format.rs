@@ -27,7 +27,7 @@ impl OutputFormat {
         match self {
             Self::Table => table(),
             Self::Json => json_text(&json()),
-            Self::Yaml => write::documents(&[json()]),
+            Self::Yaml => write::render_documents(&[json()]),
         }
     }
 }

@@ -48,7 +48,7 @@ const MAX_REPORT_DIFFERENCE_TIME: Duration = Duration::from_secs(30);
 const MAX_PEER_SILENCE: Duration = Duration::from_secs(60);
 
 /// All conditions, in a fixed order: the quorum, this node's controller, its broker, its partitions, and the rest.
-pub fn conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
+pub fn quorum_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
     let mut all = Vec::new();
     all.extend(quorum_condition(evaluator));
     all.extend(broker_not_observable(evaluator));
@@ -76,7 +76,13 @@ fn repair_time(evaluator: &QuorumEvaluator) -> Duration {
 fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let (quorum, history) = (evaluator.quorum.as_ref()?, &evaluator.history);
     if evaluator.quorum_obstacle.is_some() {
-        return Some(condition(Reason::QuorumNotObservable, &quorum.message, quorum.since, Duration::ZERO, DOCTOR));
+        return Some(condition_with_remedy(
+            Reason::QuorumNotObservable,
+            &quorum.message,
+            quorum.since,
+            Duration::ZERO,
+            DOCTOR,
+        ));
     }
     let grace = evaluator.config.election_grace();
     let (after, remedy) = match quorum.state {
@@ -92,7 +98,7 @@ fn quorum_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     // A leader that this agent has seen is lost. Otherwise the cluster may be starting after a complete stop.
     let is_starting = quorum.awaits_pods && quorum.leader.is_none();
     let after = if is_starting { MAX_FORMING_TIME } else { after };
-    Some(condition(quorum.state.reason(), &quorum.message, quorum.since, after, remedy))
+    Some(condition_with_remedy(quorum.state.reason(), &quorum.message, quorum.since, after, remedy))
 }
 
 fn broker_not_observable(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
@@ -100,7 +106,13 @@ fn broker_not_observable(evaluator: &QuorumEvaluator) -> Option<HealthCondition>
         return None;
     }
     let since = evaluator.history.timeline.observed_at?;
-    Some(condition(Reason::QuorumNotObservable, evaluator.broker_obstacle()?, since, Duration::ZERO, DOCTOR))
+    Some(condition_with_remedy(
+        Reason::QuorumNotObservable,
+        evaluator.broker_obstacle()?,
+        since,
+        Duration::ZERO,
+        DOCTOR,
+    ))
 }
 
 /// It blocks the next stop of this node, and does no other harm.
@@ -108,7 +120,7 @@ fn unknown_peer(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let timeline = &evaluator.history.timeline;
     let (peer, since) = evaluator.unknown_peers().find(|(_, since)| timeline.age(*since) >= MAX_PEER_SILENCE)?;
     let message = format!("it is unknown whether node {} is about to stop: {}", peer.node_id, peer.cause);
-    Some(condition(Reason::PeerStatusUnknown, message, timeline.timestamp(*since), DAY, STATUS))
+    Some(condition_with_remedy(Reason::PeerStatusUnknown, message, timeline.timestamp(*since), DAY, STATUS))
 }
 
 fn controller_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
@@ -119,7 +131,7 @@ fn controller_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> 
         ControllerStatus::NotAVoter | ControllerStatus::LostIdentity => MAX_RESTART_TIME,
         _ => repair_time(evaluator),
     };
-    Some(condition(controller.status.reason()?, &controller.message, controller.since, after, DOCTOR))
+    Some(condition_with_remedy(controller.status.reason()?, &controller.message, controller.since, after, DOCTOR))
 }
 
 fn broker_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
@@ -130,7 +142,7 @@ fn broker_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
         BrokerStatus::Stale => Reason::BrokerMetadataStale,
         BrokerStatus::Frozen => Reason::BrokerFrozen,
     };
-    Some(condition(reason, &broker.message, broker.since, Duration::ZERO, DOCTOR))
+    Some(condition_with_remedy(reason, &broker.message, broker.since, Duration::ZERO, DOCTOR))
 }
 
 fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
@@ -139,11 +151,11 @@ fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
     let Some(isr) = evaluator.partitions.as_ref().filter(is_current) else { return Vec::new() };
     let below = evaluator.under_min_isr_since.map(|since| {
         let message = format!("{}: fewer replicas in sync than min.insync.replicas", isr.under_min_isr);
-        condition(Reason::PartitionsUnderMinIsr, message, since, Duration::ZERO, PODS)
+        condition_with_remedy(Reason::PartitionsUnderMinIsr, message, since, Duration::ZERO, PODS)
     });
     let sole = evaluator.sole_in_sync_since.map(|since| {
         let message = format!("{}: only the replica on this broker is in sync", isr.sole_in_sync);
-        condition(Reason::OtherReplicasNotInSync, message, since, MAX_RESTART_TIME, PODS)
+        condition_with_remedy(Reason::OtherReplicasNotInSync, message, since, MAX_RESTART_TIME, PODS)
     });
     below.into_iter().chain(sole).collect()
 }
@@ -152,7 +164,7 @@ fn metadata_lost(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let QuorumHistory { timeline, metadata_loss, .. } = &evaluator.history;
     // A loss is permanent. It is reported for a day, so that it is still visible the next morning.
     let (since, message) = metadata_loss.as_ref().filter(|(since, _)| timeline.age(*since) < DAY)?;
-    Some(condition(Reason::MetadataLost, message, timeline.timestamp(*since), Duration::ZERO, DOCTOR))
+    Some(condition_with_remedy(Reason::MetadataLost, message, timeline.timestamp(*since), Duration::ZERO, DOCTOR))
 }
 
 fn two_leaders(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
@@ -160,7 +172,7 @@ fn two_leaders(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let (rival, report) = (history.rival_leader?, history.current_report()?);
     let message =
         format!("nodes {} and {rival} both lead in epoch {}: there are two quorums", report.leader, report.epoch);
-    Some(condition(Reason::LeaderDuplicate, message, history.timeline.observed_at?, Duration::ZERO, DOCTOR))
+    Some(condition_with_remedy(Reason::LeaderDuplicate, message, history.timeline.observed_at?, Duration::ZERO, DOCTOR))
 }
 
 fn voters_differ(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
@@ -169,14 +181,20 @@ fn voters_differ(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let (listed, settings) = (last_report.as_ref()?.describe_voters(), join_ids(&evaluator.config.controllers));
     let message =
         format!("{listed}, but the settings have controllers {settings}; a voter without a node counts as failed");
-    Some(condition(Reason::VotersMismatch, message, timeline.timestamp(since), DAY, STATUS))
+    Some(condition_with_remedy(Reason::VotersMismatch, message, timeline.timestamp(since), DAY, STATUS))
 }
 
 fn nodes_disagree(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let timeline = &evaluator.history.timeline;
     let (since, message) =
         evaluator.disagreement.as_ref().filter(|(since, _)| timeline.age(*since) >= MAX_REPORT_DIFFERENCE_TIME)?;
-    Some(condition(Reason::NodeReportsMismatch, message, timeline.timestamp(*since), Duration::ZERO, STATUS))
+    Some(condition_with_remedy(
+        Reason::NodeReportsMismatch,
+        message,
+        timeline.timestamp(*since),
+        Duration::ZERO,
+        STATUS,
+    ))
 }
 
 fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = HealthCondition> {
@@ -188,12 +206,18 @@ fn controller_rejections(evaluator: &QuorumEvaluator) -> impl Iterator<Item = He
     let lasting = history.rejections.iter().filter(move |one| history.timeline.age(one.since) >= grace);
     lasting.map(move |one| {
         let message = format!("controller {} rejects this agent: {}", one.name, one.message);
-        condition(Reason::ControllerRequestRejected, message, history.timeline.timestamp(one.since), after, DOCTOR)
+        condition_with_remedy(
+            Reason::ControllerRequestRejected,
+            message,
+            history.timeline.timestamp(one.since),
+            after,
+            DOCTOR,
+        )
     })
 }
 
 /// A condition that does harm `after` so much time.
-pub fn condition(
+pub fn condition_with_remedy(
     reason: Reason,
     message: impl AsRef<str>,
     since: SystemTime,
@@ -238,7 +262,7 @@ mod tests {
             evaluator.record_controllers(&QuorumObservation { at: at(second), controllers });
         }
         let deadline = |condition: &HealthCondition| condition.deadline.duration_since(at(0)).unwrap().as_secs();
-        conditions(&evaluator)
+        quorum_conditions(&evaluator)
             .iter()
             .map(|condition| (condition.reason.known().unwrap().name(), deadline(condition)))
             .collect()
@@ -329,12 +353,12 @@ mod tests {
                 controllers: leads(info(1, 6, high, ALL_FETCH)),
             });
             here.record_peers(&[(node(2), there.quorum.clone().unwrap())]);
-            assert_eq!(conditions(&here).len(), usize::from(second == 30), "{second}");
+            assert_eq!(quorum_conditions(&here).len(), usize::from(second == 30), "{second}");
         }
-        let reported = conditions(&here);
+        let reported = quorum_conditions(&here);
         assert_eq!((reported[0].reason.as_str(), reported[0].since), ("NodeReportsMismatch", at(0)));
         here.record_peers(&[]);
-        assert_eq!(conditions(&here), []);
+        assert_eq!(quorum_conditions(&here), []);
     }
 
     #[test]
@@ -352,7 +376,7 @@ mod tests {
                 listed_as_unfenced: vec![false, false],
             });
             evaluator.record_partitions(broker_partitions(second, partition(7, &[101, 102, 103], in_sync)));
-            conditions(&evaluator)
+            quorum_conditions(&evaluator)
         };
         assert_eq!(reported_at(1, &[101, 102]).len(), 1);
         let reported = reported_at(2, &[101]);
@@ -370,7 +394,8 @@ mod tests {
         for (second, want) in [(125, true), (126, false)] {
             let controllers = leads(info(1, 7, 100, ALL_FETCH));
             evaluator.record_controllers(&QuorumObservation { at: at(second), controllers });
-            let is_reported = conditions(&evaluator).iter().any(|one| one.reason == Reason::PartitionsUnderMinIsr);
+            let is_reported =
+                quorum_conditions(&evaluator).iter().any(|one| one.reason == Reason::PartitionsUnderMinIsr);
             assert_eq!(is_reported, want, "{second}");
         }
     }

@@ -11,7 +11,7 @@ use crate::base::reporting::condition::HealthCondition;
 use crate::base::reporting::text::pluralize;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::describe_log_dirs::PartitionSet;
-use crate::quorum::conditions::{STATUS, condition};
+use crate::quorum::conditions::{STATUS, condition_with_remedy};
 use crate::quorum::partitions::PartitionSample;
 use crate::quorum::status::BrokerStatus;
 
@@ -105,7 +105,7 @@ impl ReplicationHistory {
             "broker {broker} has taken log directory {paths} offline after an I/O error; \
              the replicas there are not in sync until the disk is repaired and Kafka restarts"
         );
-        Some(condition(Reason::LogDirOffline, message, now, Duration::ZERO, STATUS))
+        Some(condition_with_remedy(Reason::LogDirOffline, message, now, Duration::ZERO, STATUS))
     }
 
     fn forgotten_throttle(&self, lagging: &[(&(String, i32), SystemTime)], now: SystemTime) -> Option<HealthCondition> {
@@ -127,7 +127,7 @@ impl ReplicationHistory {
         );
         let is_harmful = lagging.iter().any(|((topic, _), _)| throttled_topics.contains(topic));
         let after = if is_harmful { Duration::ZERO } else { age(since, now) + DAY };
-        Some(condition(Reason::ReplicationThrottleForgotten, message, since, after, STATUS))
+        Some(condition_with_remedy(Reason::ReplicationThrottleForgotten, message, since, after, STATUS))
     }
 }
 
@@ -146,7 +146,7 @@ fn out_of_sync(broker: NodeId, lagging: &[(&(String, i32), SystemTime)]) -> Opti
         sample.add(topic, *index);
     }
     let message = format!("{sample}: the replica on broker {broker} stays out of sync, although that broker runs");
-    Some(condition(Reason::ReplicasOutOfSync, message, since, REPAIR_TIME, STATUS))
+    Some(condition_with_remedy(Reason::ReplicasOutOfSync, message, since, REPAIR_TIME, STATUS))
 }
 
 /// Zero for a time in the future, which is possible after the clock was set back.

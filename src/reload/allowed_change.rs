@@ -21,7 +21,7 @@ use crate::reload::node_properties::NodeProperties;
 /// take leaf and trust anchors from one store and reload through the Admin API.
 ///
 /// Validity dates are checked by preflight. A leaf that is not valid at `now` is verified for a time at which it is.
-pub fn refusals<'a>(
+pub fn change_refusals<'a>(
     properties: &NodeProperties,
     listeners: impl IntoIterator<Item = &'a NodeListener>,
     old: &CertificateBundle,
@@ -34,7 +34,7 @@ pub fn refusals<'a>(
     // Additional names are allowed.
     let missing: Vec<String> = names(old).difference(&names(new)).cloned().collect();
     let is_trusted = |pair: &CertificateBundle, anchors: &[Certificate]| {
-        chain::verify(pair.leaf(), pair.intermediates(), anchors, pair.valid_time(now), None).is_ok()
+        chain::verify_chain(pair.leaf(), pair.intermediates(), anchors, pair.valid_time(now), None).is_ok()
     };
     for listener in listeners {
         let mut refuse = |reason, cause: String| {
@@ -105,7 +105,7 @@ mod tests {
                 .replace(&old.leaf().fingerprint().short(), "<old>")
                 .replace(&new.leaf().fingerprint().short(), "<new>")
         };
-        let found: Vec<String> = refusals(&properties, &listeners, old, new, testing::now())
+        let found: Vec<String> = change_refusals(&properties, &listeners, old, new, testing::now())
             .iter()
             .map(|refusal| masked(format!("{}: {refusal}", refusal.reason().name())))
             .collect();

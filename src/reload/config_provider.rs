@@ -108,7 +108,7 @@ impl ReferenceResolver<'_, '_> {
         if !is_properties {
             return Ok(Zeroizing::new(String::from_utf8_lossy(&bytes).into_owned()));
         }
-        let pairs = properties::parse(&bytes)
+        let pairs = properties::parse_properties(&bytes)
             .map_err(|error| ReportedError::new(error.reason(), format!("{file} is not a properties file: {error}")))?;
         let pairs = pairs.into_iter().map(|(key, value)| (key, Zeroizing::new(value)));
         let value = pairs.rev().find(|(key, _)| key == name).map(|(_, value)| value);

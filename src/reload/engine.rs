@@ -94,7 +94,7 @@ impl EngineState {
 }
 
 /// The states are empty after a Kafka that stops has closed its channels.
-pub fn parse(bytes: &[u8]) -> Result<Vec<EngineState>, ReportedError> {
+pub fn parse_engine_report(bytes: &[u8]) -> Result<Vec<EngineState>, ReportedError> {
     if bytes.len() > MAX_BYTES {
         let message = format!("the engine's report has more than {MAX_BYTES} bytes");
         return Err(ReportedError::new(Reason::EngineReportTooLarge, message));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     fn of(line: &str) -> Result<Vec<EngineState>, ReportedError> {
-        parse(format!("{HEAD}\n{line}\n").as_bytes())
+        parse_engine_report(format!("{HEAD}\n{line}\n").as_bytes())
     }
 
     #[test]
@@ -197,7 +197,7 @@ mod tests {
         };
         let found = of(&line("controller", &format!("\"{leaf}\""), "1763844000123", "null")).unwrap();
         assert_eq!(found, [want]);
-        assert_eq!(parse(b"{\"process\":\"p\",\"lines\":0}\n").unwrap(), []);
+        assert_eq!(parse_engine_report(b"{\"process\":\"p\",\"lines\":0}\n").unwrap(), []);
     }
 
     #[test]
@@ -207,7 +207,7 @@ mod tests {
         let newer = known.replace(r#""anchors":["0a1b2c3d"]"#, r#""anchors":{"count":1},"more":[1]"#);
         for head in [HEAD, r#"{"process":"v1-5d16","lines":1}"#, r#"{"process":"v2-5d16","lines":1,"more":{}}"#] {
             for line in [&known, &newer] {
-                assert_eq!(parse(format!("{head}\n{line}\n").as_bytes()).unwrap(), want, "{head} {line}");
+                assert_eq!(parse_engine_report(format!("{head}\n{line}\n").as_bytes()).unwrap(), want, "{head} {line}");
             }
         }
         let unknown_side = known.replace(r#""side":"client""#, r#""side":"peer""#);
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn malformed_reports_are_errors_with_a_line_number() {
         let check = |bytes: &[u8], want: &str| {
-            let error = parse(bytes).unwrap_err();
+            let error = parse_engine_report(bytes).unwrap_err();
             assert!(error.to_string().starts_with(want), "{error}; want {want}");
             assert!(error.to_string().is_ascii() && error.to_string().len() < 400, "{error}");
         };
@@ -256,8 +256,8 @@ mod tests {
     fn truncated_reports_are_errors() {
         let whole = format!("{HEAD}\n{}\n", line("client", "null", "0", "null"));
         for end in 0..whole.len() - 1 {
-            assert!(parse(&whole.as_bytes()[..end]).is_err(), "{end}");
+            assert!(parse_engine_report(&whole.as_bytes()[..end]).is_err(), "{end}");
         }
-        assert!(parse(whole.as_bytes()).is_ok());
+        assert!(parse_engine_report(whole.as_bytes()).is_ok());
     }
 }

@@ -58,7 +58,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 /// Checks all listeners in parallel, and repeats this until each serves the expected certificate or the deadline has
 /// passed. The reports are in the order of the checks.
-pub async fn verify(checks: &[ListenerCheck], deadline: Instant) -> Vec<ListenerReport> {
+pub async fn verify_listeners(checks: &[ListenerCheck], deadline: Instant) -> Vec<ListenerReport> {
     let mut reports = verify_once(checks, deadline).await;
     let mut pause = FIRST_PAUSE;
     loop {
@@ -230,7 +230,7 @@ pub fn read_engine_report(path: &Path) -> Result<Option<Vec<EngineState>>, Repor
     let file = file.ok_or_else(|| unreadable(io::Error::new(io::ErrorKind::InvalidInput, "not a file")))?;
     let mut bytes = Vec::new();
     file.take(engine::MAX_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(unreadable)?;
-    engine::parse(&bytes).map(Some).map_err(|error| error.context(&name))
+    engine::parse_engine_report(&bytes).map(Some).map_err(|error| error.context(&name))
 }
 
 /// Reads the node whose `server.properties` is at `path`, with all files that they name as a consistent set.

@@ -25,7 +25,7 @@ pub struct PropertySecret(Zeroizing<String>);
 impl NodeProperties {
     /// If a key is repeated, the last line counts.
     pub fn parse(bytes: &[u8]) -> Result<Self, ReportedError> {
-        let pairs = properties::parse(bytes)?.into_iter();
+        let pairs = properties::parse_properties(bytes)?.into_iter();
         Ok(Self(pairs.map(|(key, value)| (key, Zeroizing::new(value))).collect()))
     }
 

@@ -27,7 +27,7 @@ use crate::node::certificates;
 use crate::node::certificates::CertificateProvisioner;
 use crate::node::inputs::NodeInputs;
 use crate::pki::certificate::Certificate;
-use crate::reload::allowed_change::refusals;
+use crate::reload::allowed_change::change_refusals;
 use crate::reload::attached_certificate::AttachedCertificate;
 use crate::reload::attached_node::AttachedNode;
 use crate::reload::channel::{NodeChannels, TlsChannel};
@@ -136,11 +136,12 @@ impl ManagedStores {
         let listeners = channels.channels.iter().filter(uses_stores).map(|channel| channel.listener.clone());
         let listeners = Vec::from_iter(listeners.collect::<BTreeSet<ListenerName>>());
         let node_listeners = channels.listeners.iter().filter(|one| listeners.contains(&one.name)).cloned().collect();
-        let issues = certificates::source(&inputs, &certificate).is_ok_and(|source| source.issues_new_leaves());
+        let issues =
+            certificates::certificate_source(&inputs, &certificate).is_ok_and(|source| source.issues_new_leaves());
         let profile = CertificateProfile {
             name: certificate.name.clone(),
             listeners,
-            schedule: certificates::schedule(&inputs, &certificate),
+            schedule: certificates::renewal_schedule(&inputs, &certificate),
             issuance: if issues { LeafIssuance::OnRequest } else { LeafIssuance::External },
             is_managed: true,
         };
@@ -206,7 +207,7 @@ impl CertificateStores for ManagedStores {
         check_refusals(&self.provisioner()?.preflight(candidate, now))?;
         let in_use = in_use.filter(|_| self.inputs.cluster.reload == ReloadSetting::AdminApi);
         let Some(in_use) = in_use else { return Ok(()) };
-        refuse(refusals(&self.properties, &self.node_listeners, in_use, candidate, now))
+        refuse(change_refusals(&self.properties, &self.node_listeners, in_use, candidate, now))
     }
 
     fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalError> {
@@ -325,7 +326,7 @@ impl CertificateStores for AttachedStores {
         check_refusals(&preflight::preflight(candidate, &requirements, now))?;
         let Some(in_use) = in_use else { return Ok(()) };
         let listeners = attached.node.tls_listeners(&certificate.listeners);
-        refuse(refusals(&attached.properties, listeners, in_use, candidate, now))
+        refuse(change_refusals(&attached.properties, listeners, in_use, candidate, now))
     }
 
     fn install(&self, _part: StoreRole, wanted: &CertificateBundle, _keep: bool) -> Result<(), RenewalError> {

@@ -72,7 +72,7 @@ pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
         if context.inputs.is_some() && watch.settings_task.is_due(Duration::ZERO) {
             let args = args.clone();
             // The settings loop reports why settings are refused.
-            let read = move || inputs::read(&args).ok().map(|inputs| inputs.server_properties.lines);
+            let read = move || inputs::read_inputs(&args).ok().map(|inputs| inputs.server_properties.lines);
             watch.settings_task.start(spawn_blocking(read));
         }
         if watch.read_at.is_none_or(|at| at.elapsed() >= READ_INTERVAL) {
@@ -207,7 +207,7 @@ fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCond
         }
     }
     let bundles: BTreeMap<_, _> = installed.iter().map(|(name, bundle)| (*name, bundle)).collect();
-    let warnings = node_trust::warnings(&inputs.cluster, &bundles);
+    let warnings = node_trust::node_trust_warnings(&inputs.cluster, &bundles);
     warnings.iter().map(|found| HealthCondition::without_deadline(found.reason(), &found.to_string(), now)).collect()
 }
 
@@ -247,7 +247,7 @@ mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
     use crate::kafka::protocol::node_configs::ConfigSource::{Cluster, File};
-    use crate::kafka::protocol::node_configs::tests::config;
+    use crate::kafka::testing::config;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;
     use crate::sidecar::testing::{context, memory_stores};
 

@@ -35,7 +35,7 @@ pub async fn dispatch(
             continue;
         }
         if let OrderKind::SetLogLevel(level) = order.kind {
-            log::set_level(level);
+            log::set_log_level(level);
             let message = format!("the log level is {level} until the agent restarts");
             progress.report(OrderState::Done, Reason::LogLevelChanged, &message);
             continue;

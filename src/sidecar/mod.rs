@@ -86,10 +86,13 @@ const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 const ATTACH_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
-    log::install(args.log_format, &args.log_level);
+    log::install_log(args.log_format, &args.log_level);
     let setup = match &args.attach.attach {
         Some(path) => SidecarSetup::attached(path, &args.attach),
-        None => Ok(SidecarSetup::managed(crate::node::start_inputs::read(&args.inputs, args.run_folder.as_deref())?)?),
+        None => Ok(SidecarSetup::managed(crate::node::start_inputs::read_start_inputs(
+            &args.inputs,
+            args.run_folder.as_deref(),
+        )?)?),
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -20,7 +20,7 @@ use crate::base::reporting::condition::HealthCondition;
 use crate::base::reporting::text::BoundedText;
 use crate::cluster::io as cluster_io;
 use crate::cluster::model::{Cluster, QuorumVoters};
-use crate::cluster::property_line::differences;
+use crate::cluster::property_line::property_differences;
 use crate::kafka::formats::properties;
 use crate::membership::pool_size::{PoolSize, ScaleDownPolicy};
 use crate::node::inputs::{InputArgs, NodeInputs};
@@ -231,9 +231,10 @@ fn changed_keys(present: &NodeInputs, run_folder: &Path) -> ChangedKeys {
         if lines.is_empty() && !path.exists() {
             continue;
         }
-        let started_with = properties::parse(&cluster_io::read_no_follow(&path).ok()?).ok()?;
+        let started_with = properties::parse_properties(&cluster_io::read_no_follow(&path).ok()?).ok()?;
         let wanted: Vec<_> = lines.iter().map(|line| (line.key.clone(), line.value.clone())).collect();
-        changed_keys.extend(differences(&started_with, &wanted).into_iter().map(|one| BoundedText::new(one.key)));
+        changed_keys
+            .extend(property_differences(&started_with, &wanted).into_iter().map(|one| BoundedText::new(one.key)));
     }
     changed_keys.sort();
     changed_keys.dedup();

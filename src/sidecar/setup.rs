@@ -77,7 +77,7 @@ impl SidecarSetup {
             inputs: Some(Rc::clone(&inputs)),
             certificate_stores,
             state: NodeState::new(controllers),
-            shutdown_timeouts: prestop::timeouts(inputs.cluster.agent.termination_grace_period_seconds),
+            shutdown_timeouts: prestop::shutdown_timeouts(inputs.cluster.agent.termination_grace_period_seconds),
         };
         let listen_addresses = address::listen_addresses(&inputs.cluster, &inputs.node)?;
         let host_names = address::host_names(&inputs.cluster, &inputs.node);
@@ -111,7 +111,7 @@ impl SidecarSetup {
             inputs: None,
             certificate_stores,
             state: NodeState::new(controllers),
-            shutdown_timeouts: prestop::timeouts(Some(args.termination_grace_period_seconds)),
+            shutdown_timeouts: prestop::shutdown_timeouts(Some(args.termination_grace_period_seconds)),
         };
         let namespace = std::env::var("POD_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
         let host_names = HostNames::new(None, namespace.as_deref(), &default_cluster_domain());

@@ -146,7 +146,7 @@ pub(crate) fn bundle(minutes: u64) -> CertificateBundle {
 /// The inputs of a pod of a formed cluster with these pools. `more` has further settings.
 pub(crate) fn node_inputs(pod: &str, pools: &str, more: &str) -> NodeInputs {
     let folder = tempfile::tempdir().unwrap();
-    inputs::read(&input_args(folder.path(), pod, &settings_text(pools, more))).unwrap()
+    inputs::read_inputs(&input_args(folder.path(), pod, &settings_text(pools, more))).unwrap()
 }
 
 pub(crate) fn settings_text(pools: &str, more: &str) -> String {

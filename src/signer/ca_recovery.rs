@@ -112,6 +112,6 @@ pub fn migrated(namespace: &str, former: CaSecret) -> Result<(CaSecret, IssuingC
     copy.metadata.annotations = former.metadata.annotations.into_iter().filter(is_kept).collect();
     copy.data = former.data;
     let copy = ca_secret::in_current_format(copy);
-    let issuer = ca_secret::parse(&copy).map_err(unusable)?;
+    let issuer = ca_secret::parse_ca_secret(&copy).map_err(unusable)?;
     Ok((copy, issuer))
 }

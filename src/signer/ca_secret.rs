@@ -75,7 +75,7 @@ pub const NEXT_TRUSTED_SINCE: &str = "kraftlet.dev/next-trusted-since";
 /// No leaf of an earlier CA expires after this time.
 const OLD_UNTIL: &str = "kraftlet.dev/old-until";
 
-pub fn parse(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
+pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
     check_format(secret)?;
     let SecretMetadata { name, labels, annotations, .. } = &secret.metadata;
     // The name of a Secret is not enough.
@@ -275,20 +275,20 @@ mod tests {
     }
 
     fn replacement_state(secret: &CaSecret) -> CaReplacementState {
-        parse(secret).unwrap().replacement_state.unwrap()
+        parse_ca_secret(secret).unwrap().replacement_state.unwrap()
     }
 
     fn subjects(secret: &CaSecret) -> Vec<String> {
-        parse(secret).unwrap().anchors.iter().map(|one| one.subject().to_owned()).collect()
+        parse_ca_secret(secret).unwrap().anchors.iter().map(|one| one.subject().to_owned()).collect()
     }
 
     #[test]
     fn a_copied_ca_is_refused() {
         let mut copy = new_ca_secret("kraftlet-ca", "prod.events", &ca(1));
         copy.metadata.name = "mine.events".to_owned();
-        assert_eq!(parse(&copy).unwrap_err().reason().name(), "CaSecretCopied");
+        assert_eq!(parse_ca_secret(&copy).unwrap_err().reason().name(), "CaSecretCopied");
         copy.metadata.annotations.clear();
-        assert_eq!(parse(&copy).unwrap().origin(), CaOrigin::Brought);
+        assert_eq!(parse_ca_secret(&copy).unwrap().origin(), CaOrigin::Brought);
     }
 
     #[test]
@@ -297,7 +297,7 @@ mod tests {
         let current = secret.metadata.annotations.clone();
         assert!(!has_outdated_format(&secret));
         secret.metadata.annotations = [(CA_ANNOTATION.to_owned(), "own".to_owned())].into();
-        assert_eq!(parse(&secret).unwrap().origin(), CaOrigin::OfOneCluster);
+        assert_eq!(parse_ca_secret(&secret).unwrap().origin(), CaOrigin::OfOneCluster);
         assert!(has_outdated_format(&secret));
         assert_eq!(in_current_format(secret).metadata.annotations, current);
     }
@@ -308,7 +308,7 @@ mod tests {
             let mut secret = new_ca_secret("s", "prod.events", &ca(1));
             secret.metadata.annotations.insert(FORMAT.to_owned(), format.to_owned());
             secret.data.clear();
-            assert_eq!(parse(&secret).unwrap_err().reason(), Reason::CaSecretFormatUnsupported, "{format}");
+            assert_eq!(parse_ca_secret(&secret).unwrap_err().reason(), Reason::CaSecretFormatUnsupported, "{format}");
         }
     }
 
@@ -319,10 +319,10 @@ mod tests {
         let first = new_ca_secret("kraftlet-system", "prod.events", &ca(1));
         assert_eq!(subjects(&first), ["CN=CA 1"]);
         let both = with_next_ca(with_time(first, LEAVES_UNTIL, later), &ca(2));
-        let state = parse(&both).unwrap().replacement_state.unwrap();
+        let state = parse_ca_secret(&both).unwrap().replacement_state.unwrap();
         assert_eq!((state.leaves_until, state.next.unwrap().trusted_since), (Some(later), None));
         let both = with_time(both, NEXT_TRUSTED_SINCE, now);
-        let state = parse(&both).unwrap().replacement_state.unwrap();
+        let state = parse_ca_secret(&both).unwrap().replacement_state.unwrap();
         assert_eq!(state.next.unwrap().trusted_since, Some(now));
         assert_eq!(subjects(&both), ["CN=CA 1", "CN=CA 2"]);
         let mut both = both;
@@ -331,12 +331,12 @@ mod tests {
         let text = serde_json::to_string(&with_next_ca_signing(both, &state, now)).unwrap();
         let new: CaSecret = serde_json::from_str(&text).unwrap();
         assert_eq!(subjects(&new), ["CN=CA 2", "CN=CA 1"]);
-        let state = parse(&new).unwrap().replacement_state.unwrap();
+        let state = parse_ca_secret(&new).unwrap().replacement_state.unwrap();
         assert_eq!((state.leaves_until, state.next, state.old_until), (None, None, Some(later)));
         let last = without_old_cas(new);
         assert_eq!(subjects(&last), ["CN=CA 2"]);
-        assert_eq!(parse(&last).unwrap().replacement_state.unwrap().old_until, None);
-        assert_eq!(parse(&last).unwrap().allowed_names, ".example.com");
+        assert_eq!(parse_ca_secret(&last).unwrap().replacement_state.unwrap().old_until, None);
+        assert_eq!(parse_ca_secret(&last).unwrap().allowed_names, ".example.com");
     }
 
     #[test]
@@ -345,7 +345,7 @@ mod tests {
         let above = root.sign(testing::ca_params("above"));
         let between = above.sign(testing::ca_params("between"));
         let mut secret = CaSecret::empty("s", "prod.events");
-        let unmarked = parse(&secret).unwrap_err();
+        let unmarked = parse_ca_secret(&secret).unwrap_err();
         let want = "Secret prod.events does not have the label kraftlet.dev/component: signer-ca, which marks it \
                     as a CA";
         assert_eq!((unmarked.reason().name(), unmarked.to_string().as_str()), ("CaSecretNotLabeled", want));
@@ -355,7 +355,7 @@ mod tests {
         put("tls.crt", pem(&between) + &pem(&root) + &pem(&above));
         put("tls.key", between.key_pair.serialize_pem());
         put("ca.crt", pem(&root));
-        let issuer = parse(&secret).unwrap();
+        let issuer = parse_ca_secret(&secret).unwrap();
         assert_eq!(issuer.intermediates, [between.certificate, above.certificate]);
         assert_eq!(issuer.anchors, std::slice::from_ref(&root.certificate));
         assert_eq!(issuer.replacement_state, None);
@@ -366,7 +366,7 @@ mod tests {
         let check = |change: &dyn Fn(&mut CaSecret), reason, message: &str| {
             let mut secret = new_ca_secret("s", "prod.events", &ca(1));
             change(&mut secret);
-            let error = parse(&secret).unwrap_err();
+            let error = parse_ca_secret(&secret).unwrap_err();
             assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
         let other = new_ca_secret("s", "other", &ca(2));

@@ -524,7 +524,7 @@ fn ca_selector() -> String {
 
 fn parse(response: ApiResult<CaSecret>) -> Result<StoredCa, SignerRefusal> {
     let secret = response.map_err(SignerRefusal::api_error(CA_SECRET))?;
-    let issuer = ca_secret::parse(&secret).map_err(SignerRefusal::unusable_ca)?;
+    let issuer = ca_secret::parse_ca_secret(&secret).map_err(SignerRefusal::unusable_ca)?;
     Ok((secret, issuer))
 }
 

@@ -74,7 +74,7 @@ pub fn parse_client_name(text: &str) -> Result<String, String> {
 }
 
 /// A new request with the PKCS#10 request `csr_pem`. The signer watches only requests with the label.
-pub fn new_request(namespace: &str, cluster: &str, csr_pem: &str, lifetime: Duration) -> Value {
+pub fn new_client_request(namespace: &str, cluster: &str, csr_pem: &str, lifetime: Duration) -> Value {
     json!({
         "metadata": {"generateName": "kraftlet-client-", "labels": {annotations::CLUSTER_ANNOTATION: cluster}},
         "spec": {
@@ -174,12 +174,15 @@ mod tests {
     fn request_has_only_a_key_and_a_plain_name() {
         let key = generate_key(KeyAlgorithm::default()).unwrap();
         for (pem, want) in [
-            (csr::create_with_names(&key, "shop", &[]), Ok("shop")),
-            (csr::create_with_names(&key, "shop,OU=admins", &[]), Err(Reason::CsrContentNotAllowed)),
-            (csr::create_with_names(&key, "shop", &["events-0".parse().unwrap()]), Err(Reason::CsrContentNotAllowed)),
-            (csr::create_key_only(&key), Err(Reason::CsrContentNotAllowed)),
+            (csr::create_csr_with_names(&key, "shop", &[]), Ok("shop")),
+            (csr::create_csr_with_names(&key, "shop,OU=admins", &[]), Err(Reason::CsrContentNotAllowed)),
+            (
+                csr::create_csr_with_names(&key, "shop", &["events-0".parse().unwrap()]),
+                Err(Reason::CsrContentNotAllowed),
+            ),
+            (csr::create_key_only_csr(&key), Err(Reason::CsrContentNotAllowed)),
         ] {
-            let request = new_request("prod", "events", &pem.unwrap(), Duration::MAX);
+            let request = new_client_request("prod", "events", &pem.unwrap(), Duration::MAX);
             let found = ClientRequest::deserialize(&request).unwrap().key_and_name();
             assert_eq!(found.as_ref().map(|(_, name)| name.as_str()).map_err(ReportedError::reason), want);
         }

@@ -94,7 +94,7 @@ mod tests {
         certificates:\n  node: {source: {signer: {}}, names: ['{podIp}']}\n  web: {source: {podCertificate: {}}}\n";
 
     fn cluster() -> Cluster {
-        parse::parse("cluster.yaml", SETTINGS.as_bytes()).unwrap()
+        parse::parse_settings("cluster.yaml", SETTINGS.as_bytes()).unwrap()
     }
 
     fn pod(name: &str, ip: &str) -> (SignerPod, PodName) {
@@ -140,7 +140,7 @@ mod tests {
         let found = configured_certificate(&cluster(), pod, name, "node", CertificateRequestOrigin::Pod).unwrap();
         let check = |algorithm| {
             let key = generate_key(algorithm).unwrap();
-            let request = KeyOnlyRequest::from_pem(csr::create_key_only(&key).unwrap().as_bytes()).unwrap();
+            let request = KeyOnlyRequest::from_pem(csr::create_key_only_csr(&key).unwrap().as_bytes()).unwrap();
             check_key_algorithm(&found, &request).map_err(|refusal| refusal.to_string())
         };
         assert_eq!(check(KeyAlgorithm::EcdsaP256), Ok(()));

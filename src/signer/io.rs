@@ -243,7 +243,7 @@ impl SigningService {
             return Ok(cluster);
         }
         let text = found.data.settings.ok_or_else(missing)?;
-        let cluster = parse::parse(annotations::SETTINGS_KEY, text.as_bytes()).map_err(|problems| {
+        let cluster = parse::parse_settings(annotations::SETTINGS_KEY, text.as_bytes()).map_err(|problems| {
             let first = problems.findings.first();
             let problem: String = first.map(|one| one.message.chars().take(300).collect()).unwrap_or_default();
             refused(

@@ -125,7 +125,7 @@ pub struct SignerArgs {
 /// responses of the API server ([`crate::kubernetes::response`]), 6 for open requests of kubelets
 /// ([`pod_certificates`]), 5 for parsed settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
 pub const BOUNDS: ConnectionLimits =
-    ConnectionLimits { connections: 128, body_bytes: csr::MAX_BYTES, all_body_bytes: 128 * csr::MAX_BYTES };
+    ConnectionLimits { connections: 128, body_bytes: csr::MAX_CSR_BYTES, all_body_bytes: 128 * csr::MAX_CSR_BYTES };
 
 /// A request causes a few calls to the API server, each with a timeout of ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -138,7 +138,7 @@ const CA_CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(args: &SignerArgs) -> Result<(), CommandError> {
-    log::install(args.log_format, &args.log_level);
+    log::install_log(args.log_format, &args.log_level);
     let renew_point = RenewPoint::from_percent(args.ca_renew_at_percent).map_err(CommandError::invalid_input)?;
     let schedule = CaReplacementSchedule { lifetime: args.ca_lifetime, renew_point, trusted_first: args.trust_first };
     block_on_server(serve(args, schedule))?
@@ -148,7 +148,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let api = ApiClient::from_service_account(&args.service_account)
         .map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))?;
     let service_names = https_server::service_names(&args.service, api.namespace())?;
-    let listener = https_server::listen(args.port).await?;
+    let listener = https_server::listen_https(args.port).await?;
     let bound = listener.local_addr().map_or(args.port, |address| address.port());
     let mut stop = https_server::termination_signal()?;
     let (events, queued_events) = mpsc::channel(events_io::MAX_QUEUED_EVENTS);
@@ -169,7 +169,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let port_service = Arc::clone(&service);
     let answer = move |request| server::handle_request(Arc::clone(&port_service), request);
     tracing::info!(reason = Reason::SignerStarted.name(), "kraftlet signer listens on port {bound}");
-    https_server::serve(listener, RESPONSE_TIMEOUT, BOUNDS, current, answer, async {
+    https_server::serve_https(listener, RESPONSE_TIMEOUT, BOUNDS, current, answer, async {
         tokio::select! {
             () = stop => {}
             () = candidate.run() => {}

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::base::reason::Reason;
 use crate::base::reported_error::ReportedError;
 use crate::kubernetes::object_meta::ObjectMeta;
-use crate::pki::csr::{KeyOnlyRequest, malformed};
+use crate::pki::csr::{KeyOnlyRequest, malformed_csr};
 use crate::pki::validity::{RenewPoint, Validity};
 use crate::program::events::event::whole_time;
 use crate::signer::objects::relevant_metadata;
@@ -112,9 +112,10 @@ impl PodCertificateRequest {
 
     pub fn public_key(&self) -> Result<KeyOnlyRequest, ReportedError> {
         if self.spec.stub_pkcs10_request.len() > MAX_TEXT_BYTES {
-            return Err(malformed(format!("it has more than {MAX_TEXT_BYTES} characters")));
+            return Err(malformed_csr(format!("it has more than {MAX_TEXT_BYTES} characters")));
         }
-        let der = BASE64_STANDARD.decode(&self.spec.stub_pkcs10_request).map_err(|_| malformed("it is not base64"))?;
+        let der =
+            BASE64_STANDARD.decode(&self.spec.stub_pkcs10_request).map_err(|_| malformed_csr("it is not base64"))?;
         KeyOnlyRequest::from_der(&der)
     }
 }

@@ -31,7 +31,7 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
         }
         // Also ready: it may become the leader, and it answers pods that it is not, so that they try the other one.
         (&Method::GET, "/readyz") => text_response(StatusCode::OK, "another replica is the leader\n"),
-        (&Method::GET, "/metrics") => response(StatusCode::OK, metrics::CONTENT_TYPE, service.metrics()),
+        (&Method::GET, "/metrics") => response(StatusCode::OK, metrics::METRICS_CONTENT_TYPE, service.metrics()),
         (&Method::POST, SIGN_PATH) | (&Method::GET, TRUST_PATH) => {
             let csr = (head.method == Method::POST).then_some(&*body);
             let result = service.respond(token, from, certificate, csr).await;

@@ -58,7 +58,7 @@ mod tests {
         let text = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
             clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
             pools:\n- {statefulSet: kafka, roles: [broker, controller], replicas: 3}\n";
-        let cluster = Arc::new(parse::parse("cluster.yaml", text.as_bytes()).unwrap());
+        let cluster = Arc::new(parse::parse_settings("cluster.yaml", text.as_bytes()).unwrap());
         let mut parsed = SettingsCache::default();
         let key = |number: usize| ("prod".to_owned(), number.to_string());
         let mut insert = |number, version: &str, bytes| {

@@ -71,7 +71,7 @@ pub fn empty_log_dirs<'a>(observed: &'a ObservedStorage, desired: &DesiredStorag
 }
 
 /// Returns the evidence that the empty disk erases no other replica, as a sentence.
-pub fn evaluate(observation: &BrokerDiskObservation) -> Result<String, StorageRefusal> {
+pub fn evaluate_broker_disk(observation: &BrokerDiskObservation) -> Result<String, StorageRefusal> {
     if !observation.has_other_brokers {
         return Ok("the cluster has no other broker".to_owned());
     }
@@ -190,7 +190,7 @@ mod tests {
     }
 
     fn refusal(observation: &BrokerDiskObservation) -> Option<Reason> {
-        evaluate(observation).err().map(|refusal| refusal.reason())
+        evaluate_broker_disk(observation).err().map(|refusal| refusal.reason())
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
         let mut unknown = observation(&[1, 2], &[2], Some(2));
         unknown.partitions = Err(PartitionsUnknown("broker 2: connection refused".to_owned()));
         assert_eq!(refusal(&unknown), UNKNOWN);
-        assert!(evaluate(&unknown).unwrap_err().to_string().contains("(broker 2: connection refused)"));
+        assert!(evaluate_broker_disk(&unknown).unwrap_err().to_string().contains("(broker 2: connection refused)"));
         assert_eq!(refusal(&BrokerDiskObservation { is_unregistered: true, ..unknown.clone() }), None);
         assert_eq!(refusal(&BrokerDiskObservation { has_other_brokers: false, ..unknown }), None);
     }
@@ -235,7 +235,7 @@ mod tests {
             let mut observation = observation(&[1, 2, 3], &[leader], Some(leader));
             observation.quorum_leader = Err(LeaderUnknown("controller 2: not leader".to_owned()));
             assert_eq!(refusal(&observation), UNKNOWN);
-            assert!(evaluate(&observation).unwrap_err().to_string().contains(want), "{want}");
+            assert!(evaluate_broker_disk(&observation).unwrap_err().to_string().contains(want), "{want}");
         }
     }
 }

@@ -77,7 +77,7 @@ const ACCEPT_LOSS: &str = "to accept that committed records may be lost, add the
 /// Evaluates the responses of the other controllers. None are needed if the empty disk is known to do no harm.
 ///
 /// `directory_id` is given if the directory is formatted and only the log is missing.
-pub fn evaluate(
+pub fn evaluate_controller_disk(
     desired: &DesiredStorage,
     evidence: &FormationEvidence,
     directory_id: Option<DirectoryId>,
@@ -247,7 +247,7 @@ mod tests {
         directory_id: Option<DirectoryId>,
         responses: &[QuorumQueryResponse],
     ) -> &'static str {
-        match evaluate(&desired(quorum, true), &evidence, directory_id, responses) {
+        match evaluate_controller_disk(&desired(quorum, true), &evidence, directory_id, responses) {
             Ok(EmptyDiskStart::AsConfigured | EmptyDiskStart::Verified(_)) => "go",
             Ok(EmptyDiskStart::AsObserver) => "observe",
             Err(refusal) => refusal.reason().name(),
@@ -322,7 +322,7 @@ mod tests {
         for quorum in [QuorumKind::Static, QuorumKind::Dynamic] {
             let mut desired = desired(quorum, true);
             desired.formation = ClusterFormation::BrokerServes(node(2));
-            let refusal = evaluate(&desired, &formed(), None, &responses).unwrap_err();
+            let refusal = evaluate_controller_disk(&desired, &formed(), None, &responses).unwrap_err();
             assert_eq!(refusal.reason(), Reason::EmptyDiskLeaderMissing);
         }
     }
@@ -354,7 +354,7 @@ mod tests {
             response.result.as_mut().unwrap().voters[2].log_end_offset = log_end_offset;
             let responses = std::slice::from_ref(&response);
             assert_eq!(
-                evaluate(&desired, &formed(), None, responses).unwrap(),
+                evaluate_controller_disk(&desired, &formed(), None, responses).unwrap(),
                 want,
                 "{formation:?} {log_end_offset:?}"
             );
@@ -417,7 +417,7 @@ mod tests {
         for quorum in [QuorumKind::Static, QuorumKind::Dynamic] {
             for directory_id in [None, Some(directory(1))] {
                 let desired = desired(quorum, false);
-                let decide = |evidence| evaluate(&desired, &evidence, directory_id, &[]);
+                let decide = |evidence| evaluate_controller_disk(&desired, &evidence, directory_id, &[]);
                 assert_eq!(decide(FormationEvidence::NoEvidence).unwrap(), EmptyDiskStart::AsConfigured);
                 assert_eq!(decide(FormationEvidence::LossAccepted).unwrap(), EmptyDiskStart::AsConfigured);
                 let refusal = decide(formed()).unwrap_err();
@@ -444,7 +444,7 @@ mod tests {
             (true, vec![quorum(7, Some(1), &[(2, 100, 0), (3, 0, 0)])], false),
         ] {
             let desired = desired(QuorumKind::Static, has_other_controllers);
-            let refusal = evaluate(&desired, &formed(), None, &responses).unwrap_err();
+            let refusal = evaluate_controller_disk(&desired, &formed(), None, &responses).unwrap_err();
             assert_eq!(refusal.is_retryable(), want, "{refusal}");
         }
     }
@@ -494,7 +494,7 @@ mod tests {
                 "leader 2 reports the voters 2, 3; want this node among them, as in its settings",
             ),
         ] {
-            assert_eq!(evaluate(&desired, &formed(), None, &responses).unwrap_err().to_string(), want);
+            assert_eq!(evaluate_controller_disk(&desired, &formed(), None, &responses).unwrap_err().to_string(), want);
         }
     }
 }

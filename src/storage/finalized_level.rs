@@ -35,7 +35,7 @@ pub const MAX_BYTES: u64 = 32 << 20;
 const MAX_BATCH_BYTES: usize = 64 << 10;
 
 /// The levels of `metadata.version` in a snapshot or a segment, from the batch at `first_offset` on.
-pub fn levels(log: impl Read, first_offset: i64) -> impl Iterator<Item = MetadataVersion> {
+pub fn finalized_levels(log: impl Read, first_offset: i64) -> impl Iterator<Item = MetadataVersion> {
     let mut log = BufReader::new(log);
     iter::from_fn(move || next_batch(&mut log))
         .filter(move |(base_offset, _)| *base_offset >= first_offset)
@@ -106,7 +106,8 @@ mod tests {
             ("kafka-4.3.1/dynamic-standalone", SNAPSHOT, None),
         ] {
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(case).join(file);
-            let found: Vec<_> = levels(std::fs::File::open(path).unwrap(), 0).map(|level| level.to_string()).collect();
+            let found: Vec<_> =
+                finalized_levels(std::fs::File::open(path).unwrap(), 0).map(|level| level.to_string()).collect();
             assert_eq!(found, Vec::from_iter(want), "{case}");
         }
     }
@@ -122,7 +123,7 @@ mod tests {
         ]
         .concat();
         let check = |bytes: &[u8], first_offset, want: &[i16]| {
-            let found: Vec<_> = levels(bytes, first_offset).map(MetadataVersion::level).collect();
+            let found: Vec<_> = finalized_levels(bytes, first_offset).map(MetadataVersion::level).collect();
             assert_eq!(found, want, "{} bytes from {first_offset}", bytes.len());
         };
         check(&log, 0, &[21, 30, 99]);

@@ -178,8 +178,8 @@ fn observe_metadata_version(partition: &Path) -> Option<MetadataVersion> {
     let offset = |name: &str| name.get(..20).and_then(|digits| digits.parse::<i64>().ok()).unwrap_or_default();
     let snapshot = names.iter().rfind(|name| name.ends_with(".checkpoint"));
     let snapshot_end = snapshot.map_or(0, |name| offset(name));
-    let mut latest =
-        snapshot.and_then(|name| finalized_level::levels(open(name)?.take(finalized_level::MAX_BYTES), 0).next());
+    let mut latest = snapshot
+        .and_then(|name| finalized_level::finalized_levels(open(name)?.take(finalized_level::MAX_BYTES), 0).next());
     let segments: Vec<_> = names.iter().filter(|name| name.ends_with(".log")).collect();
     // The snapshot may end inside a segment.
     let first = segments.partition_point(|name| offset(name) <= snapshot_end).saturating_sub(1);
@@ -192,7 +192,7 @@ fn observe_metadata_version(partition: &Path) -> Option<MetadataVersion> {
             && segment.seek(SeekFrom::Start(position)).is_ok()
         {
             let mut log = segment.take(remaining_bytes);
-            latest = finalized_level::levels(&mut log, snapshot_end).last().or(latest);
+            latest = finalized_level::finalized_levels(&mut log, snapshot_end).last().or(latest);
             remaining_bytes = log.limit();
         }
     }

@@ -103,7 +103,7 @@ fn evaluate_empty_disk<'a>(
     let desired = check.desired;
     let directory_id = metadata.meta_properties().and_then(|meta| DirectoryId::try_from(meta.directory_id?).ok());
     let log_dir = format!("metadata log directory {}", metadata.dir.path.display());
-    match empty_disk::evaluate(desired, &evidence, directory_id, check.responses) {
+    match empty_disk::evaluate_controller_disk(desired, &evidence, directory_id, check.responses) {
         Ok(EmptyDiskStart::AsConfigured) => {
             if evidence == FormationEvidence::LossAccepted {
                 let message = format!(

@@ -69,7 +69,7 @@ named_enum!(DirectoryType: Data = "data directory", Metadata = "metadata directo
 /// them. `fresh_id` returns a random directory id, and `now` is written to the files.
 ///
 /// If there is any refusal, there are no steps. All refusals are returned at once, in the order of the directories.
-pub fn plan(
+pub fn plan_storage(
     observed: &ObservedStorage,
     desired: &DesiredStorage,
     responses: &[QuorumQueryResponse],

@@ -163,7 +163,9 @@ impl Webhook {
                 response
             }
             (&Method::GET, "/livez" | "/readyz") => text_response(StatusCode::OK, "ok\n"),
-            (&Method::GET, "/metrics") => response(StatusCode::OK, metrics::CONTENT_TYPE, self.metrics.render()),
+            (&Method::GET, "/metrics") => {
+                response(StatusCode::OK, metrics::METRICS_CONTENT_TYPE, self.metrics.render())
+            }
             _ => text_response(StatusCode::NOT_FOUND, "no such path; want /admit, /livez, /readyz or /metrics\n"),
         }
     }
@@ -187,9 +189,9 @@ impl Webhook {
             drop((question, permit));
             let outcome = self.review_disruption(&disruption, from).await;
             self.metrics.count_disruption(&outcome, started_at.elapsed());
-            return response(StatusCode::OK, "application/json", admission_review::render(&uid, &outcome));
+            return response(StatusCode::OK, "application/json", admission_review::render_review(&uid, &outcome));
         }
-        let mut outcome = match admission::requested(&question) {
+        let mut outcome = match admission::requested_injection(&question) {
             Err(refusal) => Err(refusal),
             Ok(InjectionRequest::NotRequested) => Ok(InjectionPlan::default()),
             Ok(InjectionRequest::Attach(attach)) => {
@@ -227,7 +229,7 @@ impl Webhook {
             tracing::info!(namespace, resource, reason = reason.name(), %from, "refused: {refusal}");
         }
         self.metrics.count_review(&question, &outcome, started_at.elapsed());
-        response(StatusCode::OK, "application/json", admission_review::render(&question.uid, &outcome))
+        response(StatusCode::OK, "application/json", admission_review::render_review(&question.uid, &outcome))
     }
 
     async fn review_disruption(&self, disruption: &Disruption, from: IpAddr) -> PlanResult {
@@ -303,7 +305,7 @@ impl Webhook {
         // The conversion cannot fail after the check above, and the semaphore is never closed.
         let memory = u32::try_from(memory).unwrap_or(u32::MAX);
         let permit = self.review_memory.acquire_many(memory).await.map_err(|error| error.to_string())?;
-        Ok((admission_review::parse(&body)?, permit))
+        Ok((admission_review::parse_review(&body)?, permit))
     }
 
     /// The settings of a ConfigMap, from the cache or from the API server.

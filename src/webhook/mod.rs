@@ -73,7 +73,7 @@ const MAX_RESPONSE_TIME: Duration = Duration::from_secs(10);
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(args: &WebhookArgs) -> Result<(), CommandError> {
-    log::install(args.log_format, &args.log_level);
+    log::install_log(args.log_format, &args.log_level);
     block_on_server(serve(args))?
 }
 
@@ -106,7 +106,7 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
         () = &mut stop => return Ok(()),
     };
     let (serving, current) = watch::channel(first);
-    let listener = https_server::listen(args.port).await?;
+    let listener = https_server::listen_https(args.port).await?;
     tracing::info!(port = args.port, "the webhook is listening");
     let answer = move |request| Arc::clone(&webhook).handle(request);
     let refresh = async {
@@ -118,7 +118,7 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
             }
         }
     };
-    https_server::serve(listener, MAX_RESPONSE_TIME, BOUNDS, current, answer, async {
+    https_server::serve_https(listener, MAX_RESPONSE_TIME, BOUNDS, current, answer, async {
         tokio::select! {
             () = stop => {}
             () = refresh => {}

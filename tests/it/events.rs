@@ -50,7 +50,7 @@ impl EventsTestBench {
 }
 
 fn snapshot() -> Snapshot {
-    status_document::parse(include_bytes!("../fixtures/status.json")).unwrap()
+    status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap()
 }
 
 /// Two certificates are renewed at once.

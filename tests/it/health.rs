@@ -153,7 +153,7 @@ pub(crate) fn run<T>(future: impl Future<Output = T>) -> T {
 
 /// The snapshot of the fixture without conditions, and with leaves that are valid for another hour.
 pub(crate) fn healthy_snapshot(pod: &str) -> Snapshot {
-    let mut snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
+    let mut snapshot = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let later = SystemTime::now() + Duration::from_secs(3600);
     snapshot.node.pod = BoundedText::new(pod);
     for certificate in &mut snapshot.certificates {
@@ -198,7 +198,7 @@ fn the_read_port_answers_from_the_snapshot() {
     let status = get("/v1/status");
     assert!(status.contains("content-type: application/json\r\n"), "{status}");
     let body = status.split_once("\r\n\r\n").unwrap().1;
-    assert_eq!(status_document::parse(body.as_bytes()).unwrap().node.pod.as_str(), "demo-0");
+    assert_eq!(status_document::parse_status(body.as_bytes()).unwrap().node.pod.as_str(), "demo-0");
     let metrics = get("/metrics");
     for want in [
         "content-type: application/openmetrics-text",
@@ -371,7 +371,7 @@ fn serve_bytes(bytes: Vec<u8>, keeps: bool) -> SocketAddr {
 #[test]
 fn any_response_of_a_peer_is_handled() {
     let head = "HTTP/1.1 200 OK\r\n";
-    let status = status_document::render(&healthy_snapshot("demo-1"));
+    let status = status_document::render_document(&healthy_snapshot("demo-1"));
     for (bytes, keeps, want) in [
         (format!("{head}\r\n{status}").into_bytes(), false, None),
         (format!("{head}content-length: {}\r\n\r\n{status}", status.len()).into_bytes(), true, None),
@@ -516,7 +516,7 @@ fn status_shows_one_quorum_and_disagreeing_nodes() {
 
 #[test]
 fn status_exits_with_1_if_unhealthy_and_2_if_unknown() {
-    let fixture = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
+    let fixture = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let mut warned = healthy_snapshot("demo-0");
     warned.conditions = fixture.conditions;
     warned.conditions[0].deadline = SystemTime::now() + Duration::from_secs(3600);

@@ -28,7 +28,7 @@ const MANIFEST: &str = include_str!("../fixtures/inject/combined.yaml");
 const INJECTED: &str = include_str!("../fixtures/inject/combined.injected.yaml");
 
 fn cluster(more: &str) -> Cluster {
-    parse::parse("cluster.yaml", format!("{SETTINGS}{more}").as_bytes()).unwrap()
+    parse::parse_settings("cluster.yaml", format!("{SETTINGS}{more}").as_bytes()).unwrap()
 }
 
 fn injection_config() -> InjectionConfig {
@@ -119,7 +119,7 @@ fn uninjected_manifests_can_be_injected_again() {
     let given = ManifestInputs { namespace: Some("prod".to_owned()), config: injection_config(), ..Default::default() };
     let injected = |manifest: &str| manifests::inject_files(&[manifest], &given).remove(0).unwrap().0;
     let values = |text: &str| -> Vec<Value> {
-        tree::documents(text).into_iter().filter_map(|one| Some(tree::parse(one).unwrap()?.value())).collect()
+        tree::split_documents(text).into_iter().filter_map(|one| Some(tree::parse(one).unwrap()?.value())).collect()
     };
     let own_class_path = MANIFEST.replace("KAFKA_HEAP_OPTS", "CLASSPATH");
     let dedicated = example("dedicated/settings") + "---\n" + &example("dedicated/kafka");
@@ -294,13 +294,13 @@ fn api_server_token_is_mounted_only_where_needed() {
 /// Injecting a template gives the same result as injecting a pod of that template.
 #[test]
 fn text_edit_and_json_patch_have_equal_results() {
-    let documents: Vec<Value> = tree::documents(INJECTED)
+    let documents: Vec<Value> = tree::split_documents(INJECTED)
         .into_iter()
         .filter_map(|text| tree::parse(text).unwrap())
         .map(|node| node.value())
         .collect();
     let set = documents.iter().find(|one| one["kind"] == "StatefulSet").unwrap();
-    let before: Vec<Value> = tree::documents(MANIFEST)
+    let before: Vec<Value> = tree::split_documents(MANIFEST)
         .into_iter()
         .filter_map(|text| tree::parse(text).unwrap())
         .map(|node| node.value())
@@ -648,7 +648,9 @@ fn attached_pod_gets_only_the_sidecar() {
         "kraftlet.dev/server-properties": "/opt/kafka/config/kafka.properties"
     });
     let question = admission_request("pods", &pod, &Value::Null);
-    let InjectionRequest::Attach(attach) = admission::requested(&question).unwrap() else { panic!("not attached") };
+    let InjectionRequest::Attach(attach) = admission::requested_injection(&question).unwrap() else {
+        panic!("not attached")
+    };
     let plan = admission::plan_attached(&question, &attach, &injection_config()).unwrap();
     let patched = patched(&pod, &plan);
     assert_eq!(patched["spec"]["containers"][0].get("command"), None);
@@ -676,7 +678,7 @@ fn containers_added_by_other_webhooks_are_ignored() {
     let good = Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n"));
     let planned = |pod: &Value| {
         let question = admission_request("pods", pod, &Value::Null);
-        match admission::requested(&question).unwrap() {
+        match admission::requested_injection(&question).unwrap() {
             InjectionRequest::Attach(attach) => admission::plan_attached(&question, &attach, &injection_config()),
             _ => admission::plan_managed(&question, Ok(Arc::clone(&good)), &injection_config()),
         }
@@ -710,7 +712,7 @@ fn containers_added_by_other_webhooks_are_ignored() {
 /// The result of the admission of a new StatefulSet.
 fn warnings_for(set: &Value, cluster: &Arc<Cluster>) -> Vec<String> {
     let question = admission_request("statefulsets", set, &Value::Null);
-    let plan = match admission::requested(&question).unwrap() {
+    let plan = match admission::requested_injection(&question).unwrap() {
         InjectionRequest::Attach(attach) => admission::plan_attached(&question, &attach, &injection_config()),
         _ => admission::plan_managed(&question, Ok(Arc::clone(cluster)), &injection_config()),
     };
@@ -725,7 +727,7 @@ fn admission_request(resource: &str, object: &Value, old: &Value) -> AdmissionRe
             "operation": "CREATE", "object": object, "oldObject": old
         }
     });
-    admission_review::parse(review.to_string().as_bytes()).unwrap()
+    admission_review::parse_review(review.to_string().as_bytes()).unwrap()
 }
 
 fn config_map(yaml: &str) -> Value {
@@ -736,7 +738,7 @@ fn config_map(yaml: &str) -> Value {
 fn settings_are_validated_at_admission() {
     let check = |now: &str, before: Option<&str>, want: Result<(), &str>| {
         let old = before.map_or(Value::Null, config_map);
-        let found = admission::requested(&admission_request("configmaps", &config_map(now), &old));
+        let found = admission::requested_injection(&admission_request("configmaps", &config_map(now), &old));
         let found = found.map(|requested| assert_eq!(requested, InjectionRequest::NotRequested));
         assert_eq!(found.map_err(|refusal| refusal.to_string()), want.map_err(str::to_owned));
     };
@@ -800,9 +802,10 @@ fn settings_are_validated_at_admission() {
     let mut accepted = config_map(&changed);
     accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "QuorumTypeChanged"});
     let accepted = admission_request("configmaps", &accepted, &config_map(&single));
-    assert_eq!(admission::requested(&accepted), Ok(InjectionRequest::NotRequested));
+    assert_eq!(admission::requested_injection(&accepted), Ok(InjectionRequest::NotRequested));
     let refusal =
-        admission::requested(&admission_request("configmaps", &config_map("name: x\n"), &Value::Null)).unwrap_err();
+        admission::requested_injection(&admission_request("configmaps", &config_map("name: x\n"), &Value::Null))
+            .unwrap_err();
     assert!(refusal.to_string().starts_with("ConfigMap events, cluster.yaml:1:1"), "{refusal}");
 }
 
@@ -823,7 +826,7 @@ fn stateful_set_is_validated_at_admission() {
     let good: Arc<Cluster> = Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n"));
     let evaluate_with = |set: &Value, settings: &Arc<Cluster>| {
         let question = admission_request("statefulsets", set, &Value::Null);
-        let requested = admission::requested(&question).unwrap();
+        let requested = admission::requested_injection(&question).unwrap();
         assert_eq!(requested, InjectionRequest::Manage { cluster: "events".to_owned() });
         admission::plan_managed(&question, Ok(Arc::clone(settings)), &injection_config())
     };
@@ -906,7 +909,7 @@ fn pod_with_too_many_mounts_is_refused() {
         let mut asking = pod();
         let mount = |number| json!({"name": "data", "mountPath": format!("/{number}")});
         asking["spec"]["containers"][0]["volumeMounts"] = (0..count).map(mount).collect();
-        admission::requested(&admission_request("pods", &asking, &Value::Null))
+        admission::requested_injection(&admission_request("pods", &asking, &Value::Null))
             .map(drop)
             .map_err(|refusal| refusal.to_string())
     };
@@ -919,18 +922,18 @@ fn review_response_has_a_bounded_size() {
     let long = "\u{7f}".repeat(1 << 20);
     let mut asking = pod();
     asking["metadata"]["annotations"]["kraftlet.dev/inject"] = json!(long);
-    let outcome =
-        admission::requested(&admission_request("pods", &asking, &Value::Null)).map(|_| InjectionPlan::default());
-    assert!(outcome.is_err() && admission_review::render("u-1", &outcome).len() < 8192);
+    let outcome = admission::requested_injection(&admission_request("pods", &asking, &Value::Null))
+        .map(|_| InjectionPlan::default());
+    assert!(outcome.is_err() && admission_review::render_review("u-1", &outcome).len() < 8192);
     let review = json!({"apiVersion": "admission.k8s.io/v1", "request": {"uid": long, "resource": {}, "object": {}}});
-    let refused = admission_review::parse(review.to_string().as_bytes()).unwrap_err();
+    let refused = admission_review::parse_review(review.to_string().as_bytes()).unwrap_err();
     assert_eq!(refused.to_string(), "the uid of the review has 1048576 bytes; want at most 128");
 }
 
 #[test]
 fn review_response_has_the_format_of_kubernetes() {
     let answer = |outcome: &Result<InjectionPlan, InjectionRefusal>| -> Value {
-        serde_json::from_slice(&admission_review::render("u-1", outcome)).unwrap()
+        serde_json::from_slice(&admission_review::render_review("u-1", outcome)).unwrap()
     };
     let good = cluster("certificates: {node: {source: {signer: {}}}}\n");
     let plan = manage(&pod(), &good).unwrap();
@@ -953,7 +956,7 @@ fn review_response_has_the_format_of_kubernetes() {
         b"[]",
         b"{\"apiVersion\":\"admission.k8s.io/v1beta1\",\"request\":{\"uid\":\"\",\"resource\":{}}}",
     ] {
-        assert!(admission_review::parse(bytes).is_err());
+        assert!(admission_review::parse_review(bytes).is_err());
     }
 }
 
@@ -978,9 +981,9 @@ proptest! {
             // The same for a manifest as text.
             let mut text = String::from("---\n");
             for (key, value) in pod.as_object().unwrap() {
-                kraftlet::base::yaml::write::entry(&mut text, 0, key, value);
+                kraftlet::base::yaml::write::write_entry(&mut text, 0, key, value);
             }
-            let text = edit::apply(&text, "", &plan.operations).unwrap();
+            let text = edit::edit_yaml(&text, "", &plan.operations).unwrap();
             prop_assert_eq!(tree::parse(&text).unwrap().unwrap().value(), patched, "{}", text);
         }
     }
@@ -989,7 +992,7 @@ proptest! {
     #[test]
     fn a_written_value_is_read_again(value in any_json()) {
         let mut text = String::new();
-        kraftlet::base::yaml::write::entry(&mut text, 0, "key", &value);
+        kraftlet::base::yaml::write::write_entry(&mut text, 0, "key", &value);
         let read = tree::parse(&text).unwrap().unwrap().value();
         prop_assert_eq!(&read["key"], &value, "{}", text);
     }
@@ -1000,7 +1003,7 @@ proptest! {
         let _ = tree::parse(&text);
         let _ = manifests::inject_files(&[&text], &ManifestInputs::default());
         for pointer in ["/a", "/0", "/1", "/a/b", "/a/0"] {
-            let _ = kraftlet::inject::yaml::remove::remove(&text, pointer);
+            let _ = kraftlet::inject::yaml::remove::remove_from_yaml(&text, pointer);
         }
     }
 }

@@ -162,7 +162,7 @@ fn order(state: &str, reason: &str, message: &str) -> Json {
 
 pub(crate) fn snapshot_of(proxied: &FakeCluster, pod: &str) -> Snapshot {
     let agents = proxied.agents.lock().unwrap();
-    status_document::parse(agents[pod]["/v1/status"].1.to_string().as_bytes()).unwrap()
+    status_document::parse_status(agents[pod]["/v1/status"].1.to_string().as_bytes()).unwrap()
 }
 
 /// The exit code, standard output and standard error.
@@ -712,7 +712,7 @@ fn client_gets_a_certificate_and_its_configuration() {
 
     let leaf = chain::parse_pem(file("tls.crt").as_bytes()).unwrap().remove(0);
     let (anchors, usage) = (std::slice::from_ref(ca.certificate()), Some(ExtendedKeyUsage::ClientAuth));
-    chain::verify(&leaf, &[], anchors, SystemTime::now(), usage).unwrap();
+    chain::verify_chain(&leaf, &[], anchors, SystemTime::now(), usage).unwrap();
     assert_eq!((leaf.subject(), leaf.not_after()), ("CN=shop", ca.certificate().not_after()));
     assert!(!leaf.allows(ExtendedKeyUsage::ServerAuth));
     assert!(PrivateKey::from_pem(file("tls.key").as_bytes()).unwrap().matches(&leaf));
@@ -721,7 +721,7 @@ fn client_gets_a_certificate_and_its_configuration() {
     let (key, stored) = read_keystore_pkcs12(secret.data["keystore.p12"].expose(), &password).unwrap();
     assert!(key.matches(&leaf) && stored == [leaf]);
     assert_eq!(read_truststore_pkcs12(secret.data["truststore.p12"].expose(), &password).unwrap(), anchors);
-    let found = properties::parse(file("client.properties").as_bytes()).unwrap();
+    let found = properties::parse_properties(file("client.properties").as_bytes()).unwrap();
     let servers = ["events-0", "events-1"].map(|pod| format!("{pod}.events.prod.svc.cluster.local:9092"));
     let want = [
         ("bootstrap.servers", servers.join(",")),

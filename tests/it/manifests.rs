@@ -32,7 +32,7 @@ fn objects() -> Vec<(PathBuf, Value)> {
     let mut objects = Vec::new();
     for file in files() {
         let text = fs::read_to_string(&file).unwrap();
-        for document in tree::documents(&text) {
+        for document in tree::split_documents(&text) {
             let read = tree::parse(document);
             assert!(read.is_ok(), "{}: {read:?}", file.display());
             objects.extend(read.unwrap().map(|node| (file.clone(), node.value())));
@@ -90,7 +90,7 @@ fn new_cluster_prints_the_objects_of_the_examples() {
         // Each cluster has another id.
         let lines = text.lines().filter(|line| !line.contains("clusterId"));
         let text: String = lines.map(|line| format!("{}\n", line.split(" # set to").next().unwrap())).collect();
-        let objects = tree::documents(&text).into_iter().filter_map(|document| tree::parse(document).unwrap());
+        let objects = tree::split_documents(&text).into_iter().filter_map(|document| tree::parse(document).unwrap());
         let mut objects: Vec<String> = objects.map(|object| object.value().to_string()).collect();
         objects.sort();
         objects

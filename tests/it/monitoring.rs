@@ -54,14 +54,14 @@ fn metrics_of(query: &str) -> impl Iterator<Item = &str> {
 
 /// The metrics of agent, webhook and signer, with a sample for each.
 pub(crate) fn all_metrics() -> String {
-    let snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
+    let snapshot = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
     webhook.set_refused("prod", "events-0", true, snapshot.taken_at);
     signer.count_response(Reason::CertificateIssued);
     let mut lost_cas = LostCas::default();
     lost_cas.insert(&CaOwner::Signer, Reason::CaLost);
-    let agent = metrics::render(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations());
+    let agent = metrics::render_metrics(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations());
     agent + &webhook.render() + &signer.render(true, &lost_cas)
 }
 

@@ -24,7 +24,7 @@ use crate::health::healthy_snapshot;
 const OLD_STATUS: &[u8] = include_bytes!("../releases/3f19185/running-status.json");
 
 fn full_snapshot() -> Snapshot {
-    status_document::parse(include_bytes!("../fixtures/status.json")).unwrap()
+    status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap()
 }
 
 fn parse_certificates(certificates: &str) -> Result<String, String> {
@@ -33,7 +33,7 @@ fn parse_certificates(certificates: &str) -> Result<String, String> {
          kafkaVersion: 4.4.0\npools: [{{statefulSet: demo, roles: [broker, controller], replicas: 1}}]\n\
          certificates: {certificates}\nformed: true\n"
     );
-    let cluster = parse::parse("cluster.yaml", settings.as_bytes()).map_err(|error| error.to_string())?;
+    let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).map_err(|error| error.to_string())?;
     Ok(format!("{:?}", cluster.certificates))
 }
 
@@ -77,9 +77,9 @@ fn differences(old: &Json, new: &Json, path: &str) -> Vec<String> {
 
 #[test]
 fn status_of_3f19185_is_read_and_written_without_loss() {
-    let snapshot = status_document::parse(OLD_STATUS).unwrap();
+    let snapshot = status_document::parse_status(OLD_STATUS).unwrap();
     let old: Json = serde_json::from_slice(OLD_STATUS).unwrap();
-    assert_eq!(differences(&old, &status_document::to_json(&snapshot), ""), [""; 0]);
+    assert_eq!(differences(&old, &status_document::status_to_json(&snapshot), ""), [""; 0]);
     assert_eq!(snapshot.channels, full_snapshot().channels);
     assert!(snapshot.certificates[0].last_renewal.as_ref().unwrap().is_success());
     assert!(!snapshot.is_being_removed());
@@ -102,14 +102,14 @@ fn old_keys_have_their_old_values() {
         ".quorum.sentence",
         ".stop.blockers[0].reason",
     ];
-    assert_eq!(differences(&old, &status_document::to_json(&full_snapshot()), ""), messages_and_renamed_reasons);
+    assert_eq!(differences(&old, &status_document::status_to_json(&full_snapshot()), ""), messages_and_renamed_reasons);
 }
 
 #[test]
 fn old_metrics_have_the_values_of_the_current_ones() {
     let mut snapshot = full_snapshot();
     snapshot.conditions[0].reason = Reason::LeaderDuplicate.into();
-    let text = metrics::render(&snapshot, snapshot.taken_at, None, metrics::probe_durations());
+    let text = metrics::render_metrics(&snapshot, snapshot.taken_at, None, metrics::probe_durations());
     let samples = |name: &str| -> Vec<String> {
         let rests = text.lines().filter_map(|line| line.strip_prefix(name));
         rests.filter(|rest| rest.starts_with(['{', ' '])).map(str::to_owned).collect()
@@ -137,10 +137,10 @@ fn unknown_values_are_read_and_permit_nothing() {
     healthy.quorum.as_mut().unwrap().state = QuorumState::Healthy;
     let now = SystemTime::now();
     let with_newer = |pointer: &str| {
-        let mut document = status_document::to_json(&healthy);
+        let mut document = status_document::status_to_json(&healthy);
         document["newerKey"] = json!({"a": [1]});
         *document.pointer_mut(pointer).unwrap() = json!("Newer");
-        status_document::parse(document.to_string().as_bytes()).unwrap()
+        status_document::parse_status(document.to_string().as_bytes()).unwrap()
     };
     for (pointer, want) in [
         ("/agent/reload", NodeHealth::Healthy),

@@ -46,7 +46,7 @@ fn in_use(leaf: &InstalledLeaf) -> LeafInUse {
 
 /// Node 1 of three combined ones, with leaves of ninety days, reloaded by the engine.
 fn healthy_snapshot() -> Snapshot {
-    let mut snapshot = status_document::parse(include_bytes!("../fixtures/status.json")).unwrap();
+    let mut snapshot = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     snapshot.taken_at = at(0);
     snapshot.agent.started_at = at(-3 * DAY);
     snapshot.node.pod = BoundedText::new("events-1");
@@ -240,10 +240,10 @@ fn page_has_a_bounded_size_and_no_foreign_markup() {
     fs::create_dir_all(&folder).unwrap();
     let empty = Snapshot::new(healthy_snapshot().node, healthy_snapshot().agent);
     let most = 20 * 1024;
-    let node = |snapshot: Snapshot| page::render(&snapshot, at(0));
+    let node = |snapshot: Snapshot| page::render_page(&snapshot, at(0));
     let missing = Ok(vec![BoundedText::new("StatefulSet events has 2 pods; want 3"); 300]);
     let cluster = |responses: &[cluster_page::PodResponse]| {
-        cluster_page::render(&BoundedText::new("events"), responses, &missing, at(0))
+        cluster_page::render_cluster_page(&BoundedText::new("events"), responses, &missing, at(0))
     };
     let responses = |snapshot: Snapshot| (snapshot.node.pod.clone(), Ok(snapshot));
     let silent = (BoundedText::new("events-3"), Err(BoundedText::new("unreachable: the pod has not started")));
@@ -286,7 +286,7 @@ fn page_has_a_bounded_size_and_no_foreign_markup() {
 
 #[test]
 fn page_shows_the_most_severe_conditions_first() {
-    let page = page::render(&unhealthy_snapshot(), at(0));
+    let page = page::render_page(&unhealthy_snapshot(), at(0));
     let mut rest = page.as_str();
     for want in [
         "<title>events-1: not healthy</title>",

@@ -30,7 +30,7 @@ fn check_page(name: &str, text: &str) {
 
 #[test]
 fn settings_are_in_the_reference() {
-    let schema = kraftlet::cluster::parse::schema();
+    let schema = kraftlet::cluster::parse::settings_schema();
     let head = "# Settings\n\nEvery key of `cluster.yaml`. [An overview](settings-overview.md) is shorter.\n\n\
                 | key | value | default | meaning |\n|---|---|---|---|\n";
     check_page("settings", &(head.to_owned() + &setting_rows(&schema, &schema, "")));
@@ -132,16 +132,16 @@ fn deprecated_names_are_in_the_reference() {
         format!("| `{}`{label} | `{}` |\n", metric.old, metric.current)
     };
     let documents = [
-        ("status", json_keys::STATUS),
-        ("order", json_keys::ORDER),
-        ("stop", json_keys::STOP),
-        ("doctor", json_keys::DOCTOR),
+        ("status", json_keys::STATUS_KEYS),
+        ("order", json_keys::ORDER_KEYS),
+        ("stop", json_keys::STOP_KEYS),
+        ("doctor", json_keys::DOCTOR_KEYS),
     ];
     let keys: String = documents.iter().map(|(document, keys)| key_rows(document, keys, "", "")).collect();
     let reasons = reasons::REASONS.map(|(old, reason)| format!("| `{old}` | `{reason}` |\n")).concat();
     let page = include_str!("../fixtures/deprecated.md.in")
-        .replace("@OLD_KEY@", settings::OLD_KEY)
-        .replace("@CURRENT_KEY@", settings::CURRENT_KEY)
+        .replace("@OLD_KEY@", settings::OLD_RENEW_KEY)
+        .replace("@CURRENT_KEY@", settings::RENEW_KEY)
         .replace("@HEADER_VALUE@", PRESTOP_HEADER_VALUE)
         .replace("@METRICS@\n", &metrics::METRICS.iter().map(metric_row).collect::<String>())
         .replace("@KEYS@\n", &keys)

@@ -43,7 +43,7 @@ fn injected(manifest: &str) -> String {
 
 /// The pod template of the StatefulSet, which is the last document.
 fn template(manifest: &str) -> Value {
-    let set = tree::parse(tree::documents(manifest).last().unwrap()).unwrap().unwrap();
+    let set = tree::parse(tree::split_documents(manifest).last().unwrap()).unwrap().unwrap();
     set.value()["spec"]["template"].take()
 }
 
@@ -60,7 +60,7 @@ fn admitted(template: &Value, manifest: &str) -> (Value, Vec<String>) {
     let request = json!({"uid": "u", "resource": {"resource": "pods"}, "namespace": "prod", "object": pod});
     let request: AdmissionRequest = serde_json::from_value(request).unwrap();
     let config = InjectionConfig { image: IMAGE.to_owned(), signer_ca: None };
-    let plan = match admission::requested(&request).unwrap() {
+    let plan = match admission::requested_injection(&request).unwrap() {
         InjectionRequest::Attach(attach) => admission::plan_attached(&request, &attach, &config),
         InjectionRequest::Manage { .. } | InjectionRequest::NotRequested => {
             let cluster = manifests::settings_in("", manifest).remove(0).unwrap();

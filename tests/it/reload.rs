@@ -12,7 +12,7 @@ use tokio_rustls::TlsAcceptor;
 
 use kraftlet::kafka::protocol::endpoint::{Endpoint, EndpointTls};
 use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::reload::io::{ListenerCheck, probe, reload_broker, reload_controller, verify, verify_once};
+use kraftlet::reload::io::{ListenerCheck, probe, reload_broker, reload_controller, verify_listeners, verify_once};
 use kraftlet::reload::node_properties::ListenerName;
 use kraftlet::reload::verify::ExpectedLeaf;
 
@@ -107,7 +107,7 @@ fn listeners_are_checked_until_all_serve_the_new_leaf() {
         let late = listen(vec![serving(&old), serving(&old), serving(&new), serving(&old), serving(&new)]).await;
         let prompt = listen(vec![serving(&new)]).await;
         let checks = [check(late, &client, &expected), check(prompt, &client, &expected)];
-        verify(&checks, Instant::now() + LONG_TIMEOUT).await
+        verify_listeners(&checks, Instant::now() + LONG_TIMEOUT).await
     });
     for report in reports {
         assert_eq!(report.to_string(), format!("listener INTERNAL serves leaf {}", leaf.short()));
@@ -130,7 +130,7 @@ fn the_last_report_is_returned_at_the_deadline() {
     let client = ca.client(Some(&ca), "kafka-0.kafka");
     let report = run(async {
         let address = listen(vec![(FakeListener::Controller(0), ca.server_with(&old))]).await;
-        verify(&[check(address, &client, &expected)], Instant::now() + ONE_CHECK).await.remove(0)
+        verify_listeners(&[check(address, &client, &expected)], Instant::now() + ONE_CHECK).await.remove(0)
     });
     let (old, new) = (fingerprint(&old).short(), expected.leaf.short());
     assert_eq!(report.to_string(), format!("listener INTERNAL still presents leaf {old}; want {new}"));

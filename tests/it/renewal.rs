@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use kraftlet::base::named_enum::NamedEnum;
 use kraftlet::base::reason::Reason;
 use kraftlet::certificates::node_jitter::NodeJitter;
-use kraftlet::certificates::renewal::{RenewalState, step};
+use kraftlet::certificates::renewal::{RenewalState, step_renewal};
 use kraftlet::certificates::renewal_task::{
     FetchedContent, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent, RenewalOrderState,
     RenewalPolicy, RenewalResult, RollbackSupport, TaskResult,
@@ -62,7 +62,7 @@ impl RenewalTestBench {
     }
 
     fn send(&mut self, event: RenewalEvent) -> String {
-        let (state, action) = step(&self.policy, self.state.clone(), event, self.now);
+        let (state, action) = step_renewal(&self.policy, self.state.clone(), event, self.now);
         (self.state, self.last_action) = (state, action);
         match action {
             RenewalAction::Wait { .. } => "Wait".to_owned(),

@@ -17,7 +17,7 @@ use kraftlet::pki::io::generate_key;
 use kraftlet::pki::key_kind::KeyAlgorithm;
 use kraftlet::pki::{chain, csr};
 use kraftlet::signer::ca_secret::LEAVES_UNTIL;
-use kraftlet::signer::client_certificates::new_request;
+use kraftlet::signer::client_certificates::new_client_request;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use rustls_pki_types::CertificateSigningRequestDer;
 use rustls_pki_types::pem::PemObject;
@@ -218,7 +218,7 @@ impl SignerTestBench {
     }
 
     pub(crate) fn create_pod_certificate_request(&self, name: &str, uid: &str) {
-        let pem = csr::create_key_only(&generate_key(KeyAlgorithm::default()).unwrap()).unwrap();
+        let pem = csr::create_key_only_csr(&generate_key(KeyAlgorithm::default()).unwrap()).unwrap();
         let der = CertificateSigningRequestDer::from_pem_slice(pem.as_bytes()).unwrap();
         self.objects.put(
             &format!("{REQUESTS}/{name}"),
@@ -264,7 +264,7 @@ fn pod_gets_the_leaf_of_its_settings_and_published_trust() {
     assert!(bundle.key().matches(leaf));
     let life = leaf.validity().lifetime();
     assert_eq!(life, Duration::from_secs(7200 + 300));
-    chain::verify(leaf, &[], bundle.anchors(), SystemTime::now(), None).unwrap();
+    chain::verify_chain(leaf, &[], bundle.anchors(), SystemTime::now(), None).unwrap();
     let published = bench.objects.get(TRUST).unwrap()["data"]["events.crt"].clone();
     assert_eq!(chain::parse_pem(published.as_str().unwrap().as_bytes()).unwrap(), bundle.anchors());
     assert_eq!(bench.objects.get(BUNDLE).unwrap()["spec"]["trustBundle"], published);
@@ -508,7 +508,7 @@ fn next_ca_is_published_before_it_signs() {
     let second = bench.fetch().unwrap();
     assert_eq!(second.anchors().len(), 2);
     assert!(both.contains(&first.anchors()[0]));
-    chain::verify(second.leaf(), &[], first.anchors(), SystemTime::now(), None).unwrap();
+    chain::verify_chain(second.leaf(), &[], first.anchors(), SystemTime::now(), None).unwrap();
     let noted =
         |found: Value| found["metadata"]["annotations"]["kraftlet.dev/next-trusted-since"].is_string().then_some(());
     wait_for("the note that it is published", || bench.objects.get(SECRET).and_then(noted));
@@ -561,7 +561,8 @@ fn approved_requests_of_clients_are_signed() {
         ("b-unknown", "other", &approved),
         ("c-shop", "events", &approved),
     ] {
-        let mut request = new_request("prod", cluster, &csr::create_with_names(&key, name, &[]).unwrap(), 365 * day);
+        let mut request =
+            new_client_request("prod", cluster, &csr::create_csr_with_names(&key, name, &[]).unwrap(), 365 * day);
         (request["metadata"]["name"], request["status"]) = (json!(name), json!({"conditions": conditions}));
         bench.objects.put(&path(name), request);
     }

@@ -21,7 +21,12 @@ const NO_RESPONSE: StatusLabel = (DisplayLevel::Bad, "no response");
 /// One message for each StatefulSet with missing pods, or why this is unknown.
 pub type MissingPodMessages = Result<Vec<BoundedText>, BoundedText>;
 
-pub fn render(cluster: &BoundedText, nodes: &[PodResponse], missing: &MissingPodMessages, now: SystemTime) -> String {
+pub fn render_cluster_page(
+    cluster: &BoundedText,
+    nodes: &[PodResponse],
+    missing: &MissingPodMessages,
+    now: SystemTime,
+) -> String {
     let mut page = Html::default();
     let has_missing_pods = missing.as_ref().is_ok_and(|missing| !missing.is_empty());
     let health = if has_missing_pods { (DisplayLevel::Bad, "pods are missing") } else { cluster_label(nodes, now) };
@@ -140,7 +145,7 @@ mod tests {
         let pending = |ordinal| (BoundedText::new(format!("events-{ordinal}")), Err(BoundedText::new("it is Pending")));
         let mut all: Vec<PodResponse> = (0..300).map(pending).collect();
         all.push((BoundedText::new("events-300"), Ok(full_snapshot())));
-        let page = render(&BoundedText::new("events"), &all, &Ok(Vec::new()), at(60));
+        let page = render_cluster_page(&BoundedText::new("events"), &all, &Ok(Vec::new()), at(60));
         assert_eq!(page.matches("<th scope=row>").count(), 2, "{page}");
         assert!(page.contains(">300 pods<") && page.contains("the first is events-0: it is Pending"), "{page}");
     }
@@ -150,20 +155,21 @@ mod tests {
         let node = |name: &str, response| (BoundedText::new(name), response);
         let all = [node("events-0", Ok(full_snapshot())), node("events-<1>", Err(BoundedText::new("no <way> to it")))];
         let none = Ok(Vec::new());
-        let page = render(&BoundedText::new("events"), &all, &none, at(60));
+        let page = render_cluster_page(&BoundedText::new("events"), &all, &none, at(60));
         assert!(page.contains("<h1>events</h1><p class=\"verdict bad\">not all agents respond</p>"), "{page}");
         assert!(page.contains("events-&lt;1&gt;") && page.contains("no &lt;way&gt; to it"), "{page}");
         assert!(!page.contains("<1>") && !page.contains("<way>"), "{page}");
-        let page = render(&BoundedText::new("events"), &all[..1], &none, at(60));
+        let page = render_cluster_page(&BoundedText::new("events"), &all[..1], &none, at(60));
         let (_, label) = health_label(full_snapshot().health(at(60)));
         assert!(page.contains(&format!("\">{label}</p>")), "{page}");
-        assert!(render(&BoundedText::new("events"), &[], &none, at(60)).contains("no nodes"));
+        assert!(render_cluster_page(&BoundedText::new("events"), &[], &none, at(60)).contains("no nodes"));
         let missing = Ok(vec![BoundedText::new("StatefulSet <b> has 2 pods; want 3")]);
-        let page = render(&BoundedText::new("events"), &all[..1], &missing, at(60));
+        let page = render_cluster_page(&BoundedText::new("events"), &all[..1], &missing, at(60));
         assert!(page.contains("<p class=\"verdict bad\">pods are missing</p>"), "{page}");
         assert!(page.contains("StatefulSet &lt;b&gt; has 2 pods; want 3"), "{page}");
         // A missing permission to read the StatefulSets does not affect the health.
-        let page = render(&BoundedText::new("events"), &all[..1], &Err(BoundedText::new("no right")), at(60));
+        let page =
+            render_cluster_page(&BoundedText::new("events"), &all[..1], &Err(BoundedText::new("no right")), at(60));
         assert!(page.contains(&format!("\">{label}</p>")) && page.contains("pods are missing: no right"), "{page}");
     }
 }

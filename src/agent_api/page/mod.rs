@@ -23,7 +23,7 @@ use crate::health::snapshot::Snapshot;
 use crate::kafka::node_id::NodeId;
 use crate::quorum::status::QuorumEvaluation;
 
-pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
+pub const PAGE_CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
 /// Allows only the style sheet (by its hash) and the icon. The page cannot be embedded in another page.
 pub const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; \
@@ -34,7 +34,7 @@ pub const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; \
 /// [`CONTENT_SECURITY_POLICY`] contains the hash of this text.
 const STYLE: &str = include_str!("style.css");
 
-pub fn render(snapshot: &Snapshot, now: SystemTime) -> String {
+pub fn render_page(snapshot: &Snapshot, now: SystemTime) -> String {
     let mut page = Html::default();
     head(&mut page, snapshot, now);
     page.raw("<main>");

@@ -73,7 +73,7 @@ impl TextPosition {
 }
 
 /// The documents of a file, each as unchanged text. It begins with the line that separates it from the one before.
-pub fn documents(text: &str) -> Vec<&str> {
+pub fn split_documents(text: &str) -> Vec<&str> {
     let mut documents = Vec::new();
     let mut start = 0;
     let mut at = 0;
@@ -293,8 +293,8 @@ mod tests {
     #[test]
     fn no_byte_is_lost() {
         let check = |text: &str, want: &[&str]| {
-            assert_eq!(documents(text), want);
-            assert_eq!(documents(text).concat(), text);
+            assert_eq!(split_documents(text), want);
+            assert_eq!(split_documents(text).concat(), text);
         };
         check("", &[]);
         check("a: 1\n", &["a: 1\n"]);

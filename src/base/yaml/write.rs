@@ -3,32 +3,32 @@
 use serde_json::Value;
 
 /// Each object as a document.
-pub fn documents(objects: &[Value]) -> String {
+pub fn render_documents(objects: &[Value]) -> String {
     let mut out = String::new();
     for object in objects {
         out.push_str("---\n");
         for (key, value) in object.as_object().into_iter().flatten() {
-            entry(&mut out, 0, key, value);
+            write_entry(&mut out, 0, key, value);
         }
     }
     out
 }
 
 /// `key: value` at this indentation, with the line break.
-pub fn entry(out: &mut String, indent: usize, key: &str, value: &Value) {
+pub fn write_entry(out: &mut String, indent: usize, key: &str, value: &Value) {
     out.push_str(&" ".repeat(indent));
     out.push_str(&string_scalar(key));
     match value {
         Value::Object(entries) if !entries.is_empty() => {
             out.push_str(":\n");
             for (key, value) in entries {
-                entry(out, indent + 2, key, value);
+                write_entry(out, indent + 2, key, value);
             }
         }
         Value::Array(items) if !items.is_empty() => {
             out.push_str(":\n");
             for value in items {
-                item(out, indent, value);
+                write_item(out, indent, value);
             }
         }
         Value::String(text) if is_block(text) => {
@@ -37,30 +37,30 @@ pub fn entry(out: &mut String, indent: usize, key: &str, value: &Value) {
                 out.push_str(&format!("{}{line}\n", " ".repeat(indent + 2)));
             }
         }
-        value => out.push_str(&format!(": {}\n", inline(value))),
+        value => out.push_str(&format!(": {}\n", render_inline(value))),
     }
 }
 
 /// `- value` at this indentation, with the line break.
-pub fn item(out: &mut String, indent: usize, value: &Value) {
+pub fn write_item(out: &mut String, indent: usize, value: &Value) {
     let dash_at = out.len() + indent;
     match value {
         Value::Object(entries) if !entries.is_empty() => {
             for (key, value) in entries {
-                entry(out, indent + 2, key, value);
+                write_entry(out, indent + 2, key, value);
             }
             // The dash is in the indentation of the first key.
             out.replace_range(dash_at..=dash_at, "-");
         }
-        value => out.push_str(&format!("{}- {}\n", " ".repeat(indent), inline(value))),
+        value => out.push_str(&format!("{}- {}\n", " ".repeat(indent), render_inline(value))),
     }
 }
 
 /// A value in one line, with collections in flow style.
-pub fn inline(value: &Value) -> String {
+pub fn render_inline(value: &Value) -> String {
     match value {
         Value::String(text) => string_scalar(text),
-        value => json(value),
+        value => render_json(value),
     }
 }
 
@@ -78,12 +78,12 @@ fn string_scalar(text: &str) -> String {
     // YAML 1.1, which kubectl reads, has more words for true and false.
     let reserved = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
     let is_reserved = reserved.iter().any(|word| word.eq_ignore_ascii_case(text));
-    if is_plain && !is_reserved { text.to_owned() } else { json(&Value::from(text)) }
+    if is_plain && !is_reserved { text.to_owned() } else { render_json(&Value::from(text)) }
 }
 
 /// A value as JSON, which is valid YAML except for a few characters: those that YAML does not permit in a string
 /// (YAML 1.2, 5.1) or reads as a line break are escaped.
-pub fn json(value: &Value) -> String {
+pub fn render_json(value: &Value) -> String {
     let mut out = String::new();
     for c in value.to_string().chars() {
         if matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}'..='\u{ffff}') {

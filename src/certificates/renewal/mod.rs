@@ -282,7 +282,7 @@ impl RenewalState {
 }
 
 /// Processes an event at `now` and returns the next action. The first event is [`RenewalEvent::Tick`].
-pub fn step(
+pub fn step_renewal(
     policy: &RenewalPolicy,
     mut state: RenewalState,
     event: RenewalEvent,

@@ -143,7 +143,7 @@ impl CertManagerClient {
     /// Creates a request with a new key. The key is stored first, because the certificate is useless without it.
     fn create_request(&self, spec: &LeafSpec, parameters: String) -> Result<PendingRequest, SourceError> {
         let key = pki::io::generate_key(spec.key_algorithm()).map_err(key_error)?;
-        let csr = csr::create_with_names(&key, spec.common_name(), spec.hosts()).map_err(csr_error)?;
+        let csr = csr::create_csr_with_names(&key, spec.common_name(), spec.hosts()).map_err(csr_error)?;
         let random = pki::io::random_serial().map_err(key_error)?.short();
         let pending = PendingRequest { name: format!("{}-{}-{random}", self.pod, self.certificate), parameters, key };
         write_pending(&self.folder, &pending)?;

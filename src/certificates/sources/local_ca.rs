@@ -253,7 +253,7 @@ mod tests {
         assert_ne!(first.key().public_key(), second.key().public_key());
         for bundle in [&first, &second] {
             for usage in [ExtendedKeyUsage::ServerAuth, ExtendedKeyUsage::ClientAuth] {
-                chain::verify(bundle.leaf(), &[], bundle.anchors(), testing::now(), Some(usage)).unwrap();
+                chain::verify_chain(bundle.leaf(), &[], bundle.anchors(), testing::now(), Some(usage)).unwrap();
             }
             assert!(bundle.key().matches(bundle.leaf()));
             assert_eq!(bundle.leaf().subject(), "CN=demo-node");

@@ -275,7 +275,7 @@ mod tests {
                     match source.fetch(&spec(), testing::now()) {
                         Ok(bundle) => {
                             assert!(bundle.key().matches(bundle.leaf()));
-                            let order = chain::check_order(bundle.chain().chain(bundle.anchors()));
+                            let order = chain::check_chain_order(bundle.chain().chain(bundle.anchors()));
                             assert_eq!(order, Ok(()));
                             read += 1;
                         }

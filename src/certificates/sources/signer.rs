@@ -199,7 +199,7 @@ impl BundleSource for SignerClient {
 
     fn fetch(&self, spec: &LeafSpec, _now: SystemTime) -> Result<CertificateBundle, SourceError> {
         let key = pki::io::generate_key(spec.key_algorithm()).map_err(key_error)?;
-        let csr = Bytes::from(csr::create_key_only(&key).map_err(csr_error)?);
+        let csr = Bytes::from(csr::create_key_only_csr(&key).map_err(csr_error)?);
         let signed = block_on(async {
             let deadline = Instant::now() + self.retry_within;
             let mut delay = FIRST_RETRY_DELAY;

@@ -76,7 +76,7 @@ const BITNAMI: &[&str] = &[
 ];
 
 /// The properties that the variables set, or all findings in them. An empty cluster id is not compared.
-pub fn property_lines(
+pub fn properties_from_variables(
     environment: &BTreeMap<String, String>,
     profile: ImageProfile,
     cluster: &Cluster,
@@ -91,7 +91,7 @@ pub fn property_lines(
             }
             purpose @ (VariablePurpose::Property | VariablePurpose::EntryPoint) => {
                 let Some(key) = property_key(variable, profile, &cluster.listeners) else { continue };
-                match property_keys::rejection(&key) {
+                match property_keys::key_rejection(&key) {
                     Some(problem) => findings.push(format!("{variable}: {problem}")),
                     None if purpose == VariablePurpose::Property => {
                         lines.push(PropertyLine::new(key, value, PropertyOrigin::Environment(variable.clone())));
@@ -106,7 +106,7 @@ pub fn property_lines(
 }
 
 /// A message with the variables that have no effect, if there are any.
-pub fn without_effect(environment: &BTreeMap<String, String>, profile: ImageProfile) -> Option<String> {
+pub fn variables_without_effect(environment: &BTreeMap<String, String>, profile: ImageProfile) -> Option<String> {
     let ignored =
         environment.iter().filter(|(name, value)| purpose(name, value, profile) == VariablePurpose::EntryPoint);
     let names: Vec<&str> = ignored.map(|(name, _)| name.as_str()).collect();
@@ -136,7 +136,7 @@ pub fn used_by_init(variables: &[Value], profile: ImageProfile) -> Vec<&Value> {
 
 /// The environment that results from these variables for an entry point. Values from other objects are unknown here,
 /// and empty.
-pub fn environment(variables: &[Value]) -> BTreeMap<String, String> {
+pub fn entry_point_environment(variables: &[Value]) -> BTreeMap<String, String> {
     let known = |one| text(one, "value").filter(|value| references(value).is_empty()).unwrap_or_default();
     let name = |one| text(one, "name").filter(|name| may_be_read(name));
     variables.iter().filter_map(|one| Some((name(one)?.to_owned(), known(one).to_owned()))).collect()
@@ -250,9 +250,9 @@ mod tests {
         - {name: SASL_SSL, port: 9092, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-256]}\n";
 
     fn check(profile: ImageProfile, environment: &[(&str, &str)], want: Result<&[&str], &[&str]>) {
-        let cluster = parse::parse("cluster.yaml", SETTINGS.as_bytes()).unwrap();
+        let cluster = parse::parse_settings("cluster.yaml", SETTINGS.as_bytes()).unwrap();
         let environment = environment.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let found = property_lines(&environment.collect(), profile, &cluster);
+        let found = properties_from_variables(&environment.collect(), profile, &cluster);
         let found = found.map(|lines| lines.iter().map(PropertyLine::render).collect::<Vec<_>>());
         let owned = |texts: &[&str]| texts.iter().map(|one| (*one).to_owned()).collect::<Vec<_>>();
         assert_eq!(found, want.map(owned).map_err(owned), "{profile}");
@@ -307,7 +307,7 @@ mod tests {
     fn variables_without_effect_are_reported() {
         let check = |profile, names: &[&str], want: Option<&str>| {
             let environment = names.iter().map(|name| ((*name).to_owned(), "yes".to_owned())).collect();
-            assert_eq!(without_effect(&environment, profile).as_deref(), want);
+            assert_eq!(variables_without_effect(&environment, profile).as_deref(), want);
         };
         check(
             ImageProfile::Bitnami,

@@ -34,7 +34,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const MAX_RENEWAL_ERRORS: usize = 16;
 
 /// Checks all agents. `known` has the findings of all other checks.
-pub fn evaluate(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
+pub fn check_agents(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
     let mut findings = Vec::new();
     for report in all {
         findings.extend(evaluate_agent(report, now));
@@ -216,7 +216,7 @@ mod tests {
     }
 
     fn check(all: &[AgentReport], known: &[DoctorFinding], want: &[(DoctorSeverity, &str, &str)]) {
-        let found = evaluate(all, known, at(60));
+        let found = check_agents(all, known, at(60));
         let got: Vec<_> = found.iter().map(|one| (one.severity, one.reason.as_str(), one.subject.as_str())).collect();
         assert_eq!(got, want);
     }
@@ -334,7 +334,7 @@ mod tests {
                     channel.leaf = Some(LeafInUse { fingerprint: installed, not_after: Some(at(120)), anchor: None });
                 }
             });
-            assert_eq!(evaluate(&[report], &[], at(60)).len(), want, "{is_restarted}");
+            assert_eq!(check_agents(&[report], &[], at(60)).len(), want, "{is_restarted}");
         }
     }
 
@@ -352,7 +352,7 @@ mod tests {
         assert_eq!(condition.remedy.as_ref().unwrap().as_str(), "kubectl get pods -o wide");
         let all = [agent_report("demo-0", |one| one.conditions.push(condition))];
         let location = DoctorLocation::Cluster { flags: " --namespace prod".to_owned(), cluster: "events".to_owned() };
-        let found = evaluate(&all, &[], at(60));
+        let found = check_agents(&all, &[], at(60));
         let next = found.iter().filter_map(|one| Some(location.command(one.next.clone()?, "demo-0")));
         assert_eq!(next.collect::<Vec<_>>(), ["kubectl kraftlet status --namespace prod --cluster events"]);
     }

@@ -33,7 +33,12 @@ pub fn nodes_without_listeners(known: &[DoctorFinding], snapshots: &[&Snapshot])
 
 /// Adds a finding for each node that is down after a change, and withdraws all advice to restart. `outdated_pods`
 /// were created from an earlier template of their StatefulSet.
-pub fn evaluate(down: &[DownNode], snapshots: &[&Snapshot], outdated_pods: &[&str], findings: &mut Vec<DoctorFinding>) {
+pub fn check_changed_nodes(
+    down: &[DownNode],
+    snapshots: &[&Snapshot],
+    outdated_pods: &[&str],
+    findings: &mut Vec<DoctorFinding>,
+) {
     let pending = snapshots.iter().filter(|snapshot| snapshot.is_restart_pending());
     let unchanged_pods: Vec<&str> = pending.clone().map(|snapshot| snapshot.node.pod.as_str()).collect();
     let mut keys: Vec<&str> =
@@ -108,7 +113,7 @@ mod tests {
                 object("demo-2").critical(Reason::KafkaNotRunning, "down"),
             ];
             let snapshots = [&snapshot("demo-0", other, 60), &down];
-            evaluate(&nodes_without_listeners(&findings, &snapshots), &snapshots, &[], &mut findings);
+            check_changed_nodes(&nodes_without_listeners(&findings, &snapshots), &snapshots, &[], &mut findings);
             let is_reported = findings.iter().any(|finding| finding.reason == Reason::NodeDownAfterChange);
             let is_held = findings[0].cause.as_str().starts_with("do not restart this pod while demo-2 is down");
             assert_eq!((is_reported, is_held), (want, want), "{name}");

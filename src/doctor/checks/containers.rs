@@ -40,7 +40,7 @@ const SIGKILL_EXIT_CODE: i32 = 137;
 const RETRY_EXIT_CODE: i32 = 1;
 
 /// The faults of a pod. One that is being deleted has none: its containers are stopped on purpose.
-pub fn faults(pod: &ClusterPod, now: SystemTime) -> Vec<ContainerFault> {
+pub fn container_faults(pod: &ClusterPod, now: SystemTime) -> Vec<ContainerFault> {
     if pod.metadata.deletion_timestamp.is_some() {
         return Vec::new();
     }

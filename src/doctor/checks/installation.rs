@@ -32,7 +32,7 @@ fn object(name: impl std::fmt::Display) -> CheckedObject {
 }
 
 /// `version` is the response to `/version`. Distributions add a suffix to the minor version, such as `30+`.
-pub fn kubernetes_version(version: &Value) -> Option<DoctorFinding> {
+pub fn check_kubernetes_version(version: &Value) -> Option<DoctorFinding> {
     let minor = text(version, "minor").unwrap_or_default().trim_end_matches(|char: char| !char.is_ascii_digit());
     let (kubernetes, found) = (object("Kubernetes"), text(version, "gitVersion").unwrap_or("unknown"));
     let cause = format!("its version is {found}; want 1.{MIN_KUBERNETES_MINOR} or newer");
@@ -43,18 +43,18 @@ pub fn kubernetes_version(version: &Value) -> Option<DoctorFinding> {
 }
 
 /// The finding before an installation if there is one already.
-pub fn exists() -> DoctorFinding {
+pub fn installation_exists() -> DoctorFinding {
     object("kraftlet")
         .warning(Reason::InstallationExists, "it is installed; another installation would replace this one")
 }
 
-pub fn missing(configuration: &str) -> DoctorFinding {
+pub fn installation_missing(configuration: &str) -> DoctorFinding {
     let cause = format!("it is not installed: there is no MutatingWebhookConfiguration {configuration}");
     object("kraftlet").critical(Reason::InstallationIncomplete, cause)
 }
 
 /// `review` is the SelfSubjectAccessReview for creating `resource`.
-pub fn permission(resource: &str, review: &Value) -> Option<DoctorFinding> {
+pub fn check_permission(resource: &str, review: &Value) -> Option<DoctorFinding> {
     let finding =
         object(resource).critical(Reason::PermissionMissing, "the installation creates them, but you may not");
     (review.pointer("/status/allowed") != Some(&Value::Bool(true))).then_some(finding)
@@ -62,7 +62,7 @@ pub fn permission(resource: &str, review: &Value) -> Option<DoctorFinding> {
 
 /// `response` is that of the API server to invalid settings, which the webhook must refuse. The API server has no codes
 /// for these results, only its words (k8s.io/apiserver/pkg/admission/plugin/webhook).
-pub fn webhook(namespace: &str, response: ApiResult<Value>) -> Option<DoctorFinding> {
+pub fn check_webhook(namespace: &str, response: ApiResult<Value>) -> Option<DoctorFinding> {
     let webhook = object("webhook");
     Some(match response {
         Ok(_) => {
@@ -81,7 +81,7 @@ pub fn webhook(namespace: &str, response: ApiResult<Value>) -> Option<DoctorFind
 }
 
 /// `pods` are those of all components.
-pub fn replicas(deployment: &Value, pods: &[ClusterPod]) -> Option<DoctorFinding> {
+pub fn check_replicas(deployment: &Value, pods: &[ClusterPod]) -> Option<DoctorFinding> {
     let count = |pointer| deployment.pointer(pointer).and_then(Value::as_u64).unwrap_or_default();
     let (available, wanted) = (count("/status/availableReplicas"), count("/spec/replicas").max(1));
     let severity = if available == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
@@ -100,7 +100,7 @@ pub fn replicas(deployment: &Value, pods: &[ClusterPod]) -> Option<DoctorFinding
 const FAILURE: &str = "ReplicaFailure";
 
 /// Webhook, signer and the injected containers should have one image.
-pub fn images(deployments: &[Value]) -> Option<DoctorFinding> {
+pub fn check_images(deployments: &[Value]) -> Option<DoctorFinding> {
     let mut images = Vec::new();
     for container in deployments.iter().filter_map(|one| one.pointer("/spec/template/spec/containers/0")) {
         images.extend(text(container, "name").zip(text(container, "image")));
@@ -119,7 +119,7 @@ pub fn injected_image(deployment: &Value) -> Option<&str> {
 }
 
 /// The agents should have the `image` that the webhook injects. They get it when their pods are created again.
-pub fn agents<'a>(image: &str, pods: impl Iterator<Item = &'a ClusterPod>) -> Option<DoctorFinding> {
+pub fn check_agent_versions<'a>(image: &str, pods: impl Iterator<Item = &'a ClusterPod>) -> Option<DoctorFinding> {
     let describe = |pod: &ClusterPod| {
         let found = pod.agent_image().filter(|found| *found != image)?;
         Some(format!("{} in namespace {}: {found}", pod.name(), pod.metadata.namespace))
@@ -131,7 +131,7 @@ pub fn agents<'a>(image: &str, pods: impl Iterator<Item = &'a ClusterPod>) -> Op
 }
 
 /// A finding for each webhook of a configuration that the API server cannot verify.
-pub fn ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> {
+pub fn check_ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> {
     let has_no_ca = |webhook: &&Value| {
         let bundle = webhook.pointer("/clientConfig/caBundle").and_then(Value::as_str).unwrap_or_default();
         !has_valid_ca(&BASE64_STANDARD.decode(bundle).unwrap_or_default(), now)
@@ -145,7 +145,7 @@ pub fn ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> 
 }
 
 /// `config_map` has the CA with which pods verify the signer; it is null if it does not exist.
-pub fn signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
+pub fn check_signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let pem = config_map.pointer("/data/ca.crt").and_then(Value::as_str).unwrap_or_default();
     let cause = "it has published no CA that is valid now, so pods cannot verify it";
     let finding = object("signer").critical(Reason::SignerCaMissing, cause).with_next(NextCommand::Log(SIGNER));
@@ -153,7 +153,7 @@ pub fn signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
 }
 
 /// `lease` is null if it does not exist. Its time is from the clock of the leader, which also dates the certificates.
-pub fn signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFinding> {
+pub fn check_signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let (signer, field) = (object("signer"), |name| lease.get("spec").and_then(|spec| text(spec, name)));
     let no_leader =
         |cause: &str| signer.critical(Reason::SignerLeaderMissing, cause).with_next(NextCommand::Log(SIGNER));

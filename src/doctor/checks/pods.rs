@@ -20,7 +20,7 @@ use crate::kubernetes::error::ApiError;
 const START_DURATION: Duration = Duration::from_mins(5);
 
 /// Checks all pods. `missing` has a message for each StatefulSet with too few pods.
-pub fn evaluate(
+pub fn check_pods(
     pods: &[ClusterPod],
     snapshots: &[&Snapshot],
     missing: &Result<Vec<String>, ApiError>,
@@ -56,7 +56,7 @@ pub fn evaluate(
 fn not_ready(pod: &ClusterPod, snapshots: &[&Snapshot], now: SystemTime) -> Option<DoctorFinding> {
     let cause = pod.not_ready_reason()?;
     // The agent serves the readiness probe. Its end has a finding of its own.
-    if containers::faults(pod, now).iter().any(|fault| matches!(fault, ContainerFault::AgentEnded(_))) {
+    if containers::container_faults(pod, now).iter().any(|fault| matches!(fault, ContainerFault::AgentEnded(_))) {
         return None;
     }
     let is_new = pod.created_at().is_some_and(|created| now < SystemTime::from(created) + START_DURATION);
@@ -149,7 +149,7 @@ mod tests {
             snapshots.push(snapshot);
         }
         let missing = Ok(missing.iter().map(ToString::to_string).collect());
-        let found = evaluate(&pending, &Vec::from_iter(&snapshots), &missing, at(60));
+        let found = check_pods(&pending, &Vec::from_iter(&snapshots), &missing, at(60));
         let got: Vec<_> = found.iter().map(|one| (one.severity, one.reason.as_str(), one.subject.as_str())).collect();
         assert_eq!(got, want);
     }
@@ -158,7 +158,7 @@ mod tests {
     fn health_is_unknown_if_stateful_sets_cannot_be_read() {
         for (code, want) in [(403, Some(DoctorSeverity::Unknown)), (500, Some(DoctorSeverity::Unknown))] {
             let missing = Err(ApiError::from_response(code, b"etcd is away"));
-            let found = evaluate(&[], &[], &missing, at(60));
+            let found = check_pods(&[], &[], &missing, at(60));
             assert_eq!(found.first().map(|one| one.severity), want, "{code}");
         }
     }

@@ -56,7 +56,7 @@ pub fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> V
         CheckedFile::Present { content, mode } => (content, *mode),
     };
     let mut findings = Vec::from_iter(exposed_secret(pod, file.path.display(), mode).filter(|_| file.holds_passwords));
-    let current = match properties::parse(content.bytes()) {
+    let current = match properties::parse_properties(content.bytes()) {
         Ok(current) => current,
         Err(error) => {
             let cause = format!("the next start of Kafka fails, because the file is invalid: {error}");
@@ -64,7 +64,7 @@ pub fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> V
             return findings;
         }
     };
-    let mut differences = property_line::differences(&current, &file.wanted);
+    let mut differences = property_line::property_differences(&current, &file.wanted);
     differences.retain(|difference| agent.is_none_or(|snapshot| !snapshot.is_overridden(&difference.key)));
     if differences.is_empty() {
         return findings;

@@ -18,9 +18,9 @@ pub enum EditError {
 
 /// Applies the operations in order. Their paths are relative to `root`, a JSON pointer. The result is parsed again
 /// and has to be the value that the operations produce; otherwise it is an error.
-pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
+pub fn edit_yaml(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
     let mut wanted = tree::parse(text)?.map(|tree| tree.value()).unwrap_or_default();
-    pod_patch::apply(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;
+    pod_patch::apply_patch(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;
     let mut text = text.to_owned();
     for operation in operations {
         let path: Vec<String> = format!("{root}{}", operation.path).split('/').skip(1).map(unescaped).collect();
@@ -78,7 +78,7 @@ fn replace(text: &str, old: &YamlNode, value: &Value) -> (std::ops::Range<usize>
     }
     // The range of a block scalar includes its last line break.
     let end = if text.get(at.clone()).is_some_and(|old| old.ends_with('\n')) { "\n" } else { "" };
-    (at, format!("{space}{}{end}", write::inline(value)))
+    (at, format!("{space}{}{end}", write::render_inline(value)))
 }
 
 /// The range to replace, and the new text.
@@ -92,19 +92,19 @@ fn plan_edit(text: &str, parent: &YamlNode, last: &str, value: &Value) -> (std::
         YamlValue::Scalar { .. } => return (parent.bytes.clone(), added),
         YamlValue::Mapping(entries) => {
             if let Some(first) = entries.first().filter(|_| !parent.is_flow) {
-                write::entry(&mut added, first.start - line_start(text, first.start), last, value);
+                write::write_entry(&mut added, first.start - line_start(text, first.start), last, value);
                 insert_after_line(text, parent.bytes.end, added)
             } else {
-                let added = format!("{}: {}", Value::from(last), write::json(value));
+                let added = format!("{}: {}", Value::from(last), write::render_json(value));
                 insert_before_bracket(text, parent, entries.last().map(|one| &one.value), &added)
             }
         }
         YamlValue::Sequence(items) => {
             if let Some(first) = items.first().filter(|_| !parent.is_flow) {
-                write::item(&mut added, dash_column(text, first.bytes.start), value);
+                write::write_item(&mut added, dash_column(text, first.bytes.start), value);
                 insert_after_line(text, parent.bytes.end, added)
             } else {
-                insert_before_bracket(text, parent, items.last(), &write::json(value))
+                insert_before_bracket(text, parent, items.last(), &write::render_json(value))
             }
         }
     };
@@ -164,7 +164,7 @@ mod tests {
         let operations = pod_patch.operations;
         let patch: json_patch::Patch = serde_json::from_value(serde_json::to_value(&operations).unwrap()).unwrap();
         json_patch::patch(&mut value, &patch).unwrap();
-        let found = apply(text, "", &operations).unwrap();
+        let found = edit_yaml(text, "", &operations).unwrap();
         assert_eq!(found, want);
         assert_eq!(tree::parse(&found).unwrap().unwrap().value(), value, "{found}");
     }
@@ -300,7 +300,7 @@ mod tests {
         let value = tree::parse(text).unwrap().unwrap().value();
         let mut pod_patch = PodPatch::new(&value);
         pod_patch.set("/a", "d", json!(1));
-        let error = apply(text, "", &pod_patch.operations).unwrap_err();
+        let error = edit_yaml(text, "", &pod_patch.operations).unwrap_err();
         assert_eq!(error, EditError::NotEditable);
     }
 

@@ -10,14 +10,14 @@ use crate::inject::yaml::edit::{EditError, line_start, read};
 
 /// Removes the value at a JSON pointer, and the collections that contained nothing else. The result is parsed again
 /// and has to be the same value without it; otherwise it is an error.
-pub fn remove(text: &str, pointer: &str) -> Result<String, EditError> {
+pub fn remove_from_yaml(text: &str, pointer: &str) -> Result<String, EditError> {
     let tree = read(text)?;
     let (parent_pointer, last) = pointer.rsplit_once('/').ok_or(EditError::NotEditable)?;
     let parent = parent_pointer.split('/').skip(1).try_fold(&tree, |node, part| node.child(&unescaped(part)));
     let (parent, last) = (parent.ok_or(EditError::NotEditable)?, unescaped(last));
     let children = child_ranges(text, parent);
     if children.len() == 1 {
-        return remove(text, parent_pointer);
+        return remove_from_yaml(text, parent_pointer);
     }
     let index = match &parent.kind {
         YamlValue::Mapping(entries) => entries.iter().position(|one| one.key == last),
@@ -78,8 +78,8 @@ mod tests {
             ("a: {x: 1, \"y/z\": [2, 3]}\n", "/a/y~1z", "a: {x: 1}\n"),
             ("a: [1, 2, 3]\n", "/a/0", "a: [2, 3]\n"),
         ] {
-            assert_eq!(remove(text, pointer).as_deref(), Ok(want), "{pointer} of {text}");
+            assert_eq!(remove_from_yaml(text, pointer).as_deref(), Ok(want), "{pointer} of {text}");
         }
-        assert_eq!(remove("a: [1, 2]\nb: 3\n", "/a/2"), Err(EditError::NotEditable));
+        assert_eq!(remove_from_yaml("a: [1, 2]\nb: 3\n", "/a/2"), Err(EditError::NotEditable));
     }
 }

@@ -1,6 +1,6 @@
 //! Applies operations whose values lack keys or items of the values that they replace.
 //!
-//! [`edit::apply`] alone would write such a value in one line, without its comments.
+//! [`edit::edit_yaml`] alone would write such a value in one line, without its comments.
 
 use std::collections::BTreeSet;
 
@@ -11,24 +11,25 @@ use crate::inject::yaml::edit::EditError;
 use crate::inject::yaml::{edit, remove};
 use crate::inject::{pod_patch, repair};
 
-/// As [`edit::apply`], but it first removes the keys and items that the result does not have.
+/// As [`edit::edit_yaml`], but it first removes the keys and items that the result does not have.
 pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
     let present = edit::read(text)?.value();
     let mut wanted = present.clone();
-    pod_patch::apply(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;
+    pod_patch::apply_patch(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;
     let surplus = surplus("", &present, &wanted);
     if surplus.is_empty() {
-        return edit::apply(text, root, operations);
+        return edit::edit_yaml(text, root, operations);
     }
     // From the end, so that a removal does not change the indexes of the next ones.
-    let text = surplus.iter().rev().try_fold(text.to_owned(), |text, pointer| remove::remove(&text, pointer))?;
+    let text =
+        surplus.iter().rev().try_fold(text.to_owned(), |text, pointer| remove::remove_from_yaml(&text, pointer))?;
     // A removal also removes the parents that it has emptied, so the paths of the operations may not exist any more.
     let keys: BTreeSet<&str> = operations.iter().filter_map(|one| one.path.split('/').nth(1)).collect();
     let set_key = |key: &str| {
         let value = wanted.pointer(&format!("{root}/{key}"))?.clone();
         Some(PatchOperation { path: format!("/{key}"), value })
     };
-    edit::apply(&text, root, &keys.into_iter().filter_map(set_key).collect::<Vec<_>>())
+    edit::edit_yaml(&text, root, &keys.into_iter().filter_map(set_key).collect::<Vec<_>>())
 }
 
 /// The JSON pointers of what `present` has and `wanted` lacks. The items of a list are in ascending order. Items can

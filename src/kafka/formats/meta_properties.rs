@@ -27,8 +27,8 @@ impl MetaProperties {
     pub fn decode(bytes: &[u8]) -> Result<Self, ReportedError> {
         let error = |reason, defect: &str| ReportedError::new(reason, format!("meta.properties {defect}"));
         let invalid = |defect: &str| error(Reason::MetaPropertiesInvalid, defect);
-        let pairs =
-            properties::parse(bytes).map_err(|error| invalid("is not a valid properties file").with_source(&error))?;
+        let pairs = properties::parse_properties(bytes)
+            .map_err(|error| invalid("is not a valid properties file").with_source(&error))?;
         // After a power loss a file may consist of NUL bytes.
         if bytes.contains(&0) {
             return Err(invalid("contains NUL bytes, so its content was lost or the file has another format"));
@@ -79,7 +79,7 @@ impl MetaProperties {
 /// Characters above 0x7e are escaped here, but not by Kafka: it writes them as UTF-8 and reads them as ISO-8859-1, so
 /// it reads another cluster id than it wrote. A [`crate::kafka::uuid::ClusterId`] has no such characters.
 fn java_escaped(value: &str) -> String {
-    let line = properties::render_line("", value);
+    let line = properties::render_property("", value);
     let text = line.strip_prefix('=').unwrap_or(&line);
     text.replace('=', "\\=").replace(':', "\\:").replace('#', "\\#").replace('!', "\\!")
 }

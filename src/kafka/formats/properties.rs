@@ -16,7 +16,7 @@ pub const MAX_BYTES: usize = 1024 * 1024;
 ///
 /// Half a surrogate pair (`\ud83d` without its `\ude00`) is a `char` in Java but not a Unicode character. It becomes
 /// U+FFFD. Kafka cannot store it either: all its encodings are UTF-8.
-pub fn parse(bytes: &[u8]) -> Result<Vec<(String, String)>, ReportedError> {
+pub fn parse_properties(bytes: &[u8]) -> Result<Vec<(String, String)>, ReportedError> {
     if bytes.len() > MAX_BYTES {
         let message = format!("the file has {} bytes; want at most {MAX_BYTES}", bytes.len());
         return Err(ReportedError::new(Reason::PropertiesTooLarge, message));
@@ -31,10 +31,10 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<(String, String)>, ReportedError> {
     Ok(pairs)
 }
 
-/// Renders one line, without a line end, that [`parse`] and Java read as exactly this pair.
+/// Renders one line, without a line end, that [`parse_properties`] and Java read as exactly this pair.
 ///
 /// Characters outside printable ASCII become `\uXXXX`, so that the file is the same in ISO-8859-1 and UTF-8.
-pub fn render_line(key: &str, value: &str) -> String {
+pub fn render_property(key: &str, value: &str) -> String {
     let mut line = String::with_capacity(key.len() + value.len() + 1);
     for character in key.chars() {
         if matches!(character, '=' | ':' | '#' | '!' | ' ') {
@@ -223,7 +223,7 @@ mod tests {
         ];
         for (bytes, want) in cases {
             let want: Vec<_> = want.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-            assert_eq!(parse(bytes).unwrap(), want, "{:?}", String::from_utf8_lossy(bytes));
+            assert_eq!(parse_properties(bytes).unwrap(), want, "{:?}", String::from_utf8_lossy(bytes));
         }
     }
 
@@ -236,15 +236,15 @@ mod tests {
             ("a\\u00=39", 1),
             ("a=\\u+123", 1),
         ] {
-            let error = parse(text.as_bytes()).unwrap_err().to_string();
+            let error = parse_properties(text.as_bytes()).unwrap_err().to_string();
             assert!(error.starts_with(&format!("line {want}: \\u is not followed by four")), "{text}: {error}");
         }
     }
 
     #[test]
     fn oversized_file_is_refused() {
-        assert_eq!(parse(&vec![b'\n'; MAX_BYTES]), Ok(vec![]));
-        assert_eq!(parse(&vec![b'\n'; MAX_BYTES + 1]).unwrap_err().reason().name(), "PropertiesTooLarge");
+        assert_eq!(parse_properties(&vec![b'\n'; MAX_BYTES]), Ok(vec![]));
+        assert_eq!(parse_properties(&vec![b'\n'; MAX_BYTES + 1]).unwrap_err().reason().name(), "PropertiesTooLarge");
     }
 
     #[test]
@@ -256,22 +256,22 @@ mod tests {
             ("a", "é\u{1f600}\u{7f}\0", "a=\\u00e9\\ud83d\\ude00\\u007f\\u0000"),
             ("a", "C:\\new\nline\\", "a=C:\\\\new\\nline\\\\"),
         ] {
-            assert_eq!(render_line(key, value), want);
+            assert_eq!(render_property(key, value), want);
         }
     }
 
     proptest! {
         #[test]
         fn rendered_lines_are_parsed(pairs in prop::collection::vec((any::<String>(), any::<String>()), 0..8)) {
-            let text: String = pairs.iter().map(|(key, value)| render_line(key, value) + "\n").collect();
-            prop_assert_eq!(parse(text.as_bytes()), Ok(pairs));
+            let text: String = pairs.iter().map(|(key, value)| render_property(key, value) + "\n").collect();
+            prop_assert_eq!(parse_properties(text.as_bytes()), Ok(pairs));
         }
 
         #[test]
         fn parsing_never_panics(
             bytes in prop::collection::vec(prop::sample::select(&b"a=: \t\\u0f\r\n#!\xe9"[..]), 0..60),
         ) {
-            let _ = parse(&bytes);
+            let _ = parse_properties(&bytes);
         }
     }
 }

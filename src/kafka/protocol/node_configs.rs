@@ -85,7 +85,7 @@ fn decode_config(reader: &mut WireReader<'_>) -> Result<NodeConfig, ResponseErro
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
     use kafka_protocol::messages::describe_configs_response::{
         DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -96,16 +96,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::kafka::protocol::requests::KafkaApi;
     use crate::kafka::protocol::requests::tests::check_request;
-
-    /// Each synonym is `key=value`, `=value` for the key itself, or a key alone if its value is hidden.
-    pub(crate) fn config(key: &str, synonyms: &[(ConfigSource, &str)]) -> NodeConfig {
-        let synonyms = synonyms.iter().map(|(source, text)| {
-            let (name, value) = text.split_once('=').map_or((*text, None), |(name, value)| (name, Some(value)));
-            let name = if name.is_empty() { key } else { name };
-            ConfigSynonym { key: name.to_owned(), value: value.map(str::to_owned), source: *source }
-        });
-        NodeConfig { key: key.to_owned(), synonyms: synonyms.collect() }
-    }
+    use crate::kafka::testing::config;
 
     fn response(error_code: i16) -> Vec<u8> {
         let text = StrBytes::from_static_str;

@@ -12,7 +12,7 @@ use crate::base::disk::io::SymlinkHandling;
 const MAX_FILE_BYTES: u64 = 4096;
 
 /// The environment variables that are valid UTF-8, and the names of the others.
-pub fn environment() -> (BTreeMap<String, String>, Vec<String>) {
+pub fn read_environment() -> (BTreeMap<String, String>, Vec<String>) {
     let mut read = BTreeMap::new();
     let mut unreadable = Vec::new();
     for (key, value) in std::env::vars_os() {
@@ -25,7 +25,7 @@ pub fn environment() -> (BTreeMap<String, String>, Vec<String>) {
 }
 
 /// The content of the files in `folder`, by file name. Missing files are skipped.
-pub fn downward_api(folder: &Path) -> io::Result<BTreeMap<String, String>> {
+pub fn read_downward_api(folder: &Path) -> io::Result<BTreeMap<String, String>> {
     let mut files = BTreeMap::new();
     for name in ["name", "namespace", "ip", "node", "zone"] {
         match disk::io::read(&folder.join(name), SymlinkHandling::Follow, MAX_FILE_BYTES) {

@@ -24,7 +24,7 @@ pub struct PodMetadata {
 }
 
 /// Combines the environment with the files in the folder of the downward API. `files` has their content by name.
-pub fn parse(
+pub fn parse_pod_metadata(
     environment: &BTreeMap<String, String>,
     folder: &str,
     files: &BTreeMap<String, String>,
@@ -67,7 +67,7 @@ mod tests {
         let map = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
         };
-        parse(&map(environment), "/etc/podinfo", &map(files))
+        parse_pod_metadata(&map(environment), "/etc/podinfo", &map(files))
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub fn bootstrap_servers(
 ) -> Result<Vec<String>, TemplateError> {
     let brokers = pods.iter().filter_map(|pod| {
         let (environment, _) = pod.environment(namespace);
-        let facts = metadata::parse(&environment, "", &BTreeMap::new()).ok()?;
+        let facts = metadata::parse_pod_metadata(&environment, "", &BTreeMap::new()).ok()?;
         // A pod that the settings do not have will be removed.
         cluster.node(&facts).ok().filter(|node| node.pool.roles.is_broker())
     });
@@ -134,7 +134,7 @@ mod tests {
              - {{name: INTERNAL, port: 9091, for: [brokers]}}\n\
              - {{name: CLIENT, port: 9092, for: [clients]{listener}}}\n{more}"
         );
-        parse::parse("cluster.yaml", settings.as_bytes()).unwrap()
+        parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap()
     }
 
     #[test]

@@ -42,8 +42,8 @@ pub fn plan(
     let invalid = |message: String| ScaleRefusal(Reason::SettingsInvalid, message);
     let not_found = || invalid(format!("the settings have no replicas for pool {}", pool.stateful_set));
     let settings = with_replicas(text, index, replicas).ok_or_else(not_found)?;
-    let changed =
-        parse::parse("the new settings", settings.as_bytes()).map_err(|error| invalid(error.without_snippets()))?;
+    let changed = parse::parse_settings("the new settings", settings.as_bytes())
+        .map_err(|error| invalid(error.without_snippets()))?;
     check_voters(&changed, cluster).map_err(|refusal| ScaleRefusal(refusal.reason(), refusal.to_string()))?;
     Ok(ScalePlan { pool: changed.pools.get(index).ok_or_else(not_found)?.clone(), settings: Some(settings) })
 }
@@ -125,7 +125,8 @@ mod tests {
             for line_end in ["\n", "\r\n"] {
                 let settings = |(controllers, brokers)| settings(controllers, brokers, more).replace('\n', line_end);
                 let text = settings((3, 3));
-                let found = plan(&parse::parse("cluster.yaml", text.as_bytes()).unwrap(), &text, name, replicas);
+                let found =
+                    plan(&parse::parse_settings("cluster.yaml", text.as_bytes()).unwrap(), &text, name, replicas);
                 let found = found.map(|plan| plan.settings).map_err(|refusal| refusal.0);
                 assert_eq!(found, want.map(|counts| counts.map(settings)), "{name:?} {replicas}");
             }

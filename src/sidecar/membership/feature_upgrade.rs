@@ -80,7 +80,7 @@ async fn upgrade(
     leader: &Endpoint,
     finalize: bool,
 ) -> Result<OrderResult, ConnectionError> {
-    let (levels, present) = evaluate(&query_features(context, nodes).await?);
+    let (levels, present) = evaluate_feature_upgrade(&query_features(context, nodes).await?);
     if levels.is_empty() {
         return Ok(present);
     }
@@ -101,7 +101,7 @@ async fn upgrade(
         return Ok(present);
     }
     sleep(PROPAGATION_TIME).await;
-    let (state, reason, message) = evaluate(&query_features(context, nodes).await?).1;
+    let (state, reason, message) = evaluate_feature_upgrade(&query_features(context, nodes).await?).1;
     let mut messages = vec![message];
     // The new level may allow to remove registrations. After a failure they only remain listed.
     if context.inputs.is_some() {
@@ -200,7 +200,7 @@ async fn query_features(
 }
 
 /// The levels to finalize, and the present state. There are none while some nodes run an older release than others.
-pub fn evaluate(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, OrderResult) {
+pub fn evaluate_feature_upgrade(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'static str, i16)>, OrderResult) {
     let newest = nodes.iter().map(|(_, features)| supported_version(features)).max();
     let newest = newest.unwrap_or(MetadataVersion::from_level(0));
     let present = format!("metadata.version is {}", MetadataVersion::from_level(finalized(nodes, "metadata.version")));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     fn check(nodes: &[(i16, i16)], want_levels: &[(&str, i16)], want: (OrderState, &str)) {
-        let (levels, (state, _, message)) = evaluate(&features(nodes));
+        let (levels, (state, _, message)) = evaluate_feature_upgrade(&features(nodes));
         assert_eq!((levels.as_slice(), (state, message.as_str())), (want_levels, want), "{nodes:?}");
     }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::dynamic_configs::{ConfigTool, number};
+use crate::cluster::dynamic_configs::{ConfigTool, config_number};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
 use crate::kafka::protocol::connection_error::ConnectionError;
@@ -41,7 +41,9 @@ pub fn min_isr_change(reports: &MinIsrReports, tool: &ConfigTool) -> Option<Stri
     let unknown = |cause: &str| Some(format!("it is unknown whether {MIN_INSYNC_REPLICAS} would change: {cause}"));
     let of_leader = reports.leader.and_then(|leader| reports.by_node.get(&leader));
     let stored = of_leader.and_then(|configs| {
-        synonyms(configs, MIN_INSYNC_REPLICAS).find(|synonym| synonym.source != ConfigSource::Node).and_then(number)
+        synonyms(configs, MIN_INSYNC_REPLICAS)
+            .find(|synonym| synonym.source != ConfigSource::Node)
+            .and_then(config_number)
     });
     let Some(stored) = stored else { return unknown("the leader of the quorum has not reported its value") };
     let brokers: Vec<_> = reports.by_node.iter().filter(|(_, configs)| is_broker(configs)).collect();
@@ -50,7 +52,7 @@ pub fn min_isr_change(reports: &MinIsrReports, tool: &ConfigTool) -> Option<Stri
     }
     for (node_id, configs) in brokers {
         let in_use = synonyms(configs, MIN_INSYNC_REPLICAS).next();
-        let Some((source, value)) = in_use.and_then(|synonym| Some((synonym.source, number(synonym)?))) else {
+        let Some((source, value)) = in_use.and_then(|synonym| Some((synonym.source, config_number(synonym)?))) else {
             return unknown(&format!("broker {node_id} has not reported its value"));
         };
         if value == stored {
@@ -79,7 +81,7 @@ mod tests {
     use ConfigSource::{Cluster, Default, File, Node};
 
     use super::*;
-    use crate::kafka::protocol::node_configs::tests::config;
+    use crate::kafka::testing::config;
 
     type Values<'a> = &'a [(ConfigSource, &'a str)];
 

@@ -83,7 +83,11 @@ pub async fn find_removed(
 ) -> Result<Vec<ListedBroker>, ConnectionError> {
     let registered = leader.registered_nodes(EndpointType::Controllers).await?;
     let quorum = leader.describe_quorum().await?;
-    Ok(removed_controllers::find(registered, &quorum, &context.controllers().node_config.controllers))
+    Ok(removed_controllers::find_removed_controllers(
+        registered,
+        &quorum,
+        &context.controllers().node_config.controllers,
+    ))
 }
 
 /// Whether nothing listens at the address of a node, nor at the port of its agent.

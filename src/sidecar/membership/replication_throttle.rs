@@ -154,8 +154,8 @@ impl ReplicationThrottle {
             let mut values = Vec::new();
             for key in THROTTLED_REPLICAS_KEYS {
                 let present = present.get(key).map_or("", String::as_str);
-                let planned = throttled_replicas::plan(present, own_id, moving.get(topic).unwrap_or(&none));
-                if throttled_replicas::is_marked(planned.as_deref().unwrap_or(present)) {
+                let planned = throttled_replicas::plan_throttle(present, own_id, moving.get(topic).unwrap_or(&none));
+                if throttled_replicas::is_throttle_marked(planned.as_deref().unwrap_or(present)) {
                     marked.insert(topic.clone());
                 }
                 if let Some(list) = planned {
@@ -211,7 +211,7 @@ async fn find_marked_topics(broker: &mut KafkaConnection) -> Result<BTreeSet<Str
     begin_step(broker).read_all_topics(|page| all.extend(page.topics.iter().map(|topic| topic.name.clone()))).await?;
     let mut marked = BTreeSet::new();
     let add = |topic, lists: ConfigValues| {
-        if lists.values().any(|list| throttled_replicas::is_marked(list)) {
+        if lists.values().any(|list| throttled_replicas::is_throttle_marked(list)) {
             marked.insert(topic);
         }
     };

@@ -21,7 +21,7 @@ use crate::kafka::protocol::io::KafkaConnection;
 use crate::kafka::uuid::ClusterId;
 use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
 use crate::node::inputs::NodeInputs;
-use crate::quorum::conditions::{STATUS, condition};
+use crate::quorum::conditions::{STATUS, condition_with_remedy};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -96,7 +96,7 @@ impl VoterChanges {
         let is_blocked = now.duration_since(*since).is_ok_and(|waited| waited >= MAX_WAIT);
         let messages: Vec<&str> = once(message).chain(self.last_failures.values()).map(String::as_str).collect();
         let message = messages.join("; last failure: ");
-        is_blocked.then(|| condition(Reason::VoterChangeBlocked, message, *since, MAX_WAIT, STATUS))
+        is_blocked.then(|| condition_with_remedy(Reason::VoterChangeBlocked, message, *since, MAX_WAIT, STATUS))
     }
 
     fn end_wait(&mut self) {

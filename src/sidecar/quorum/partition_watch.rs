@@ -10,7 +10,7 @@ use crate::base::error_chain::error_chain;
 use crate::base::reason::Reason;
 use crate::base::reporting::condition::HealthCondition;
 use crate::base::reporting::text::{BoundedText, ReasonText};
-use crate::quorum::conditions::{STATUS, condition};
+use crate::quorum::conditions::{STATUS, condition_with_remedy};
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::io::ControllerEndpoint;
 use crate::quorum::observation::QuorumObservation;
@@ -169,7 +169,7 @@ impl PartitionWatch {
         }
         let reason = if *is_denied { Reason::PartitionsNotAuthorized } else { Reason::IsrNotObserved };
         let message = format!("the partitions of this broker are unknown, so it is not safe to stop: {message}");
-        vec![condition(reason, message, *since, Duration::ZERO, STATUS)]
+        vec![condition_with_remedy(reason, message, *since, Duration::ZERO, STATUS)]
     }
 
     /// Logs each condition once. One that ends and returns is logged again.

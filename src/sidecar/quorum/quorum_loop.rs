@@ -20,7 +20,7 @@ use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
 use crate::membership::removed_controllers;
 use crate::node::controllers::QuorumClientConfig;
-use crate::quorum::conditions::conditions;
+use crate::quorum::conditions::quorum_conditions;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::io::{BrokerPoller, QuorumPoller, dial_controllers};
 use crate::quorum::node_config::NodeConfig;
@@ -248,7 +248,7 @@ impl QuorumLoop {
         self.evaluator.record_controllers(&observation);
         self.partitions.record_quorum(&observation, &self.endpoints.controllers);
         if let Some(info) = observation.controllers.iter().find_map(|one| one.response.leader_info()) {
-            context.state.running_observers.send_replace(removed_controllers::fetching(info).collect());
+            context.state.running_observers.send_replace(removed_controllers::fetching_controllers(info).collect());
         }
         let leader = own_index.and_then(|index| {
             let info = observation.controllers.get(index)?.response.leader_info()?;
@@ -336,7 +336,7 @@ impl QuorumLoop {
     /// Publishes everything in one change, so that readers always get a consistent snapshot.
     fn publish(&self, publisher: &SnapshotPublisher, stop: StopDecision, logged: &mut LoggedConditions) {
         let evaluator = &self.evaluator;
-        let mut current = conditions(evaluator);
+        let mut current = quorum_conditions(evaluator);
         current.extend(self.voter_changes.condition(SystemTime::now()));
         let mut previous = None;
         publisher.update(|snapshot| {
@@ -371,7 +371,7 @@ fn task_interval(is_needed: bool) -> Duration {
 
 /// The directory id of the metadata log; `None` while the directory is not formatted.
 fn directory_id(log_dir: &Path) -> Option<Uuid> {
-    let bytes = cluster_io::read(&log_dir.join("meta.properties")).ok()?;
+    let bytes = cluster_io::read_file(&log_dir.join("meta.properties")).ok()?;
     MetaProperties::decode(&bytes).ok()?.directory_id
 }
 

@@ -93,7 +93,7 @@ impl RenewalExecutor {
             let (first, deadline) = (checks.get(..1).unwrap_or_default(), Instant::now() + ENGINE_LOAD_TIMEOUT);
             let _ = tokio::join!(reload_io::verify_once(first, deadline), self.wait_until_loaded(&bundle, deadline));
         }
-        let reports = reload_io::verify(&checks, deadline).await;
+        let reports = reload_io::verify_listeners(&checks, deadline).await;
         self.context.state.record_verification(self.name(), &bundle, &reports);
         let rejected = reports.iter().find(|report| matches!(report.verdict, ListenerVerdict::NewLeafBroken(_)));
         if let Some(report) = rejected.or(first_not_served(&reports)) {
@@ -160,7 +160,7 @@ pub(crate) fn listener_checks(
 ) -> Result<Vec<ListenerCheck>, RenewalError> {
     let client = peer_tls_client(bundle)?;
     let (leaf, intermediates, usage) = (bundle.leaf(), bundle.intermediates(), Some(ExtendedKeyUsage::ClientAuth));
-    let is_trusted = pki_chain::verify(leaf, intermediates, bundle.anchors(), SystemTime::now(), usage).is_ok();
+    let is_trusted = pki_chain::verify_chain(leaf, intermediates, bundle.anchors(), SystemTime::now(), usage).is_ok();
     // Kafka assigns connections to the network threads in turn (SocketServer.Acceptor). Twice as many handshakes as
     // threads reach every thread, even if half of the connections come from other clients. With the engine one for each
     // thread is enough, because every instance reports what it has loaded.

@@ -71,7 +71,7 @@ pub async fn run(
     loop {
         heartbeat.record(Instant::now());
         let previous = state.last_renewal.clone();
-        let (next, action) = renewal::step(&policy, state, event, world.now());
+        let (next, action) = renewal::step_renewal(&policy, state, event, world.now());
         state = next;
         if !state.has_fetched_leaf() {
             executor.fetched.replace(None);

@@ -104,7 +104,7 @@ impl RenewalExecutor {
             verifies_clients: self.context.verifies_external_clients(&self.stores.profile().listeners),
             forgotten_anchors: self.anchors_to_remove(&source, &installed),
         };
-        let mut planned = ca_rotation::next_step(&situation, now);
+        let mut planned = ca_rotation::next_rotation_step(&situation, now);
         let mut failed_query = None;
         let is_regular = |next| ca_rotation::is_regular_renewal(situation.installed_leaf.as_ref(), next);
         let is_regular = situation.fetched_leaf.as_ref().is_none_or(is_regular);
@@ -112,7 +112,7 @@ impl RenewalExecutor {
             || matches!(planned, CaRotationStep::InstallLeaf) && !is_regular
         {
             (situation.peers, failed_query) = self.observe_peers(&combined).await?;
-            planned = ca_rotation::next_step(&situation, now);
+            planned = ca_rotation::next_rotation_step(&situation, now);
         }
         let is_planned = |one: &&Certificate| match &planned {
             CaRotationStep::InstallTrust(all) => all.contains(&one.fingerprint()),

@@ -267,7 +267,7 @@ mod tests {
             clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\npools:\n\
             - {statefulSet: broker, roles: [broker], replicas: 3}\n\
             - {statefulSet: controller, roles: [controller], replicas: 3, nodeIds: {first: 1000}}\n";
-        let cluster = parse::parse("cluster.yaml", settings.as_bytes()).unwrap();
+        let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
         let settings = (request["hasSettings"] == true).then_some(&cluster);
         let siblings = SiblingCheck { target: &target, verdict, settings, now: at(NOW) };
         siblings.check_pod(&DisruptedPod::deserialize(&world["sibling"]).unwrap())?;

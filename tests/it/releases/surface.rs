@@ -26,8 +26,8 @@ impl Surface {
         cluster.edit("\npools:", "\nagent: {terminationGracePeriodSeconds: 4}\npools:");
         let files = node::init(&cluster);
         let agent = agent::observe(&cluster);
-        let running = status_document::parse(include_bytes!("../../fixtures/status.json")).unwrap();
-        let running_metrics = metrics::render(&running, running.taken_at, Some(1), metrics::probe_durations());
+        let running = status_document::parse_status(include_bytes!("../../fixtures/status.json")).unwrap();
+        let running_metrics = metrics::render_metrics(&running, running.taken_at, Some(1), metrics::probe_durations());
         let facts = BTreeMap::from([
             ("commands", &commands::observe(&[]) | &commands::observe(&["--kubernetes"])),
             ("exit-codes", &agent.exit_codes | &node::refusals()),
@@ -39,7 +39,7 @@ impl Surface {
             ("running-metrics", facts::of_metrics(&running_metrics)),
         ]);
         let statuses =
-            BTreeMap::from([("status", agent.status), ("running-status", status_document::to_json(&running))]);
+            BTreeMap::from([("status", agent.status), ("running-status", status_document::status_to_json(&running))]);
         let schema = serde_json::from_slice(&cluster.run(&["schema"], &[]).stdout).unwrap();
         Self { facts, statuses, schema }
     }
@@ -55,7 +55,7 @@ impl Surface {
             let recorded = facts::read_json(&record.join(format!("{name}.json")));
             let lost = &facts::json_keys(&recorded) - &facts::json_keys(served);
             breaks.extend(lost.iter().map(|key| format!("{name}: {key}")));
-            let error = status_document::parse(recorded.to_string().as_bytes()).err();
+            let error = status_document::parse_status(recorded.to_string().as_bytes()).err();
             breaks.extend(error.map(|error| format!("{name}: {error}")));
         }
         let of_schema = schema::breaks(&facts::read_json(&record.join("schema.json")), &self.schema);

@@ -52,7 +52,7 @@ impl TestCa {
 
     #[track_caller]
     fn assert_has_signed(&self, leaf: &Certificate) {
-        chain::verify(leaf, &[], &certificates(&self.certificate), SystemTime::now(), None).unwrap();
+        chain::verify_chain(leaf, &[], &certificates(&self.certificate), SystemTime::now(), None).unwrap();
     }
 }
 

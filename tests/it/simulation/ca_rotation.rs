@@ -257,7 +257,7 @@ impl RotationSimulation {
             verifies_clients: false,
             forgotten_anchors: AnchorFingerprints::new(),
         };
-        let next = ca_rotation::next_step(&situation, SystemTime::UNIX_EPOCH);
+        let next = ca_rotation::next_rotation_step(&situation, SystemTime::UNIX_EPOCH);
         match &next {
             CaRotationStep::Settled | CaRotationStep::Wait(_) => {}
             CaRotationStep::InstallTrust(union) => one.disk.trust = cas(union),

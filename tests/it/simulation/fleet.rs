@@ -167,7 +167,7 @@ impl<'a> SimulatedNode<'a> {
         {
             let state = std::mem::replace(&mut self.state, RenewalState::new(None, None));
             let was_calm = state.failures == 0 && state.has_settled_leaf();
-            let (state, action) = renewal::step(&self.policy, state, event, self.clock());
+            let (state, action) = renewal::step_renewal(&self.policy, state, event, self.clock());
             self.state = state;
             event = match action {
                 RenewalAction::Wait { until } => self.wait(until),

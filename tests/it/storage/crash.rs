@@ -157,7 +157,7 @@ proptest! {
         });
         let mut fresh = || ids.next().unwrap();
         let found = kraftlet::storage::io::observe(wanted.directories());
-        let first = kraftlet::storage::plan::plan(&found, &wanted, &[], &mut fresh, crate::storage::now());
+        let first = kraftlet::storage::plan::plan_storage(&found, &wanted, &[], &mut fresh, crate::storage::now());
         let first = first.unwrap();
         prop_assert!(!first.steps.is_empty());
         disk::io::apply(&first.steps).unwrap();

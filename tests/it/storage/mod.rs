@@ -26,7 +26,7 @@ use kraftlet::kafka::version::KafkaVersion;
 use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use kraftlet::storage::io::observe;
 use kraftlet::storage::observed::ObservedStorage;
-use kraftlet::storage::plan::{StoragePlan, plan};
+use kraftlet::storage::plan::{StoragePlan, plan_storage};
 use kraftlet::storage::quorum_query::QuorumQueryResponse;
 use kraftlet::storage::refusal::StorageRefusal;
 
@@ -103,7 +103,7 @@ fn make_plan(
     answers: &[QuorumQueryResponse],
     ids: &mut TestDirectoryIds,
 ) -> Result<StoragePlan, Vec<StorageRefusal>> {
-    plan(&observe_disk(wanted), wanted, answers, || ids.fresh(), now())
+    plan_storage(&observe_disk(wanted), wanted, answers, || ids.fresh(), now())
 }
 
 /// In memory if possible, because the tests call fsync thousands of times.

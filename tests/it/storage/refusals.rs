@@ -11,7 +11,7 @@ use kraftlet::kafka::formats::record_batch::{BatchKind, RecordBatch};
 use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use kraftlet::storage::metadata_dir::needs_quorum_query;
 use kraftlet::storage::observed::{DirectoryAccess, LogDirState, ObservedStorage, WriteAccess};
-use kraftlet::storage::plan::{DirectoryType, LogDirOutcome, plan};
+use kraftlet::storage::plan::{DirectoryType, LogDirOutcome, plan_storage};
 use kraftlet::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
 use kraftlet::storage::refusal::StorageRefusal;
 
@@ -483,7 +483,7 @@ fn refusals_with_access(
         LogDirState::Present(contents) => &mut contents.access,
         other => panic!("{other:?}"),
     });
-    let refusals = plan(&found, &wanted, &[], || TestDirectoryIds(0).fresh(), now()).unwrap_err();
+    let refusals = plan_storage(&found, &wanted, &[], || TestDirectoryIds(0).fresh(), now()).unwrap_err();
     (root, refusals)
 }
 
@@ -528,7 +528,7 @@ fn root_is_refused_if_kafka_runs_as_another_user() {
             access.uid = if dir.path.ends_with("data-1") { 1000 } else { 0 };
         }
     }
-    let refusals = plan(&found, &wanted, &[], || TestDirectoryIds(0).fresh(), now()).unwrap_err();
+    let refusals = plan_storage(&found, &wanted, &[], || TestDirectoryIds(0).fresh(), now()).unwrap_err();
     let want = "log directory <root>/data-1 is not formatted and <root> belongs to uid 1000, but this process is \
                 root, and Kafka could not use what root writes there; want this process to run as uid 1000";
     compare(refusals, root.path(), &[("LogDirOwnerMismatch", want)]);
@@ -543,7 +543,7 @@ fn failing_disk_is_skipped_unless_it_has_the_metadata_log() {
     let broken = |index: usize| {
         let mut found = observe_disk(&wanted);
         found.dirs[index].state = LogDirState::Failing(error.clone());
-        plan(&found, &wanted, &[], || TestDirectoryIds(0).fresh(), now())
+        plan_storage(&found, &wanted, &[], || TestDirectoryIds(0).fresh(), now())
     };
     let plan = broken(1).unwrap();
     assert!(plan.steps.is_empty());

@@ -14,7 +14,7 @@ use kraftlet::kafka::node_id::NodeId;
 use kraftlet::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
 use kraftlet::kafka::protocol::endpoint::Endpoint;
 use kraftlet::kafka::uuid::Uuid;
-use kraftlet::quorum::conditions::conditions;
+use kraftlet::quorum::conditions::quorum_conditions;
 use kraftlet::quorum::evaluator::QuorumEvaluator;
 use kraftlet::quorum::io::{ControllerEndpoint, QuorumPoller};
 use kraftlet::quorum::node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
@@ -217,11 +217,11 @@ fn failed_query(gap: Option<Gap>) -> Option<ControllerResponse> {
 fn peer_reports(gap: Option<Gap>, now: SystemTime) -> PeerReports {
     let mut reports = PeerReports::default();
     if matches!(gap, None | Some(Gap::Stale | Gap::FromFuture)) {
-        let status = peer_status::parse(br#"{"stop": null}"#).unwrap();
+        let status = peer_status::parse_peer_status(br#"{"stop": null}"#).unwrap();
         reports.add(node(2), ProcessRoles::Combined, observed_at(gap, now), Ok(status));
     }
     if let Some(gap) = gap {
-        reports.add(node(2), ProcessRoles::Combined, now, Err(failed_status(gap, peer_status::parse)));
+        reports.add(node(2), ProcessRoles::Combined, now, Err(failed_status(gap, peer_status::parse_peer_status)));
     }
     reports
 }
@@ -235,7 +235,7 @@ fn publish(evaluator: &mut QuorumEvaluator, peers: PeerReports, now: SystemTime)
     snapshot.quorum = evaluator.quorum.clone();
     snapshot.controller = evaluator.controller.clone();
     snapshot.broker = evaluator.broker.clone();
-    snapshot.conditions = conditions(evaluator);
+    snapshot.conditions = quorum_conditions(evaluator);
     snapshot.stop = Some(StopInputs { evaluator, peers: &peers.stops, announced_at: None, now }.evaluate());
     snapshot
 }

@@ -56,7 +56,7 @@ pub(super) fn features_are_finalized(gap: Option<Gap>) -> Verdict {
         Some(Gap::Partial) => nodes[1].1.supported.clear(),
         _ => {}
     }
-    let (levels, (_, _, message)) = feature_upgrade::evaluate(&nodes);
+    let (levels, (_, _, message)) = feature_upgrade::evaluate_feature_upgrade(&nodes);
     if levels.is_empty() { Err(message) } else { Ok(()) }
 }
 
@@ -85,7 +85,7 @@ fn rotation_step(gap: Option<Gap>, leaf: &str, fetched: Option<&str>) -> Verdict
         verifies_clients: false,
         forgotten_anchors: anchors(&[]),
     };
-    match ca_rotation::next_step(&observation, now) {
+    match ca_rotation::next_rotation_step(&observation, now) {
         CaRotationStep::InstallLeaf | CaRotationStep::RemoveAnchors(_) => Ok(()),
         CaRotationStep::Wait(condition) => Err(condition.error().message),
         other => panic!("{other:?}"),
@@ -132,7 +132,9 @@ pub(super) fn controller_is_formatted(gap: Option<Gap>) -> Verdict {
         _ => vec![QuorumQueryResponse { node_id: node(3), result: Ok(latest), first: Some(first) }],
     };
     let evidence = FormationEvidence::Formed("the cluster has formed".to_owned());
-    empty_disk::evaluate(&desired, &evidence, None, &responses).map(drop).map_err(|refusal| refusal.to_string())
+    empty_disk::evaluate_controller_disk(&desired, &evidence, None, &responses)
+        .map(drop)
+        .map_err(|refusal| refusal.to_string())
 }
 
 pub(super) fn broker_is_formatted(gap: Option<Gap>) -> Verdict {
@@ -157,5 +159,5 @@ pub(super) fn broker_is_formatted(gap: Option<Gap>) -> Verdict {
         Some(Gap::Stale) => observation.quorum_leader = Err(LeaderUnknown(String::new())),
         _ => {}
     }
-    broker_disk::evaluate(&observation).map(drop).map_err(|refusal| refusal.to_string())
+    broker_disk::evaluate_broker_disk(&observation).map(drop).map_err(|refusal| refusal.to_string())
 }

@@ -141,7 +141,7 @@ fn safe_to_remove(snapshot: Snapshot) -> Verdict {
 }
 
 fn released(snapshot: Snapshot) -> Verdict {
-    let (is_safe, message) = prestop::outcome(PrestopWait::Released, snapshot.stop.as_ref());
+    let (is_safe, message) = prestop::prestop_outcome(PrestopWait::Released, snapshot.stop.as_ref());
     if is_safe { Ok(()) } else { Err(message) }
 }
 
@@ -154,7 +154,7 @@ fn healthy(snapshot: Snapshot) -> Verdict {
 fn fetched_status(gap: Option<Gap>) -> Result<Snapshot, AgentError> {
     match gap {
         None | Some(Gap::Stale | Gap::FromFuture) => Ok(snapshot(TestNode::Combined, Source::Quorum, gap)),
-        Some(gap) => Err(failed_status(gap, status_document::parse)),
+        Some(gap) => Err(failed_status(gap, status_document::parse_status)),
     }
 }
 
@@ -168,7 +168,7 @@ fn cluster_is_healthy(gap: Option<Gap>) -> Verdict {
     };
     let broker = Ok(snapshot(TestNode::DrainedBroker, Source::Quorum, None));
     let nodes = [("demo-0", &status), ("demo-3", &broker)];
-    let (health, causes) = cluster_health::evaluate(nodes.into_iter(), Some(&missing), SystemTime::now());
+    let (health, causes) = cluster_health::evaluate_cluster(nodes.into_iter(), Some(&missing), SystemTime::now());
     if health.is_healthy() { Ok(()) } else { Err(format!("{causes:?}")) }
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clap::Parser;
 use jiff::{SignedDuration, Timestamp};
-use kraftlet::on_call::table::{Cell, render};
+use kraftlet::on_call::table::{Cell, render_table};
 use kraftlet_e2e::cache::TestCache;
 use kraftlet_e2e::cluster::spec::{ClusterSpec, NodeLayout, QuorumType, ReloadFlag};
 use kraftlet_e2e::cluster::{TestCluster, training};
@@ -179,7 +179,7 @@ fn print_nodes(loaded: &ClusterUnderLoad) -> Result<()> {
         let [name, id, roles, ports] = cells.map(Cell::plain);
         rows.push([name, id, roles, ports, Cell::plain(leaf), Cell::plain(not_after), Cell::plain(quorum_role)]);
     }
-    anstream::print!("{}", render(["NODE", "ID", "ROLES", "PORTS", "LEAF", "NOT AFTER", "QUORUM"], &rows));
+    anstream::print!("{}", render_table(["NODE", "ID", "ROLES", "PORTS", "LEAF", "NOT AFTER", "QUORUM"], &rows));
     Ok(())
 }
 

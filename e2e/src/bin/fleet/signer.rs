@@ -93,7 +93,7 @@ pub(crate) async fn measure(count: usize) -> Result<()> {
 }
 
 pub(crate) fn valid_request() -> Result<ValidRequest> {
-    let body = Bytes::from(csr::create_key_only(&generate_key(KeyAlgorithm::EcdsaP256)?)?);
+    let body = Bytes::from(csr::create_key_only_csr(&generate_key(KeyAlgorithm::EcdsaP256)?)?);
     Ok(ValidRequest { server: "signer", head: request_head, body, expected: "\"certificateChain\"" })
 }
 

@@ -71,7 +71,7 @@ fn large_config_maps(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// A tenant creates requests for pods that do not exist, with annotations of the largest size.
 fn large_pod_certificate_requests(kafka: &KafkaPods<'_>) -> Result<()> {
-    let pem = csr::create_key_only(&generate_key(KeyAlgorithm::EcdsaP256)?)?;
+    let pem = csr::create_key_only_csr(&generate_key(KeyAlgorithm::EcdsaP256)?)?;
     let stub: String = pem.lines().filter(|line| !line.starts_with("-----")).collect();
     let request = |number: usize| {
         json!({

@@ -1,0 +1,13 @@
+//! Responses of Kafka for tests.
+
+use crate::kafka::protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
+
+/// Each synonym is `key=value`, `=value` for the key itself, or a key alone if its value is hidden.
+pub(crate) fn config(key: &str, synonyms: &[(ConfigSource, &str)]) -> NodeConfig {
+    let synonyms = synonyms.iter().map(|(source, text)| {
+        let (name, value) = text.split_once('=').map_or((*text, None), |(name, value)| (name, Some(value)));
+        let name = if name.is_empty() { key } else { name };
+        ConfigSynonym { key: name.to_owned(), value: value.map(str::to_owned), source: *source }
+    });
+    NodeConfig { key: key.to_owned(), synonyms: synonyms.collect() }
+}
