@@ -27,46 +27,43 @@
 //!
 //! # Modules
 //!
-//! A module uses only modules that are listed above it, here and in each `mod.rs`. `tests/tidy.rs` checks
-//! this.
+//! A module uses only modules that are listed above it, here and in each `mod.rs`. The files of a module are
+//! private, and the `pub use` block in its `mod.rs` is all that other modules and the tests can use.
+//! `tests/tidy.rs` checks both. This is not a library for other programs: `cargo doc --document-private-items`
+//! shows all of it.
 //!
 //! | module | content |
 //! |---|---|
-//! | [`error_chain`] | the text of an error with its causes |
-//! | [`named_enum`](mod@named_enum) | enums that are printed and parsed by name |
-//! | [`reason`] | the reasons of errors, refusals, conditions and findings |
-//! | [`lock`](mod@lock) | locks of mutexes |
-//! | [`yaml_tree`] | YAML with the position of each value |
+//! | [`base`] | errors and reasons, safe text, YAML, changes to files that survive a crash, TCP and HTTP |
 //! | [`deprecated`] | the spellings of earlier releases that still work |
-//! | [`disk`] | changes to files, which are planned first and survive a crash |
 //! | [`pki`] | keys, certificates, chains, keystores and truststores |
-//! | [`network`] | TCP connections, the HTTP client and the HTTP server |
-//! | [`kafka`] | Kafka's file formats, versions and protocol |
-//! | [`pod`] | the name, the ordinal and the metadata of a pod |
-//! | [`kubernetes`] | the client for the API server |
-//! | [`reporting`] | text that is safe to display, conditions, and their JSON |
-//! | [`cluster`] | the settings, the cluster that they describe, and the properties of each node |
+//! | [`kafka`] | Kafka's versions, file formats and protocol |
+//! | [`kubernetes`] | the client for the API server, the identity of a pod, and kraftlet's annotations |
+//! | [`cluster`] | the settings, the cluster that they describe, its images and pods, and the properties of each node |
 //! | [`storage`] | the observed and the desired log directories, and the steps that format them |
 //! | [`certificates`] | certificate sources, preflight checks, installation, renewal and CA rotation |
 //! | [`reload`] | the TLS channels of a node, how they reload their stores, and how a reload is verified |
-//! | [`quorum`] | observations of controllers and brokers, their evaluation, and whether a node may stop |
+//! | [`quorum`] | observations of controllers, brokers and partitions, their evaluation, and whether a node may stop |
 //! | [`membership`] | the changes that make voters and brokers match the settings |
 //! | [`health`] | the snapshot of a node, and its probes, metrics, status and orders |
+//! | [`agent_api`] | the agent's HTTP routes, server, client and page |
 //! | [`inject`] | the changes to pods and manifests |
-//! | [`operations`] | the health of a whole cluster, the steps of a restart and of scaling, and the access of clients |
-//! | [`events`] | Kubernetes Events |
-//! | [`program`] | exit codes, inputs and log, which all programs share |
+//! | [`program`] | exit codes, log, Events and the HTTPS server, which the programs share |
+//! | [`node`] | the inputs, certificates and storage of this node, which `init`, sidecar and doctor share |
 //! | [`init`] | `kraftlet init` and `kraftlet explain` |
-//! | [`sidecar`] | `kraftlet sidecar`, one file for each of its loops |
-//! | [`webhook`] | `kraftlet webhook` |
+//! | [`sidecar`] | `kraftlet sidecar`, with its loops in `tls`, `membership` and `quorum` |
+//! | [`webhook`] | `kraftlet webhook`: injection, scale-downs and disruptions |
 //! | [`signer`] | `kraftlet signer` |
-//! | [`doctor`] | `kraftlet doctor` |
-//! | [`cli`] | the command line, and `kubectl kraftlet` |
+//! | [`doctor`] | the checks of `kraftlet doctor` and `kubectl kraftlet doctor` |
+//! | [`on_call`] | the status table and the orders of both command lines |
+//! | [`plugin`] | `kubectl kraftlet` |
+//! | [`cli`] | the command line of `kraftlet` |
 //!
 //! # Observe, plan, apply
 //!
-//! Files named `io.rs`, the files in `certificates/sources` and the programs use the clock, the disk, the
-//! network and random numbers. All other files compute values from values, so that tests need no environment.
+//! Files named `io.rs`, the programs and a few clients and servers (`DOES_IO` in `tests/tidy.rs`) use the clock,
+//! the disk, the network and random numbers. All other files compute values from values, so that tests need no
+//! environment.
 //! `init` has three parts:
 //!
 //! 1. **Observe**: [`storage::io::observe`] reads the log directories. It decides nothing.
@@ -133,6 +130,7 @@
 //!
 //! [`health::metrics`] renders the response to `/metrics` from the same snapshot.
 
+#![allow(rustdoc::private_intra_doc_links, reason = "the documentation is for contributors, with the private items")]
 // These macros panic if the stream is a closed pipe.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests make and break files as they like"))]

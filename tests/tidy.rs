@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use kraftlet::base::named_enum::NamedEnum;
-use kraftlet::base::reason::Reason;
+use kraftlet::base::{NamedEnum, Reason};
 use syn::visit::{self, Visit};
 use syn::{ItemMod, ItemUse, UseTree};
 
@@ -223,6 +222,23 @@ fn modules_of_e2e_use_only_modules_listed_above() {
     }
     assert!(checked > 200, "found only {checked} imports");
     assert_none(&violations, "uses a module that e2e/src/lib.rs lists later");
+}
+
+#[test]
+fn files_of_a_module_are_private() {
+    // The folders of `base` have faces of their own, and serde needs the other two as modules.
+    let public = ["base/yaml", "base/reporting", "base/disk", "base/network"];
+    let for_serde = ["base/reporting/json_format", "base/reporting/open_enum"];
+    let mut found = Vec::new();
+    for source in sources().iter().filter(|source| !source.module().is_empty()) {
+        for (_, line) in source.code() {
+            let name = line.strip_prefix("pub mod ").or_else(|| line.strip_prefix("pub(crate) mod "));
+            if let Some(name) = name.filter(|name| *name != "testing;") {
+                found.push(format!("{}/{}", source.module().join("/"), name.trim_end_matches(';')));
+            }
+        }
+    }
+    assert_eq!(found, [public.as_slice(), &for_serde].concat(), "export the items in the `pub use` block instead");
 }
 
 #[test]

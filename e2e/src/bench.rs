@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anstream::adapter::strip_str;
 use anyhow::{Result, ensure};
-use kraftlet::on_call::table::{Cell, render_table};
+use kraftlet::on_call::{Cell, render_table};
 
 use crate::process::{BUILD_DEADLINE, output_within};
 use crate::repository;

@@ -5,22 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result};
-use kraftlet::base::error_chain::error_chain;
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::protocol::connection_error::ConnectionError;
-use kraftlet::kafka::protocol::describe_cluster::EndpointType;
-use kraftlet::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use kraftlet::kafka::protocol::io::{KafkaConnection, describe_quorum};
-use kraftlet::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
-use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::pki::chain::parse_pem;
-use kraftlet::pki::handshake::TlsClient;
-use kraftlet::pki::io::tls_client;
-use kraftlet::pki::stores::read_keystore_pem;
-use kraftlet::reload::io as reload;
-use kraftlet::reload::io::ListenerCheck;
-use kraftlet::reload::node_properties::ListenerName;
-use kraftlet::reload::verify::{ExpectedLeaf, ListenerVerdict};
+use kraftlet::base::error_chain;
+use kraftlet::kafka::{
+    ConnectionError, Endpoint, EndpointTls, EndpointType, KafkaConnection, LoginMechanism, NodeId, SaslLogin,
+    describe_quorum,
+};
+use kraftlet::pki::{Fingerprint, TlsClient, parse_pem, read_keystore_pem, tls_client};
+use kraftlet::reload;
+use kraftlet::reload::{ExpectedLeaf, ListenerCheck, ListenerName, ListenerVerdict};
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 

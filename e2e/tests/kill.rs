@@ -10,11 +10,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kraftlet::kafka::formats::checkpoint;
-use kraftlet::kafka::formats::meta_properties::MetaProperties;
-use kraftlet::node::accepted_settings;
-use kraftlet::node::accepted_settings::AcceptedSettings;
-use kraftlet::pki::stores;
+use kraftlet::kafka::MetaProperties;
+use kraftlet::node::{ACCEPTED_SETTINGS_FILE, AcceptedSettings};
+use kraftlet::{kafka, pki};
 use kraftlet_e2e::cluster::files::walk;
 use kraftlet_e2e::testbed::programs::target_folder;
 
@@ -88,13 +86,13 @@ fn normalised_content(path: &Path, root: &Path) -> Vec<u8> {
         assert!(meta.directory_id.take().is_some());
         format!("{meta:?}").into_bytes()
     } else if name.ends_with(".checkpoint") {
-        format!("{:?}", checkpoint::decode_checkpoint(&bytes).unwrap()).into_bytes()
+        format!("{:?}", kafka::decode_checkpoint(&bytes).unwrap()).into_bytes()
     } else if name.starts_with("keystore") {
         // The key is different in each run, but must always match its leaf.
-        let (key, chain) = stores::read_keystore_pem(&bytes).unwrap();
+        let (key, chain) = pki::read_keystore_pem(&bytes).unwrap();
         assert!(key.matches(&chain[0]));
         chain[0].subject().as_bytes().to_vec()
-    } else if name == accepted_settings::ACCEPTED_SETTINGS_FILE {
+    } else if name == ACCEPTED_SETTINGS_FILE {
         // Its hash is different in each folder, but must always match the properties beside it.
         let properties = fs::read(path.with_file_name("server.properties")).unwrap();
         let accepted = AcceptedSettings::decode(&bytes, &properties).unwrap();

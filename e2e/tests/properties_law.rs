@@ -7,9 +7,10 @@ use std::io::{BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use kraftlet::kafka::formats::properties;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
+
+use kraftlet::kafka;
 
 /// Enough to find rare differences. The tests take some seconds.
 const FILE_COUNT: u32 = 12_000;
@@ -119,7 +120,7 @@ fn kraftlet_reads_what_java_reads() {
         .run(&file(), |file| {
             let java = oracle.borrow_mut().read(&file);
             *rejected.borrow_mut() += u32::from(java.is_none());
-            prop_assert_eq!(properties::parse_properties(&file).ok(), java, "{:?}", String::from_utf8_lossy(&file));
+            prop_assert_eq!(kafka::parse_properties(&file).ok(), java, "{:?}", String::from_utf8_lossy(&file));
             Ok(())
         })
         .unwrap_or_else(|failure| panic!("{failure}"));
@@ -134,7 +135,7 @@ fn java_reads_what_kraftlet_writes() {
     runner("writing")
         .run(&pairs, |pairs| {
             let lines: Vec<String> =
-                pairs.iter().map(|(key, value)| properties::render_property(key, value) + "\n").collect();
+                pairs.iter().map(|(key, value)| kafka::render_property(key, value) + "\n").collect();
             prop_assert!(lines.concat().is_ascii());
             prop_assert_eq!(oracle.borrow_mut().read(lines.concat().as_bytes()), Some(pairs));
             Ok(())

@@ -3,8 +3,8 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::kafka::formats::checkpoint::decode_checkpoint;
-use kraftlet::storage::finalized_level::finalized_levels;
+use kraftlet::kafka::decode_checkpoint;
+use kraftlet::storage::finalized_levels;
 
 fuzz_target!(|bytes: &[u8]| {
     let _ = decode_checkpoint(bytes);

@@ -3,10 +3,11 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::reload::engine;
+use kraftlet::reload;
+
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Err(error) = engine::parse_engine_report(bytes) {
+    if let Err(error) = reload::parse_engine_report(bytes) {
         let _ = error.to_string();
     }
 });

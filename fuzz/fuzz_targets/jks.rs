@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::pki::jks::JksStore;
+use kraftlet::pki::JksStore;
 
 fuzz_target!(|bytes: &[u8]| {
     if let Err(error) = JksStore::parse(bytes) {

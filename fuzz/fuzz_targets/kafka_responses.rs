@@ -4,25 +4,8 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::protocol::config_batches;
-use kraftlet::kafka::protocol::configs::{
-    ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs,
-    parse_min_insync_replicas,
-};
-use kraftlet::kafka::protocol::describe_cluster::decode_describe_cluster;
-use kraftlet::kafka::protocol::describe_log_dirs::decode_describe_log_dirs;
-use kraftlet::kafka::protocol::describe_quorum::decode_describe_quorum;
-use kraftlet::kafka::protocol::metadata_changes::decode_fetch;
-use kraftlet::kafka::protocol::raft_voters::decode_voter_change;
-use kraftlet::kafka::protocol::reassignments::{decode_alter_reassignments, decode_list_reassignments};
-use kraftlet::kafka::protocol::registrations::decode_registration_change;
-use kraftlet::kafka::protocol::requests::decode_api_versions;
-use kraftlet::kafka::protocol::sasl::{decode_sasl_authenticate, decode_sasl_handshake};
-use kraftlet::kafka::protocol::topics::{decode_describe_topic_partitions, decode_metadata, decode_metadata_topics};
-use kraftlet::kafka::protocol::update_features::decode_update_features;
-use kraftlet::kafka::scram::{ScramClientFirst, ScramMechanism};
-use kraftlet::kafka::wire::WireReader;
+use kraftlet::kafka;
+use kraftlet::kafka::{NodeId, ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs, parse_min_insync_replicas, decode_describe_cluster, decode_describe_log_dirs, decode_describe_quorum, decode_fetch, decode_voter_change, decode_alter_reassignments, decode_list_reassignments, decode_registration_change, decode_api_versions, decode_sasl_authenticate, decode_sasl_handshake, decode_describe_topic_partitions, decode_metadata, decode_metadata_topics, decode_update_features, ScramClientFirst, ScramMechanism, WireReader};
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((api, body)) = bytes.split_first() else { return };
@@ -52,7 +35,7 @@ fuzz_target!(|bytes: &[u8]| {
         b'm' => drop(decode_metadata(response)),
         b'M' => drop(decode_metadata_topics(response, None, |_, _| {})),
         b'F' => drop(decode_fetch(response, 0..i64::MAX, drop)),
-        b'C' => drop(config_batches::decode_describe(response, 1)),
+        b'C' => drop(kafka::decode_describe(response, 1)),
         b'n' => drop(decode_alter_reassignments(response, 0)),
         b'l' => drop(decode_list_reassignments(response, &|_, index, _| index != 7)),
         b'd' => drop(decode_registration_change(response)),

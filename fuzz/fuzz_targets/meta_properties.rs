@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::kafka::formats::meta_properties::MetaProperties;
+use kraftlet::kafka::MetaProperties;
 
 fuzz_target!(|bytes: &[u8]| match MetaProperties::decode(bytes) {
     Ok(properties) => {

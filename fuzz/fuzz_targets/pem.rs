@@ -3,16 +3,16 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::pki::private_key::PrivateKey;
-use kraftlet::pki::{chain, stores};
+use kraftlet::pki;
+use kraftlet::pki::PrivateKey;
 
 fuzz_target!(|bytes: &[u8]| {
-    match chain::parse_pem(bytes) {
+    match pki::parse_pem(bytes) {
         Ok(certificates) => {
             for certificate in &certificates {
                 let _ = format!("{certificate:?}");
                 assert_eq!(
-                    chain::parse_pem(stores::certificate_pem(certificate).as_bytes()).unwrap(),
+                    pki::parse_pem(pki::certificate_pem(certificate).as_bytes()).unwrap(),
                     [certificate.clone()]
                 );
             }

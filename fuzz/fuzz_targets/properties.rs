@@ -3,13 +3,13 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::kafka::formats::properties;
-use kraftlet::reload::node_properties::{ListenerName, NodeProperties};
+use kraftlet::kafka;
+use kraftlet::reload::{ListenerName, NodeProperties};
 
-fuzz_target!(|bytes: &[u8]| match properties::parse_properties(bytes) {
+fuzz_target!(|bytes: &[u8]| match kafka::parse_properties(bytes) {
     Ok(pairs) => {
-        let text: String = pairs.iter().map(|(key, value)| properties::render_property(key, value) + "\n").collect();
-        assert_eq!(properties::parse_properties(text.as_bytes()).as_ref(), Ok(&pairs));
+        let text: String = pairs.iter().map(|(key, value)| kafka::render_property(key, value) + "\n").collect();
+        assert_eq!(kafka::parse_properties(text.as_bytes()).as_ref(), Ok(&pairs));
         let node = NodeProperties::parse(bytes).unwrap();
         let _ = (node.list("listeners"), node.listener_value(&ListenerName::new("CLIENT"), "ssl.keystore.type"));
     }

@@ -3,10 +3,11 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::cluster::parse;
+use kraftlet::cluster;
+
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Err(errors) = parse::parse_settings("cluster.yaml", bytes) {
+    if let Err(errors) = cluster::parse_settings("cluster.yaml", bytes) {
         let _ = errors.to_string();
     }
 });

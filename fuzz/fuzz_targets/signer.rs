@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::pki::csr::KeyOnlyRequest;
-use kraftlet::signer::pod_certificate_request::PodCertificateRequest;
-use kraftlet::signer::pod_claim;
+use kraftlet::signer;
+use kraftlet::pki::KeyOnlyRequest;
+use kraftlet::signer::PodCertificateRequest;
 
 fuzz_target!(|bytes: &[u8]| {
     for request in [KeyOnlyRequest::from_pem(bytes), KeyOnlyRequest::from_der(bytes)] {
@@ -19,7 +19,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
     if let Ok(text) = std::str::from_utf8(bytes) {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_760_000_000);
-        if let Err(error) = pod_claim::check_claims(text, now) {
+        if let Err(error) = signer::check_claims(text, now) {
             let _ = error.to_string();
         }
     }

@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::reload::start_note::StartNote;
+use kraftlet::reload::StartNote;
 
 fuzz_target!(|bytes: &[u8]| match StartNote::decode(bytes) {
     Ok(note) => drop(StartNote::decode(&note.encode()).unwrap()),

@@ -6,9 +6,8 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::agent_api::routes::HostNames;
-use crate::cluster::derived_properties;
-use crate::cluster::model::{Cluster, ClusterNode};
-use crate::cluster::template::TemplateError;
+use crate::cluster;
+use crate::cluster::{Cluster, ClusterNode, TemplateError};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
@@ -34,7 +33,7 @@ pub fn read_address(cluster: &Cluster, node: &ClusterNode) -> Result<String, Tem
         Some(own) => own.to_string(),
         None => cluster.render(&cluster.templates.host, node)?,
     };
-    Ok(derived_properties::host_port(&host, cluster.agent.port))
+    Ok(cluster::host_port(&host, cluster.agent.port))
 }
 
 pub fn host_names(cluster: &Cluster, node: &ClusterNode) -> HostNames {
@@ -56,14 +55,13 @@ fn loopback_address(cluster: &Cluster, node: &ClusterNode) -> Result<Option<IpAd
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::parse;
 
     fn check(settings: &str, want_read: &str, want_orders: &str, want_address: &str) {
         let text = format!(
             "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: demo\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
              kafkaVersion: 4.4.0\npools:\n- {{statefulSet: demo, roles: [broker, controller], replicas: 2}}\n{settings}"
         );
-        let cluster = parse::parse_settings("test", text.as_bytes()).unwrap();
+        let cluster = cluster::parse_settings("test", text.as_bytes()).unwrap();
         let nodes = cluster.nodes(Some("prod"));
         let node = &nodes[1];
         let bound = listen_addresses(&cluster, node).unwrap();

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use crate::agent_api::address;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::certificate_names;
-use crate::cluster::model::{Cluster, ClusterNode};
-use crate::kafka::protocol::endpoint::EndpointTls;
-use crate::kubernetes::io::ApiClient;
-use crate::pki::handshake::TlsClient;
+use crate::base::reporting::BoundedText;
+use crate::cluster;
+use crate::cluster::{Cluster, ClusterNode};
+use crate::kafka::EndpointTls;
+use crate::kubernetes::ApiClient;
+use crate::pki::TlsClient;
 
 /// The address of one port of an agent, and how to connect to it.
 #[derive(Debug, Clone)]
@@ -30,8 +30,7 @@ impl AgentTarget {
     pub fn between_nodes(cluster: &Cluster, node: &ClusterNode, client: Option<&TlsClient>) -> Option<Self> {
         let address = address::read_address(cluster, node).ok()?;
         let certificate = cluster.agent_certificate();
-        let host =
-            certificate.and_then(|certificate| certificate_names::node_specific_name(cluster, node, certificate));
+        let host = certificate.and_then(|certificate| cluster::node_specific_name(cluster, node, certificate));
         let Some((client, host)) = client.zip(host) else { return Some(Self::Direct(address)) };
         Some(Self::Tls { address, tls: Box::new(EndpointTls::new(client.clone(), &host.to_string())?) })
     }
@@ -59,16 +58,14 @@ impl fmt::Display for AgentTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::parse;
-    use crate::pki::io::tls_client;
-    use crate::pki::testing;
+    use crate::pki::{testing, tls_client};
 
     #[test]
     fn peers_must_present_the_name_of_their_pod() {
         let settings = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
             clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
             pools: [{statefulSet: events, roles: [broker, controller], replicas: 1}]\n";
-        let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
+        let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
         let ca = testing::root("ca");
         let client = tls_client(&ca.private_key(), [&ca.certificate], std::slice::from_ref(&ca.certificate)).unwrap();
         let target = AgentTarget::between_nodes(&cluster, &cluster.nodes(Some("prod"))[0], Some(&client));

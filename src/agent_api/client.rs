@@ -11,21 +11,16 @@ use tokio_rustls::TlsConnector;
 
 use crate::agent_api::agent_target::AgentTarget;
 use crate::agent_api::routes;
-use crate::base::network::dial_error::DialError;
-use crate::base::network::http_client;
-use crate::base::network::http_server::io::RefusalBody;
-use crate::base::network::io::{ByteStream, connect_tcp};
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::health::order::{OrderAcceptedBody, OrderKind, OrderStatus, SCALE_DOWN_PATH, ScaleDownBody};
-use crate::health::peer_status::{PeerCertificate, PeerStatus};
-use crate::health::probe::Probe;
-use crate::health::snapshot::Snapshot;
-use crate::health::status_document::{DocumentError, StopReport};
-use crate::health::{peer_status, status_document};
-use crate::kubernetes::error::ApiError;
-use crate::quorum::conditions::REMEDIES;
-use crate::quorum::stop::PeerShutdownPhase;
+use crate::base::network::{ByteStream, DialError, RefusalBody, connect_tcp};
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, network};
+use crate::health;
+use crate::health::{
+    DocumentError, MAX_BYTES, OrderAcceptedBody, OrderKind, OrderStatus, PeerCertificate, PeerStatus, Probe,
+    SCALE_DOWN_PATH, ScaleDownBody, Snapshot, StopReport,
+};
+use crate::kubernetes::ApiError;
+use crate::quorum::{PeerShutdownPhase, REMEDIES};
 
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]
@@ -107,7 +102,7 @@ impl AgentError {
 
 impl<'a> AgentRequest<'a> {
     fn get(path: &'a str) -> Self {
-        Self { method: Method::GET, path, body: String::new(), max_bytes: status_document::MAX_BYTES }
+        Self { method: Method::GET, path, body: String::new(), max_bytes: MAX_BYTES }
     }
 
     fn post(path: &'a str, body: &Json) -> Self {
@@ -116,7 +111,7 @@ impl<'a> AgentRequest<'a> {
 }
 
 pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Snapshot, AgentError> {
-    let mut snapshot = fetch(target, "/v1/status", status_document::parse_status, deadline).await?;
+    let mut snapshot = fetch(target, "/v1/status", health::parse_status, deadline).await?;
     for condition in &mut snapshot.conditions {
         // A person may run this command, and the response may come from an attacker. So only known commands are kept.
         condition.remedy = condition.remedy.take().filter(|one| REMEDIES.contains(&one.as_str()));
@@ -129,12 +124,12 @@ pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Sna
 /// An agent of 3f19185 has no TLS. Its response is not authenticated, so only an announced stop is taken from it: that
 /// makes this node wait, and permits nothing.
 pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Result<PeerStatus, AgentError> {
-    let error = match fetch(target, "/v1/status", peer_status::parse_peer_status, deadline).await {
+    let error = match fetch(target, "/v1/status", health::parse_peer_status, deadline).await {
         Err(error) if error.is_from_port_without_tls() => error,
         result => return result,
     };
     let without_tls = AgentTarget::Direct(target.to_string());
-    match fetch(&without_tls, "/v1/status", peer_status::parse_peer_status, deadline).await {
+    match fetch(&without_tls, "/v1/status", health::parse_peer_status, deadline).await {
         Ok(PeerStatus { shutdown, .. }) if shutdown != PeerShutdownPhase::NotAnnounced => {
             Ok(PeerStatus { shutdown, quorum: None })
         }
@@ -147,7 +142,7 @@ pub async fn fetch_peer_certificates(
     target: &AgentTarget,
     deadline: Instant,
 ) -> Result<Vec<PeerCertificate>, AgentError> {
-    fetch(target, "/v1/status", peer_status::parse_certificates, deadline).await
+    fetch(target, "/v1/status", health::parse_certificates, deadline).await
 }
 
 pub async fn check_liveness(target: &AgentTarget, deadline: Instant) -> Result<(), AgentError> {
@@ -159,13 +154,13 @@ pub async fn check_safe_to_stop(
     target: &AgentTarget,
     deadline: Instant,
 ) -> Result<Result<(), BoundedText>, AgentError> {
-    fetch_verdict(target, AgentRequest::get(Probe::SafeToStop.path()), status_document::parse_stop, deadline).await
+    fetch_verdict(target, AgentRequest::get(Probe::SafeToStop.path()), health::parse_stop, deadline).await
 }
 
 /// The same with the details, for the webhook.
 pub async fn fetch_stop_report(target: &AgentTarget, deadline: Instant) -> Result<StopReport, AgentError> {
     let request = AgentRequest { max_bytes: MAX_STOP_REPORT_BYTES, ..AgentRequest::get(Probe::SafeToStop.path()) };
-    fetch_verdict(target, request, status_document::parse_stop_report, deadline).await
+    fetch_verdict(target, request, health::parse_stop_report, deadline).await
 }
 
 /// Queries whether the node can be removed. With `scale_down_to`, an optional broker above that number of replicas is
@@ -179,13 +174,7 @@ pub async fn check_safe_to_remove(
         Some(replicas) => AgentRequest::post(SCALE_DOWN_PATH, &json!(ScaleDownBody { replicas })),
         None => AgentRequest::get(Probe::SafeToRemove.path()),
     };
-    fetch_verdict(
-        target,
-        AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..request },
-        status_document::parse_stop,
-        deadline,
-    )
-    .await
+    fetch_verdict(target, AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..request }, health::parse_stop, deadline).await
 }
 
 /// Sends an order to the orders port of an agent, and returns its number.
@@ -201,7 +190,7 @@ pub async fn fetch_order_status(
     number: u64,
     deadline: Instant,
 ) -> Result<OrderStatus, AgentError> {
-    fetch(target, &format!("{}{number}", routes::ORDERS_PATH), status_document::parse_order, deadline).await
+    fetch(target, &format!("{}{number}", routes::ORDERS_PATH), health::parse_order, deadline).await
 }
 
 async fn fetch<T>(
@@ -279,7 +268,7 @@ async fn exchange(
     request: Request<Full<Bytes>>,
     max_bytes: usize,
 ) -> Result<(StatusCode, Bytes), AgentError> {
-    let response = http_client::exchange(Box::new(stream), request, max_bytes).await;
+    let response = network::exchange(Box::new(stream), request, max_bytes).await;
     response.map_err(|error| not_an_agent(target, error))
 }
 

@@ -3,14 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use crate::agent_api::client::AgentError;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::health::node_health::NodeHealth;
-use crate::health::snapshot::Snapshot;
-use crate::kubernetes::error::ApiError;
-use crate::quorum::evaluator::describe_disagreement;
-use crate::quorum::status::{BrokerStatus, QuorumEvaluation, QuorumState};
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::health::{NodeHealth, Snapshot};
+use crate::kubernetes::ApiError;
+use crate::quorum::{BrokerStatus, QuorumEvaluation, QuorumState, describe_disagreement};
 
 /// A message for each StatefulSet that has too few pods.
 pub type MissingPods = Result<Vec<String>, ApiError>;

@@ -1,10 +1,26 @@
 //! The agent's HTTP interface: its routes, server and client, its page, and what the responses of all agents mean.
 
-pub mod routes;
-pub mod address;
-pub mod agent_target;
-pub mod client;
-pub mod page;
-pub mod waiting_callers;
-pub mod cluster_health;
-pub mod server;
+mod routes;
+mod address;
+mod agent_target;
+mod client;
+mod page;
+mod waiting_callers;
+mod cluster_health;
+mod server;
+
+pub use address::{AgentListenAddresses, host_names, listen_addresses, local_read_address, read_address};
+pub use agent_target::AgentTarget;
+pub use client::{
+    AgentError, check_liveness, check_safe_to_remove, check_safe_to_stop, fetch_order_status, fetch_peer_certificates,
+    fetch_peer_status, fetch_status, fetch_stop_report, send_order,
+};
+pub use cluster_health::{MissingPods, disagreements, evaluate_cluster, healthy_for, missing_pods_unknown, reports};
+pub use page::cluster_page::{PodResponse, render_cluster_page};
+pub use page::html::{DisplayLevel, StatusLabel};
+pub use page::node_status::{broker_label, controller_label};
+pub use page::quorum::{state_label, voter_label};
+pub use page::{CONTENT_SECURITY_POLICY, PAGE_CONTENT_TYPE, health_label, render_page};
+pub use routes::{HostNames, ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
+pub use server::{AgentServerContext, AgentSockets, listen, serve};
+pub use waiting_callers::MAX_WAITING_PER_SOURCE;

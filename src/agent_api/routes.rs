@@ -15,17 +15,16 @@ use std::net::IpAddr;
 
 use hyper::{HeaderMap, Method, StatusCode, header};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::deprecated::PRESTOP_HEADER_VALUE;
-use crate::health::order::{
+use crate::health::{
     CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH, FINALIZE_FEATURES_PATH,
-    FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, REBALANCE_PATH, RENEW_PATH, RebalanceStep, SCALE_DOWN_PATH,
-    UNBLOCK_FEATURES_PATH,
+    FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, Probe, REBALANCE_PATH, RENEW_PATH, RebalanceStep,
+    SCALE_DOWN_PATH, UNBLOCK_FEATURES_PATH,
 };
-use crate::health::probe::Probe;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AgentPort {
+pub(crate) enum AgentPort {
     /// For all clients. Read-only, except for `membership.scaleDown: auto`.
     Read,
     /// On loopback: for clients in the same pod, or through a port-forward.
@@ -33,7 +32,7 @@ pub enum AgentPort {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HttpRoute {
+pub(crate) enum HttpRoute {
     Probe(Probe),
     /// Waits until this node can be stopped safely.
     Prestop,
@@ -66,7 +65,7 @@ pub struct HostNames {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum RouteRefusal {
+pub(crate) enum RouteRefusal {
     #[error(
         "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/check-rebalance, /v1/rebalance, /v1/elect-leaders, /v1/log-level and /v1/orders/<number>, and both /v1/scale-down"
     )]
@@ -88,7 +87,7 @@ pub const ORDER_HEADER: &str = "x-kraftlet";
 pub const ORDER_HEADER_VALUE: &str = "order";
 
 pub const PRESTOP_PATH: &str = "/v1/prestop";
-pub const ORDERS_PATH: &str = "/v1/orders/";
+pub(crate) const ORDERS_PATH: &str = "/v1/orders/";
 
 impl HostNames {
     pub fn new(node_name: Option<String>, namespace: Option<&str>, cluster_domain: &str) -> Self {
@@ -119,7 +118,7 @@ impl HostNames {
 }
 
 impl RouteRefusal {
-    pub fn status_and_reason(self) -> (StatusCode, Reason) {
+    pub(crate) fn status_and_reason(self) -> (StatusCode, Reason) {
         match self {
             Self::NotFound => (StatusCode::NOT_FOUND, Reason::PathNotFound),
             Self::MethodNotAllowed(_) => (StatusCode::METHOD_NOT_ALLOWED, Reason::MethodNotAllowed),
@@ -130,7 +129,7 @@ impl RouteRefusal {
 }
 
 /// Finds the route of a request. `names` are allowed as its `Host`.
-pub fn route(
+pub(crate) fn route(
     port: AgentPort,
     names: &HostNames,
     method: &Method,
@@ -176,7 +175,7 @@ pub fn route(
 }
 
 /// Whether a probe lists passed checks too: `?verbose`, as for the Kubernetes API server.
-pub fn is_verbose(query: Option<&str>) -> bool {
+pub(crate) fn is_verbose(query: Option<&str>) -> bool {
     let names = query.into_iter().flat_map(|query| query.split('&'));
     names.filter_map(|part| part.split('=').next()).any(|name| name == "verbose")
 }

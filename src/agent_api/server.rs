@@ -23,22 +23,18 @@ use crate::agent_api::address::AgentListenAddresses;
 use crate::agent_api::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::agent_api::waiting_callers::WaitingCallers;
 use crate::agent_api::{page, routes};
-use crate::base::network::http_server::io as http_server;
-use crate::base::network::http_server::io::{
-    HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
+use crate::base::network::{
+    AGENT_RATES, HandshakeLimiter, HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
 };
-use crate::base::network::http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter};
-use crate::base::reason::Reason;
-use crate::base::reporting::text::{BoundedText, rfc3339};
-use crate::health::metrics::ProbeDurations;
-use crate::health::order::{AcceptedOrder, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, ScaleDownBody};
-use crate::health::prestop::PrestopWait;
-use crate::health::probe::Probe;
-use crate::health::snapshot::Snapshot;
-use crate::health::watchdog::Watchdog;
-use crate::health::{metrics, prestop, probe, status_document};
-use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
-use crate::quorum::status::StopDecision;
+use crate::base::reporting::{BoundedText, rfc3339};
+use crate::base::{Reason, network};
+use crate::health;
+use crate::health::{
+    AcceptedOrder, METRICS_CONTENT_TYPE, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, PrestopWait, Probe,
+    ProbeDurations, ScaleDownBody, Snapshot, Watchdog,
+};
+use crate::membership::{ScaleDownPolicy, ScaleDownRequest};
+use crate::quorum::StopDecision;
 
 #[derive(Debug)]
 pub struct AgentSockets {
@@ -75,10 +71,10 @@ struct AgentServerState {
 
 pub fn listen(addresses: &AgentListenAddresses) -> io::Result<AgentSockets> {
     let read = match addresses.read_ip {
-        Some(ip) => http_server::bind((ip, addresses.read_port).into())?,
-        None => http_server::bind_all(addresses.read_port)?,
+        Some(ip) => network::bind((ip, addresses.read_port).into())?,
+        None => network::bind_all(addresses.read_port)?,
     };
-    Ok(AgentSockets { read, orders: http_server::bind(addresses.orders)? })
+    Ok(AgentSockets { read, orders: network::bind(addresses.orders)? })
 }
 
 /// Serves both ports until `shutdown` completes. Responses in progress then have one second to finish.
@@ -93,7 +89,7 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
     let next_order = AtomicU64::new(first_order);
     let server = AgentServerState {
         context,
-        probe_durations: metrics::probe_durations(),
+        probe_durations: health::probe_durations(),
         first_order,
         next_order,
         waiting_hooks: WaitingCallers::default(),
@@ -109,8 +105,8 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
         drop(stop);
     };
     tokio::join!(
-        http_server::serve(read, respond_at(AgentPort::Read), stopped.clone()),
-        http_server::serve(orders, respond_at(AgentPort::Orders), stopped),
+        network::serve(read, respond_at(AgentPort::Read), stopped.clone()),
+        network::serve(orders, respond_at(AgentPort::Orders), stopped),
         end,
     );
 }
@@ -132,11 +128,11 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::Rebalance(step)) => accept_order(&server, Ok(OrderKind::Rebalance(step))),
         Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, &body),
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
-        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &status_document::status_to_json(&snapshots.borrow())),
+        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &health::status_to_json(&snapshots.borrow())),
         Ok(HttpRoute::Metrics) => {
             let (resident_bytes, durations) = (resident_bytes(), server.probe_durations.clone());
-            let text = metrics::render_metrics(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);
-            response(StatusCode::OK, metrics::METRICS_CONTENT_TYPE, text)
+            let text = health::render_metrics(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);
+            response(StatusCode::OK, METRICS_CONTENT_TYPE, text)
         }
         Ok(HttpRoute::OrderStatus(number)) => order_status_response(&server, number),
         Err(refusal) => {
@@ -154,11 +150,11 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     let began = Instant::now();
     let snapshot = server.context.snapshots.borrow();
     let result = match probe {
-        Probe::Startupz => probe::startupz(&snapshot),
+        Probe::Startupz => health::startupz(&snapshot),
         Probe::Livez => server.context.watchdog.livez(began.into_std()),
-        Probe::Readyz => probe::readyz(&snapshot, SystemTime::now()),
-        Probe::SafeToStop => probe::safe_to_stop(&snapshot, SystemTime::now()),
-        Probe::SafeToRemove => probe::safe_to_remove(&snapshot, SystemTime::now()),
+        Probe::Readyz => health::readyz(&snapshot, SystemTime::now()),
+        Probe::SafeToStop => health::safe_to_stop(&snapshot, SystemTime::now()),
+        Probe::SafeToRemove => health::safe_to_remove(&snapshot, SystemTime::now()),
     };
     let status = if result.passes() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let message = |verb: &str| {
@@ -167,11 +163,11 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     };
     let answer = match probe {
         Probe::SafeToStop => {
-            let document = status_document::render_stop(result.passes(), &message("stop"), snapshot.stop.as_ref());
+            let document = health::render_stop(result.passes(), &message("stop"), snapshot.stop.as_ref());
             response(status, "application/json", document)
         }
         Probe::SafeToRemove => {
-            response(status, "application/json", status_document::render_removal(result.passes(), &message("remove")))
+            response(status, "application/json", health::render_removal(result.passes(), &message("remove")))
         }
         Probe::Startupz | Probe::Livez | Probe::Readyz => {
             response(status, "text/plain; charset=utf-8", if verbose { result.verbose() } else { result.brief() })
@@ -202,7 +198,7 @@ fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) 
 async fn prestop_response(context: &AgentServerContext) -> HttpResponse {
     let before = context.snapshots.borrow().stop.as_ref().and_then(|stop| stop.released_at);
     context.prestop_calls.notify_one();
-    wait_for_stop(context, |stop| prestop::is_released(stop, before)).await
+    wait_for_stop(context, |stop| health::is_released(stop, before)).await
 }
 
 /// Responds when nothing blocks a stop. Every pod can call this, so it announces nothing, and few callers may wait.
@@ -212,7 +208,7 @@ async fn deprecated_prestop_response(server: &AgentServerState, source: IpAddr) 
         return refusal_response(StatusCode::SERVICE_UNAVAILABLE, Reason::RequestLimitExceeded, message);
     };
     let called_at = SystemTime::now();
-    wait_for_stop(&server.context, |stop| prestop::is_unblocked(stop, called_at)).await
+    wait_for_stop(&server.context, |stop| health::is_unblocked(stop, called_at)).await
 }
 
 async fn wait_for_stop(context: &AgentServerContext, may_stop: impl Fn(Option<&StopDecision>) -> bool) -> HttpResponse {
@@ -225,8 +221,8 @@ async fn wait_for_stop(context: &AgentServerContext, may_stop: impl Fn(Option<&S
     };
     let snapshot = snapshots.borrow();
     let stop = snapshot.stop.as_ref();
-    let (is_safe, message) = prestop::prestop_outcome(waited, stop);
-    response(StatusCode::OK, "application/json", status_document::render_stop(is_safe, &message, stop))
+    let (is_safe, message) = health::prestop_outcome(waited, stop);
+    response(StatusCode::OK, "application/json", health::render_stop(is_safe, &message, stop))
 }
 
 fn page_response(snapshot: &Snapshot) -> HttpResponse {
@@ -263,7 +259,7 @@ fn accept_order(server: &AgentServerState, order: Result<OrderKind, String>) -> 
 fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse {
     let snapshot = server.context.snapshots.borrow();
     if let Some(order) = snapshot.orders.iter().find(|order| order.number == number) {
-        return json_response(StatusCode::OK, &status_document::order_to_json(order));
+        return json_response(StatusCode::OK, &health::order_to_json(order));
     }
     let is_issued = (server.first_order..server.next_order.load(Ordering::Relaxed)).contains(&number);
     let is_dropped = snapshot.orders.iter().any(|order| order.number > number);
@@ -278,7 +274,7 @@ fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse
         reason: Reason::OrderAccepted.into(),
         message: BoundedText::new("the order is queued and has not started yet"),
     };
-    json_response(StatusCode::OK, &status_document::order_to_json(&order))
+    json_response(StatusCode::OK, &health::order_to_json(&order))
 }
 
 /// The resident memory of this process, from procfs, which needs no disk access.
@@ -293,5 +289,5 @@ fn refusal_response(status: StatusCode, reason: Reason, message: impl fmt::Displ
 }
 
 fn json_response(status: StatusCode, value: &impl Serialize) -> HttpResponse {
-    response(status, "application/json", status_document::render_document(value))
+    response(status, "application/json", health::render_document(value))
 }

@@ -3,28 +3,28 @@
 use std::net::IpAddr;
 use std::sync::Mutex;
 
-use crate::base::lock::lock;
+use crate::base::lock;
 
 /// The source address of each waiting caller.
 #[derive(Debug, Default)]
-pub struct WaitingCallers(Mutex<Vec<IpAddr>>);
+pub(crate) struct WaitingCallers(Mutex<Vec<IpAddr>>);
 
 /// The place of one caller, which is free again on drop.
 #[derive(Debug)]
-pub struct WaitingCaller<'a> {
+pub(crate) struct WaitingCaller<'a> {
     callers: &'a WaitingCallers,
     source: IpAddr,
 }
 
 /// A quarter of the port's connections. The rest stays free for probes, metrics and peers.
-pub const MAX_WAITING: usize = 16;
+pub(crate) const MAX_WAITING: usize = 16;
 
 /// A kubelet calls once, and again if it restarts. No single pod can take the kubelet's place.
 pub const MAX_WAITING_PER_SOURCE: usize = 2;
 
 impl WaitingCallers {
     /// `None` if a limit is reached.
-    pub fn admit(&self, source: IpAddr) -> Option<WaitingCaller<'_>> {
+    pub(crate) fn admit(&self, source: IpAddr) -> Option<WaitingCaller<'_>> {
         let mut sources = lock(&self.0);
         let of_source = sources.iter().filter(|other| **other == source).count();
         if sources.len() >= MAX_WAITING || of_source >= MAX_WAITING_PER_SOURCE {

@@ -2,12 +2,19 @@
 //!
 //! It has nothing about certificates or Kafka. Each of its folders has a face of its own.
 
-pub mod error_chain;
-pub mod named_enum;
-pub mod reason;
-pub mod reported_error;
-pub mod lock;
+mod error_chain;
+mod named_enum;
+mod reason;
+mod reported_error;
+mod lock;
 pub mod yaml;
 pub mod reporting;
 pub mod disk;
 pub mod network;
+
+pub use error_chain::error_chain;
+pub use lock::lock;
+pub use named_enum::NamedEnum;
+pub(crate) use named_enum::named_enum;
+pub use reason::Reason;
+pub use reported_error::{ReportedError, check_size};

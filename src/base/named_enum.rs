@@ -12,7 +12,7 @@ pub trait NamedEnum: Copy + PartialEq + fmt::Display + 'static {
 /// it.
 macro_rules! named_enum {
     ($type:ident: $($variant:ident),+) => {
-        $crate::base::named_enum::named_enum!($type: $($variant = stringify!($variant)),+);
+        $crate::base::named_enum!($type: $($variant = stringify!($variant)),+);
     };
     ($type:ident: $($variant:ident = $name:expr),+) => {
         impl $type {
@@ -21,7 +21,7 @@ macro_rules! named_enum {
             }
         }
 
-        impl $crate::base::named_enum::NamedEnum for $type {
+        impl $crate::base::NamedEnum for $type {
             const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             fn from_name(name: &str) -> Option<Self> {

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::iter;
 use std::time::SystemTime;
 
-use crate::pki::certificate::Certificate;
-use crate::pki::chain;
-use crate::pki::private_key::PrivateKey;
+use crate::pki;
+use crate::pki::{Certificate, PrivateKey};
 
 /// A fetched certificate. Its parts were parsed, and nothing else about them was checked.
 #[derive(Debug, Clone)]
@@ -44,7 +43,7 @@ impl CertificateBundle {
         chain: Vec<Certificate>,
         anchors: impl IntoIterator<Item = Certificate>,
     ) -> Option<Self> {
-        let ordered = chain::sort_chain(&chain);
+        let ordered = pki::sort_chain(&chain);
         let was_reordered = ordered.is_some();
         Some(Self { was_reordered, ..Self::from_chain(key, ordered.unwrap_or(chain), anchors)? })
     }

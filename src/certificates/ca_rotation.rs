@@ -28,11 +28,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::certificates::renewal_task::{RenewalError, TaskResult};
-use crate::cluster::settings::ReloadSetting;
-use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::pki::chain;
+use crate::cluster::ReloadSetting;
+use crate::pki;
+use crate::pki::{Certificate, Fingerprint};
 
 pub type AnchorFingerprints = BTreeSet<Fingerprint>;
 
@@ -112,8 +112,8 @@ pub enum CaRotationStage {
     TooManyTrustAnchors,
 }
 
-/// About as many as fit in a file of [`chain::MAX_PEM_BYTES`]. Public trust stores have about 150 CAs.
-pub const MAX_ANCHORS: usize = 300;
+/// About as many as fit in a file of [`crate::pki::chain::MAX_PEM_BYTES`]. Public trust stores have about 150 CAs.
+pub(crate) const MAX_ANCHORS: usize = 300;
 
 /// Every agent reads its source twice a minute and trusts a new CA immediately.
 const TRUST_STALL_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -129,7 +129,7 @@ pub fn verifying_anchors<'a>(
     now: SystemTime,
 ) -> AnchorFingerprints {
     let verifies = |anchor: &&Certificate| {
-        chain::verify_chain(leaf, intermediates, std::slice::from_ref(*anchor), now, None).is_ok()
+        pki::verify_chain(leaf, intermediates, std::slice::from_ref(*anchor), now, None).is_ok()
     };
     anchors.into_iter().filter(verifies).map(Certificate::fingerprint).collect()
 }

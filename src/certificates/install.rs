@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::base::disk::step::{DiskStep, FileContent};
-use crate::base::reported_error::ReportedError;
+use crate::base::ReportedError;
+use crate::base::disk::{DiskStep, FileContent};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::preflight;
@@ -13,10 +13,8 @@ use crate::certificates::renewal_task::StoreRole;
 use crate::certificates::requirements::CertificateRequirements;
 use crate::certificates::schedule::RenewalSchedule;
 use crate::certificates::sources::STORE_FOLDER_MODE;
-use crate::pki::certificate::Certificate;
-use crate::pki::hostname::Host;
-use crate::pki::stores::StorePassword;
-use crate::pki::{chain, stores};
+use crate::pki;
+use crate::pki::{Certificate, Host, StorePassword};
 
 /// The file format of the stores, as in `ssl.keystore.type`. Both have the same password.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,14 +59,14 @@ pub fn install_steps(
 ) -> Result<Vec<DiskStep>, ReportedError> {
     let keystore = match (format, installed.keystore.as_ref().map(FileContent::bytes)) {
         // Moved, not copied, so that no copy of the key stays in memory; the step's content is wiped on drop.
-        (StoreFormat::Pem, _) => std::mem::take(&mut *stores::keystore_pem(bundle.key(), bundle.chain())),
+        (StoreFormat::Pem, _) => std::mem::take(&mut *pki::keystore_pem(bundle.key(), bundle.chain())),
         (StoreFormat::Pkcs12 { password }, Some(same)) if is_keystore_of(bundle, same, password) => same.to_vec(),
-        (StoreFormat::Pkcs12 { password }, _) => stores::keystore_pkcs12(bundle.key(), bundle.chain(), password)?,
+        (StoreFormat::Pkcs12 { password }, _) => pki::keystore_pkcs12(bundle.key(), bundle.chain(), password)?,
     };
     let truststore = match (format, installed.truststore.as_ref().map(FileContent::bytes)) {
-        (StoreFormat::Pem, _) => stores::truststore_pem(bundle.anchors()),
+        (StoreFormat::Pem, _) => pki::truststore_pem(bundle.anchors()),
         (StoreFormat::Pkcs12 { password }, Some(same)) if is_truststore_of(bundle, same, password) => same.to_vec(),
-        (StoreFormat::Pkcs12 { password }, _) => stores::truststore_pkcs12(bundle.anchors(), password)?,
+        (StoreFormat::Pkcs12 { password }, _) => pki::truststore_pkcs12(bundle.anchors(), password)?,
     };
     Ok(vec![
         DiskStep::CreateDir { path: folder.to_owned(), mode: STORE_FOLDER_MODE },
@@ -103,13 +101,13 @@ pub fn copy_step(store: StoreRole, stores: &InstalledStores, path: PathBuf) -> O
 }
 
 fn is_keystore_of(bundle: &CertificateBundle, bytes: &[u8], password: &StorePassword) -> bool {
-    stores::read_keystore_pkcs12(bytes, password)
+    pki::read_keystore_pkcs12(bytes, password)
         .is_some_and(|(key, chain)| key.pkcs8_der() == bundle.key().pkcs8_der() && chain.iter().eq(bundle.chain()))
 }
 
 fn is_truststore_of(bundle: &CertificateBundle, bytes: &[u8], password: &StorePassword) -> bool {
     let fingerprints = |all: &[Certificate]| -> BTreeSet<_> { all.iter().map(Certificate::fingerprint).collect() };
-    stores::read_truststore_pkcs12(bytes, password)
+    pki::read_truststore_pkcs12(bytes, password)
         .is_some_and(|anchors| fingerprints(&anchors) == fingerprints(bundle.anchors()))
 }
 
@@ -122,15 +120,15 @@ pub fn read_installed(installed: &InstalledStores, format: &StoreFormat) -> Opti
 /// The trust anchors in a truststore; `None` if it has no usable content.
 pub fn read_truststore(truststore: &[u8], format: &StoreFormat) -> Option<Vec<Certificate>> {
     match format {
-        StoreFormat::Pem => chain::parse_public_pem(truststore).ok(),
-        StoreFormat::Pkcs12 { password } => stores::read_truststore_pkcs12(truststore, password),
+        StoreFormat::Pem => pki::parse_public_pem(truststore).ok(),
+        StoreFormat::Pkcs12 { password } => pki::read_truststore_pkcs12(truststore, password),
     }
 }
 
 fn read_bundle(keystore: &[u8], format: &StoreFormat, anchors: &[Certificate]) -> Option<CertificateBundle> {
     let (key, chain) = match format {
-        StoreFormat::Pem => stores::read_keystore_pem(keystore)?,
-        StoreFormat::Pkcs12 { password } => stores::read_keystore_pkcs12(keystore, password)?,
+        StoreFormat::Pem => pki::read_keystore_pem(keystore)?,
+        StoreFormat::Pkcs12 { password } => pki::read_keystore_pkcs12(keystore, password)?,
     };
     CertificateBundle::from_chain(key, chain, anchors.iter().cloned())
 }
@@ -175,10 +173,8 @@ mod tests {
 
     use super::*;
     use crate::certificates::requirements::{LeafAudience, PrincipalAuthorization};
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::testing;
     use crate::pki::testing::TestCertificate;
-    use crate::pki::validity::RenewPoint;
+    use crate::pki::{KeyAlgorithm, RenewPoint, testing};
 
     fn pkcs12() -> StoreFormat {
         let password = StorePassword::new(Zeroizing::new("changeit".to_owned())).unwrap();
@@ -232,7 +228,7 @@ mod tests {
         let folder = root.path().join("node");
         let first = install_steps(&bundle, &folder, &StoreFormat::Pem, &InstalledStores::default()).unwrap();
         assert_eq!(first, install_steps(&bundle, &folder, &StoreFormat::Pem, &InstalledStores::default()).unwrap());
-        crate::base::disk::io::apply(&first).unwrap();
+        crate::base::disk::apply(&first).unwrap();
         let mode = |name: &str| std::fs::metadata(folder.join(name)).unwrap().permissions().mode() & 0o7777;
         assert_eq!((mode("."), mode("truststore.pem"), mode("keystore.pem")), (0o750, 0o444, 0o440));
     }

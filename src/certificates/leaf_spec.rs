@@ -3,15 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::cluster::certificate::CertificateConfig;
-use crate::cluster::certificate_names;
-use crate::cluster::model::{Cluster, ClusterNode};
-use crate::pki::certificate::Certificate;
-use crate::pki::hostname::Host;
-use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::{chain, sign};
+use crate::base::{Reason, ReportedError};
+use crate::cluster::{CertificateConfig, Cluster, ClusterNode};
+use crate::pki::{Certificate, Host, KeyAlgorithm, MAX_COMMON_NAME, MAX_LIFETIME, MIN_LIFETIME};
+use crate::{cluster, pki};
 
 /// The certificate to fetch. A source that cannot issue (`mounted`) uses only the additional trust anchors.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +26,7 @@ impl LeafSpec {
         node: &ClusterNode,
         certificate: &CertificateConfig,
     ) -> Result<Self, ReportedError> {
-        let hosts = certificate_names::certificate_names(cluster, node, certificate)
+        let hosts = cluster::certificate_names(cluster, node, certificate)
             .map_err(|error| ReportedError::new(error.reason(), error))?;
         Self::new(&certificate.common_name, hosts, certificate.key_algorithm, certificate.lifetime)
     }
@@ -44,14 +39,14 @@ impl LeafSpec {
         lifetime: Duration,
     ) -> Result<Self, ReportedError> {
         let length = common_name.chars().count();
-        if !(1..=sign::MAX_COMMON_NAME).contains(&length) {
-            let (start, most) = (common_name.chars().take(80).collect::<String>(), sign::MAX_COMMON_NAME);
+        if !(1..=MAX_COMMON_NAME).contains(&length) {
+            let (start, most) = (common_name.chars().take(80).collect::<String>(), MAX_COMMON_NAME);
             let message = format!("common name {start:?} has {length} characters; want 1 to {most}");
             return Err(ReportedError::new(Reason::CommonNameLengthOutOfRange, message));
         }
-        if !(sign::MIN_LIFETIME..=sign::MAX_LIFETIME).contains(&lifetime) {
+        if !(MIN_LIFETIME..=MAX_LIFETIME).contains(&lifetime) {
             // Too short to be renewed in time, or longer than the lifetime of a CA of kraftlet.
-            let [found, least, most] = [lifetime, sign::MIN_LIFETIME, sign::MAX_LIFETIME].map(|time| time.as_secs());
+            let [found, least, most] = [lifetime, MIN_LIFETIME, MAX_LIFETIME].map(|time| time.as_secs());
             let message = format!("certificate lifetime of {found} s; want {least} s to {most} s");
             return Err(ReportedError::new(Reason::CertificateLifetimeOutOfRange, message));
         }
@@ -67,8 +62,8 @@ impl LeafSpec {
 
     /// Adds the CAs in this PEM text to the trust anchors of the source.
     pub fn with_further_anchors(mut self, pem: &[u8]) -> Result<Self, ReportedError> {
-        let anchors = chain::parse_public_pem(pem)
-            .map_err(|error| error.context("the additional trust anchors cannot be read"))?;
+        let anchors =
+            pki::parse_public_pem(pem).map_err(|error| error.context("the additional trust anchors cannot be read"))?;
         self.further_anchors.extend(anchors);
         Ok(self)
     }

@@ -1,16 +1,46 @@
 //! Fetches a node's certificate from its source, checks it before anything is written, and installs it for Kafka.
 
-pub mod node_jitter;
-pub mod schedule;
-pub mod renewal_task;
-pub mod renewal;
-pub mod leaf_spec;
-pub mod signer_api;
-pub mod bundle;
-pub mod sources;
-pub mod requirements;
-pub mod truststore_check;
-pub mod preflight;
-pub mod node_trust;
-pub mod install;
-pub mod ca_rotation;
+mod node_jitter;
+mod schedule;
+mod renewal_task;
+mod renewal;
+mod leaf_spec;
+mod signer_api;
+mod bundle;
+mod sources;
+mod requirements;
+mod truststore_check;
+mod preflight;
+mod node_trust;
+mod install;
+mod ca_rotation;
+
+pub use bundle::CertificateBundle;
+pub use ca_rotation::{
+    AnchorFingerprints, CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep,
+    PeerTrustReport, is_regular_renewal, next_rotation_step, verifying_anchors,
+};
+pub use install::{
+    InstalledStores, StoreFormat, copy_step, install_steps, read_installed, read_truststore, reusable_bundle,
+    steps_for_store,
+};
+pub use leaf_spec::LeafSpec;
+pub use node_jitter::NodeJitter;
+pub use node_trust::node_trust_warnings;
+pub use preflight::{host_names, preflight};
+pub use renewal::{RenewalState, step_renewal};
+pub use renewal_task::{
+    FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent,
+    RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, RollbackSupport, StoreRole, TaskResult,
+};
+pub use requirements::{CertificateRequirements, LeafAudience, PreflightFinding, PrincipalAuthorization};
+pub use schedule::RenewalSchedule;
+pub use signer_api::{SIGN_PATH, SignerApiRefusal, SignerApiResponse, TOKEN_AUDIENCE, TRUST_PATH};
+pub use sources::cert_manager::CertManagerClient;
+pub use sources::local_ca::LocalCa;
+pub use sources::mounted::MountedFolder;
+pub use sources::signer::{FETCH_RETRY_TIMEOUT, SIGNER_CA, SignerClient, TOKEN_FILE, TOKEN_FOLDER};
+pub use sources::small_file::{ContentHash, ReadFile, SmallFileError};
+pub(crate) use sources::small_file::{MAX_READS, read_together};
+pub use sources::{BundleSource, SourceError};
+pub use truststore_check::subject_or_fingerprint;

@@ -5,15 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::requirements::PreflightFinding;
 use crate::certificates::truststore_check::subject_or_fingerprint;
-use crate::cluster::certificate::CertificateConfig;
-use crate::cluster::listener::Listener;
-use crate::cluster::model::Cluster;
-use crate::cluster::settings::{Authorizer, ClientAuth, SecurityProtocol};
-use crate::pki::certificate::Certificate;
+use crate::cluster::{Authorizer, CertificateConfig, ClientAuth, Cluster, Listener, SecurityProtocol};
+use crate::pki::Certificate;
 
 /// `bundles` has the certificates of this node by their names.
 pub fn node_trust_warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<PreflightFinding> {
@@ -86,7 +83,7 @@ fn anchor_above_issuer(bundle: &CertificateBundle) -> Option<&Certificate> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::parse;
+    use crate::cluster;
     use crate::pki::testing;
     use crate::pki::testing::TestCertificate;
 
@@ -131,7 +128,7 @@ mod tests {
                  certificates: {{clients: {{}}}}\nlisteners: [{{name: A, port: 1, for: [controllers]}}, \
                  {{name: B, port: 2, for: [brokers]}}, {{name: C, port: 3, for: [clients], {listener}}}]\n"
             );
-            let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
+            let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
             let found = node_trust_warnings(&cluster, &BTreeMap::from([("node", node), ("clients", clients)]));
             assert_eq!(Vec::from_iter(found.iter().map(PreflightFinding::reason)), want, "{listener}");
         }

@@ -7,15 +7,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::requirements::{CertificateRequirements, PreflightFinding, PrincipalAuthorization};
 use crate::certificates::truststore_check::{
     check_trust, fingerprint_and_subject, order_finding, subject_or_fingerprint, weak_signature,
 };
-use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
-use crate::pki::key_kind::KeyKind;
-use crate::pki::validity::timestamp;
+use crate::pki::{Certificate, ExtendedKeyUsage, KeyKind, timestamp};
 
 /// All findings at `now`, in the order key, leaf, chain, trust anchors. If the first certificate is not the leaf of
 /// this node, that is the only finding about it.
@@ -170,10 +168,9 @@ mod tests {
 
     use super::*;
     use crate::certificates::requirements::LeafAudience;
-    use crate::pki::chain;
-    use crate::pki::private_key::PrivateKey;
-    use crate::pki::testing;
+    use crate::pki;
     use crate::pki::testing::TestCertificate;
+    use crate::pki::{PrivateKey, testing};
 
     const SECOND: Duration = Duration::from_secs(1);
     const NO_ANCHORS: &str = "TrustAnchorsMissing: no trust anchors; want a CA certificate in ca.crt, or in a file that \
@@ -481,7 +478,7 @@ mod tests {
     #[test]
     fn sha_1_signature_is_refused() {
         let pem = include_bytes!("../../tests/fixtures/keys/sha1-leaf.pem");
-        let mut certificates = chain::parse_pem(pem).unwrap();
+        let mut certificates = pki::parse_pem(pem).unwrap();
         let root = certificates.pop().unwrap();
         let leaf = certificates.remove(0);
         let bundle = CertificateBundle::new(PrivateKey::from_pem(pem).unwrap(), leaf, Vec::new(), [root]);

@@ -2,13 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError, error_chain};
 use crate::certificates::node_jitter::NodeJitter;
 use crate::certificates::schedule::RenewalSchedule;
-use crate::pki::certificate::Fingerprint;
-use crate::pki::validity::{Validity, timestamp};
+use crate::pki::{Fingerprint, Validity, timestamp};
 
 /// The parameters of one [`RenewalState`](crate::certificates::renewal::RenewalState). They never change.
 #[derive(Debug, Clone, Copy)]
@@ -138,7 +135,7 @@ pub struct LeafIdentity {
 
 /// The state of an installed store that is not verified yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum UnverifiedStore<Installed> {
+pub(crate) enum UnverifiedStore<Installed> {
     /// Every channel uses the installed store, or no store is installed.
     #[default]
     Nothing,
@@ -149,10 +146,10 @@ pub enum UnverifiedStore<Installed> {
     RolledBack(RenewalError),
 }
 
-pub type UnverifiedLeaf = UnverifiedStore<FetchedContent>;
+pub(crate) type UnverifiedLeaf = UnverifiedStore<FetchedContent>;
 
 /// Rollback is impossible if the previous truststore was not verified: there is no reason to restore it.
-pub type UnverifiedTruststore = UnverifiedStore<RollbackSupport>;
+pub(crate) type UnverifiedTruststore = UnverifiedStore<RollbackSupport>;
 
 /// The state of the last order to renew that a person gave.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -244,7 +241,7 @@ impl RenewalTask {
 }
 
 impl<Installed> UnverifiedStore<Installed> {
-    pub fn next_task(&self, store: StoreRole) -> Option<RenewalTask> {
+    pub(crate) fn next_task(&self, store: StoreRole) -> Option<RenewalTask> {
         match self {
             Self::Nothing => None,
             Self::Installed(_) | Self::RolledBack(_) => Some(RenewalTask::Reload(store)),

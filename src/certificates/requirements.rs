@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::base::reason::Reason;
-use crate::pki::certificate::{ExtendedKeyUsage, Fingerprint};
-use crate::pki::hostname::Host;
+use crate::base::Reason;
+use crate::pki::{ExtendedKeyUsage, Fingerprint, Host};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateRequirements {

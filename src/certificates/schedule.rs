@@ -28,8 +28,7 @@
 use std::time::{Duration, SystemTime};
 
 use crate::certificates::node_jitter::NodeJitter;
-use crate::pki::sign::MAX_BACKDATED_BY;
-use crate::pki::validity::{RenewPoint, Validity};
+use crate::pki::{MAX_BACKDATED_BY, RenewPoint, Validity};
 
 /// When the leaves of one node are due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,11 +44,11 @@ pub struct RenewalSchedule {
 }
 
 /// The maximum delay before new files of an external issuer are installed. A person may be waiting for them.
-pub const MAX_INSTALL_DELAY: Duration = Duration::from_secs(10 * 60);
+pub(crate) const MAX_INSTALL_DELAY: Duration = Duration::from_secs(10 * 60);
 
 /// The retry period of a source that issues, and the maximum delay of all other retries. A person who has repaired the
 /// source should not have to wait longer.
-pub const RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
+pub(crate) const RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
 
 /// The first failure is often a file that is being written, or a broken connection.
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -152,7 +151,7 @@ impl RenewalSchedule {
 /// The delay after `failures` consecutive failures (1 or more), when the installed leaf is valid for another `left`. It
 /// is between half a second and five minutes, and doubles with each failure, so that a source with a problem is not
 /// overloaded. Because of the jitter, not all nodes contact the source at once when it is available again.
-pub fn retry_delay(jitter: NodeJitter, failures: u32, left: Duration) -> Duration {
+pub(crate) fn retry_delay(jitter: NodeJitter, failures: u32, left: Duration) -> Duration {
     let limit = if left.is_zero() { MAX_DELAY_AFTER_EXPIRY } else { RETRY_PERIOD.min(left / ATTEMPTS_BEFORE_EXPIRY) };
     // 2^9 seconds exceed the maximum delay.
     let doublings = failures.saturating_sub(1).min(9);

@@ -14,7 +14,7 @@ pub const SIGN_PATH: &str = "/v1/sign";
 pub const TRUST_PATH: &str = "/v1/trust";
 
 /// The maximum size of a response. The trust anchors come from a ConfigMap, which limits them.
-pub const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
+pub(crate) const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 
 /// A signed certificate and the current trust anchors.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]

@@ -2,14 +2,17 @@
 
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::requirements::{LeafAudience, PreflightFinding};
-use crate::pki::certificate::Certificate;
-use crate::pki::chain;
-use crate::pki::chain::ChainVerifyError;
+use crate::pki;
+use crate::pki::{Certificate, ChainVerifyError};
 
-pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: SystemTime) -> Vec<PreflightFinding> {
+pub(crate) fn check_trust(
+    bundle: &CertificateBundle,
+    audience: LeafAudience,
+    now: SystemTime,
+) -> Vec<PreflightFinding> {
     let mut findings = Vec::from_iter(order_finding(bundle));
     let is_in_order = findings.is_empty();
     let leaf = bundle.leaf();
@@ -27,7 +30,7 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
     }
     // Validity is already reported, so trust is verified for a time at which the whole chain is valid.
     let at = bundle.valid_time(now);
-    let verify = |usage| chain::verify_chain(leaf, bundle.intermediates(), &anchors, at, usage);
+    let verify = |usage| pki::verify_chain(leaf, bundle.intermediates(), &anchors, at, usage);
     let mut refused = Vec::new();
     match verify(None) {
         Ok(()) => {
@@ -59,8 +62,8 @@ pub fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: Syst
 }
 
 /// Java's `KeyStore` rejects a chain that is not in order (`Certificate chain is not valid`), and Kafka does not start.
-pub fn order_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
-    let error = chain::check_chain_order(bundle.chain()).err()?;
+pub(crate) fn order_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
+    let error = pki::check_chain_order(bundle.chain()).err()?;
     Some(PreflightFinding::refusal(error.reason(), format!("the chain is not in order: {error}")))
 }
 
@@ -87,11 +90,11 @@ fn untrusted_leaf_finding(bundle: &CertificateBundle) -> PreflightFinding {
 }
 
 /// The hash of the certificate's signature, if it is weak. The self-signature of a root is never verified.
-pub fn weak_signature(certificate: &Certificate) -> Option<&'static str> {
+pub(crate) fn weak_signature(certificate: &Certificate) -> Option<&'static str> {
     certificate.weak_signature().filter(|_| !certificate.is_self_issued())
 }
 
-pub fn fingerprint_and_subject(certificate: &Certificate) -> String {
+pub(crate) fn fingerprint_and_subject(certificate: &Certificate) -> String {
     format!("{} ({})", certificate.fingerprint().short(), subject_or_fingerprint(certificate))
 }
 

@@ -1,13 +1,12 @@
 //! The manifests of a new cluster. They are those of `manifests/examples`, which the tests run on Kubernetes.
 
-use crate::base::yaml::write;
-use crate::cluster::model::Cluster;
-use crate::cluster::pool::{Pool, ProcessRoles};
-use crate::kubernetes::annotations::{SECRETS_ANNOTATION, SETTINGS_KEY};
+use crate::base::yaml;
+use crate::cluster::{Cluster, Pool, ProcessRoles};
+use crate::kubernetes::{SECRETS_ANNOTATION, SETTINGS_KEY};
 
 /// What the pods need to get their certificates.
 #[derive(Debug, PartialEq, Eq)]
-pub enum PodPermission {
+pub(crate) enum PodPermission {
     None,
     /// To mount this Secret.
     Secret(String),
@@ -20,14 +19,14 @@ const ON_DELETE: &str = "
   updateStrategy: {type: OnDelete}";
 
 /// The ConfigMap with `settings`, the text that `cluster` was parsed from.
-pub fn config_map(cluster: &Cluster, settings: &str) -> String {
+pub(crate) fn config_map(cluster: &Cluster, settings: &str) -> String {
     let indented: String = settings.lines().map(|line| format!("    {line}\n")).collect();
     let name = scalar(&cluster.name);
     format!("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {name}\ndata:\n  {SETTINGS_KEY}: |\n{indented}")
 }
 
 /// The headless Service, and a StatefulSet and a PodDisruptionBudget for each pool. `storage` is the size of each disk.
-pub fn workloads(cluster: &Cluster, storage: &str, permission: &PodPermission) -> String {
+pub(crate) fn workloads(cluster: &Cluster, storage: &str, permission: &PodPermission) -> String {
     let name = scalar(&cluster.name);
     let port = cluster.listeners.iter().find(|listener| listener.is_for_clients()).map_or(0, |listener| listener.port);
     let service = format!(
@@ -152,5 +151,5 @@ spec:
 
 /// With quotes if kubectl would otherwise read a number or a boolean.
 fn scalar(text: &str) -> String {
-    write::render_inline(&text.into())
+    yaml::render_inline(&text.into())
 }

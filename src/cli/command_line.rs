@@ -9,25 +9,20 @@ use clap_complete::Shell;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::cli::inject::{InjectArgs, UninjectArgs};
 use crate::cli::new_cluster::NewClusterArgs;
 use crate::cli::{inject, new_cluster};
-use crate::cluster::{parse, ssl_engine};
+use crate::cluster::BUILT_IN_JAR;
 use crate::doctor::DoctorArgs;
-use crate::init::explain::ExplainArgs;
-use crate::init::{InitArgs, explain};
-use crate::kafka::protocol::io as kafka_io;
-use crate::on_call::orders::{ForgetOldTrustArgs, RenewArgs};
-use crate::on_call::status::StatusArgs;
-use crate::on_call::{orders, status};
+use crate::init::{ExplainArgs, InitArgs};
+use crate::on_call::{ForgetOldTrustArgs, RenewArgs, StatusArgs};
 use crate::plugin::KubectlCommandLine;
-use crate::program::command_error::{CommandError, CommandOutput, Exit};
-use crate::program::{crash, print_note};
+use crate::program::{CommandError, CommandOutput, Exit, print_note};
 use crate::sidecar::SidecarArgs;
 use crate::signer::SignerArgs;
 use crate::webhook::WebhookArgs;
-use crate::{doctor, init, plugin, sidecar, signer, webhook};
+use crate::{cluster, doctor, init, kafka, on_call, plugin, program, sidecar, signer, webhook};
 
 /// Configure Kafka (KRaft) nodes on Kubernetes, format their disks and renew their certificates
 #[derive(Debug, Parser)]
@@ -93,7 +88,7 @@ const TERMINATION_LOG: &str = "/dev/termination-log";
 const MAX_TERMINATION_BYTES: usize = 4096;
 
 pub fn main() -> ExitCode {
-    crash::print_backtraces();
+    program::print_backtraces();
     if let Some(candidates) = plugin::complete(std::env::args_os()) {
         return print(&candidates).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
@@ -132,7 +127,7 @@ fn print_engine_jar() -> Result<(), CommandError> {
         let error = CommandError::new(Exit::Usage, Reason::OutputFailed, "the jar is not printed to a terminal");
         return Err(error.with_advice("kraftlet engine-jar > ssl-engine.jar"));
     }
-    write_output(stdout, ssl_engine::BUILT_IN_JAR)
+    write_output(stdout, BUILT_IN_JAR)
 }
 
 fn write_output(mut stdout: impl Write, bytes: &[u8]) -> Result<(), CommandError> {
@@ -179,18 +174,18 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
         CliCommand::Inject(args) => inject::run(args)?,
         CliCommand::Uninject(args) => inject::uninject(args)?,
         CliCommand::Signer(args) => signer::run(args).map(|()| String::new())?,
-        CliCommand::Explain(args) => return explain::explain(args),
-        CliCommand::Status(args) => return status::run(args),
+        CliCommand::Explain(args) => return init::explain(args),
+        CliCommand::Status(args) => return on_call::run(args),
         CliCommand::Doctor(args) => return doctor::run(args),
-        CliCommand::Renew(args) => orders::renew(args).map(|()| String::new())?,
-        CliCommand::ForgetOldTrust(args) => orders::forget_old_trust(args).map(|()| String::new())?,
+        CliCommand::Renew(args) => on_call::renew(args).map(|()| String::new())?,
+        CliCommand::ForgetOldTrust(args) => on_call::forget_old_trust(args).map(|()| String::new())?,
         CliCommand::NewCluster(args) => new_cluster::run(args)?,
         CliCommand::ClusterId => {
-            let id = kafka_io::random_cluster_id()
+            let id = kafka::random_cluster_id()
                 .map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))?;
             format!("{id}\n")
         }
-        CliCommand::Schema => format!("{:#}\n", parse::settings_schema()),
+        CliCommand::Schema => format!("{:#}\n", cluster::settings_schema()),
         CliCommand::EngineJar => print_engine_jar().map(|()| String::new())?,
         CliCommand::Completions { shell } => {
             let mut script = Vec::new();

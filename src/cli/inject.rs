@@ -8,17 +8,11 @@ use std::sync::Arc;
 use clap::Args;
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::base::yaml::write;
-use crate::inject::agent_containers::InjectionConfig;
-use crate::inject::manifests::{ManifestFileResult, ManifestInputs};
-use crate::inject::reinjection::Reinjection;
-use crate::inject::{admission_policy, manifests};
-use crate::node::inputs;
-use crate::pki::{chain, stores};
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::print_note;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, yaml};
+use crate::inject::{InjectionConfig, ManifestFileResult, ManifestInputs, Reinjection};
+use crate::program::{CommandError, Exit, print_note};
+use crate::{inject, node, pki};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -36,7 +30,7 @@ With --as-policy, the API server makes the same changes when pods are created, w
 is for one StatefulSet with its current manifest and settings: print it again when they change. It does \
 not validate StatefulSets and settings when they are applied.
 Exit codes: 0 done; 64 a manifest or its settings are refused, and nothing is printed.")]
-pub struct InjectArgs {
+pub(crate) struct InjectArgs {
     /// A file with manifests; - is standard input
     #[arg(short = 'f', long = "filename", value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
@@ -65,7 +59,7 @@ The injected containers, volumes, mounts, probe, hook and command are removed, w
 containers. Your annotations remain, so the webhook injects the pods if you apply the result. The label of \
 the cluster, fsGroup, enableServiceLinks and the grace period remain too. Comments and order are kept.
 Exit codes: 0 done; 64 a manifest is refused, and nothing is printed.")]
-pub struct UninjectArgs {
+pub(crate) struct UninjectArgs {
     /// A file with manifests; - is standard input
     #[arg(short = 'f', long = "filename", value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
@@ -77,8 +71,8 @@ const DEFAULT_IMAGE: &str = concat!("kraftlet:", env!("CARGO_PKG_VERSION"));
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Returns the text to print. Warnings and the report go to standard error.
-pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
-    let settings = args.settings.as_deref().map(inputs::read_cluster).transpose()?.map(Arc::new);
+pub(crate) fn run(args: &InjectArgs) -> Result<String, CommandError> {
+    let settings = args.settings.as_deref().map(node::read_cluster).transpose()?.map(Arc::new);
     let signer_ca = args.signer_ca.as_deref().map(read_ca_file).transpose()?;
     let image = args.image.clone().unwrap_or_else(|| DEFAULT_IMAGE.to_owned());
     let reinjection = if args.image.is_some() { Reinjection::ReplaceWithImage } else { Reinjection::Replace };
@@ -88,23 +82,23 @@ pub fn run(args: &InjectArgs) -> Result<String, CommandError> {
     let texts = args.files.iter().map(|file| read(file)).collect::<Result<Vec<String>, CommandError>>()?;
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     if !args.as_policy {
-        let injected = accepted(&args.files, manifests::inject_files(&texts, &given))?;
-        manifests::report(&texts, &given).iter().for_each(|line| print_note(BoundedText::new(line)));
+        let injected = accepted(&args.files, inject::inject_files(&texts, &given))?;
+        inject::report(&texts, &given).iter().for_each(|line| print_note(BoundedText::new(line)));
         return Ok(join_manifests(&injected));
     }
-    let changes = accepted(&args.files, manifests::plan_policies(&texts, &given))?.concat();
+    let changes = accepted(&args.files, inject::plan_policies(&texts, &given))?.concat();
     if changes.is_empty() {
         let message = "the manifests have no StatefulSet to add kraftlet to; want one whose pods have the annotation \
                        kraftlet.dev/inject: \"true\"";
         return Err(CommandError::new(Exit::Usage, Reason::InjectionNotRequested, message));
     }
-    Ok(write::render_documents(&admission_policy::admission_policies(&changes)))
+    Ok(yaml::render_documents(&inject::admission_policies(&changes)))
 }
 
-pub fn uninject(args: &UninjectArgs) -> Result<String, CommandError> {
+pub(crate) fn uninject(args: &UninjectArgs) -> Result<String, CommandError> {
     let texts = args.files.iter().map(|file| read(file)).collect::<Result<Vec<String>, CommandError>>()?;
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-    Ok(join_manifests(&accepted(&args.files, manifests::uninject_files(&texts))?))
+    Ok(join_manifests(&accepted(&args.files, inject::uninject_files(&texts))?))
 }
 
 /// The results of all files, or all refusals. Prints the warnings that come with the results.
@@ -143,9 +137,9 @@ fn join_manifests(files: &[String]) -> String {
 /// Reads a CA file. Only its certificates go into the manifests, no other text of the file.
 fn read_ca_file(file: &Path) -> Result<String, CommandError> {
     let text = Zeroizing::new(read(file)?);
-    let anchors = chain::parse_public_pem(text.as_bytes())
+    let anchors = pki::parse_public_pem(text.as_bytes())
         .map_err(|error| CommandError::invalid_input(error.context(file.display())))?;
-    Ok(String::from_utf8_lossy(&stores::truststore_pem(&anchors)).into_owned())
+    Ok(String::from_utf8_lossy(&pki::truststore_pem(&anchors)).into_owned())
 }
 
 fn read(file: &Path) -> Result<String, CommandError> {

@@ -1,8 +1,8 @@
 //! The command line: arguments, output and exit codes.
 
-pub mod cluster_manifests;
-pub mod new_cluster;
-pub mod inject;
-pub mod command_line;
+mod cluster_manifests;
+mod new_cluster;
+mod inject;
+mod command_line;
 
 pub use command_line::main;

@@ -5,15 +5,12 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::cli::cluster_manifests;
 use crate::cli::cluster_manifests::PodPermission;
-use crate::cluster::parse;
-use crate::kafka::protocol::io as kafka_io;
-use crate::kafka::uuid::ClusterId;
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::print_note;
+use crate::kafka::ClusterId;
+use crate::program::{CommandError, Exit, print_note};
+use crate::{cluster, kafka};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -23,7 +20,7 @@ use crate::program::print_note;
   kraftlet new-cluster --name events --mode dedicated --quorum dynamic > cluster.yaml
   kraftlet new-cluster --local /tmp/kafka --replicas 1 > cluster.yaml   # everything on this machine
   kraftlet new-cluster --local /tmp/kafka --lifetime 2m > cluster.yaml  # to watch renewals")]
-pub struct NewClusterArgs {
+pub(crate) struct NewClusterArgs {
     /// The name of the cluster and of its StatefulSet; --mode dedicated adds -broker and -controller to the latter
     #[arg(long, default_value = "kafka")]
     name: String,
@@ -130,11 +127,11 @@ const MAX_LOCAL_NODE_ID: u32 = 253;
 const FIRST_LOCAL_CONTROLLER_ID: u32 = 100;
 
 /// Returns the text to print. The settings are validated by parsing them.
-pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
+pub(crate) fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
     let source = args.source.or((args.output != NewClusterOutput::Settings).then_some(NewClusterSource::Signer));
     args.check_flags_have_effect(source)?;
     let no_random = |error: ReportedError| CommandError::from_error(Exit::Retryable, error.reason(), &error);
-    let cluster_id = kafka_io::random_cluster_id().map_err(no_random)?;
+    let cluster_id = kafka::random_cluster_id().map_err(no_random)?;
     let mut text = format!(
         "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: {}\nclusterId: {cluster_id}\nkafkaVersion: {}\n\
          formed: false # set to true once the cluster runs: then an empty disk is formatted only if that is safe\n",
@@ -148,7 +145,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
             NewClusterMode::Dedicated => first..first.saturating_add(args.controllers),
         };
         for node_id in controllers {
-            let directory_id = kafka_io::random_directory_id().map_err(no_random)?;
+            let directory_id = kafka::random_directory_id().map_err(no_random)?;
             let _ = writeln!(text, "  - {{nodeId: {node_id}, directoryId: {directory_id}}}");
         }
     }
@@ -166,7 +163,7 @@ pub fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
         text.push_str(&args.on_this_machine(&folder.display().to_string(), &loopback_range(&cluster_id)));
     }
     text.extend(source.map(|source| source.certificates(&args.name, args.lifetime.as_deref())));
-    let cluster = parse::parse_settings("<new cluster>", text.as_bytes())
+    let cluster = cluster::parse_settings("<new cluster>", text.as_bytes())
         .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
     let config_map = cluster_manifests::config_map(&cluster, &text);
     let permission = match source {

@@ -10,10 +10,8 @@ use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{CertificateSettings, StoreType};
 use crate::cluster::source::ConfiguredSource;
 use crate::cluster::template::Template;
-use crate::kubernetes::pod::name::is_dns_name;
-use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::sign;
-use crate::pki::validity::RenewPoint;
+use crate::kubernetes::is_dns_name;
+use crate::pki::{KeyAlgorithm, MAX_COMMON_NAME, MAX_LIFETIME, MIN_LIFETIME, RenewPoint};
 
 /// A validated entry of `certificates`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +43,7 @@ impl CertificateConfig {
         let common_name = settings.common_name.clone().unwrap_or_else(|| format!("{cluster}-node"));
         // Characters that RFC 2253 does not escape: Kafka compares the subject with super.users as text.
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
-        if !(1..=sign::MAX_COMMON_NAME).contains(&common_name.len()) || !common_name.chars().all(plain) {
+        if !(1..=MAX_COMMON_NAME).contains(&common_name.len()) || !common_name.chars().all(plain) {
             let want = "want 1 to 64 letters, digits, '-', '.' and '_'";
             findings.add("commonName", format!("common name {common_name:?}; {want}"));
         }
@@ -104,7 +102,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
 
 pub(crate) fn parse_lifetime(text: &str) -> Result<Duration, String> {
     match parse_duration(text) {
-        Some(lifetime) if (sign::MIN_LIFETIME..=sign::MAX_LIFETIME).contains(&lifetime) => Ok(lifetime),
+        Some(lifetime) if (MIN_LIFETIME..=MAX_LIFETIME).contains(&lifetime) => Ok(lifetime),
         Some(_) => Err(format!("lifetime {text}; want 1m to 3650d")),
         None => Err(format!("lifetime {text:?}; want a time such as 30d, 12h or 90m")),
     }

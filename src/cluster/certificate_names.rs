@@ -6,7 +6,7 @@ use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::source::ConfiguredSource;
 use crate::cluster::template::TemplateError;
-use crate::pki::hostname::Host;
+use crate::pki::Host;
 
 /// The names under which peers and clients connect to `node` on a listener with `certificate`, without duplicates.
 pub fn advertised_names(

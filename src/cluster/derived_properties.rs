@@ -14,7 +14,7 @@ use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::{Authorizer, ClientAuth, ReloadSetting, StoreType};
 use crate::cluster::template::TemplateError;
 use crate::cluster::{principal_mapping, ssl_engine};
-use crate::pki::stores::StorePassword;
+use crate::pki::StorePassword;
 
 /// The inputs for the lines of one node, in addition to the cluster.
 #[derive(Debug, Clone)]
@@ -154,7 +154,11 @@ pub fn super_users(cluster: &Cluster) -> Vec<String> {
 }
 
 /// The lines for the stores of a certificate. `prefix` is that of a listener, or empty.
-pub fn store_lines(context: &RenderContext<'_>, certificate: &CertificateConfig, prefix: &str) -> Vec<PropertyLine> {
+pub(crate) fn store_lines(
+    context: &RenderContext<'_>,
+    certificate: &CertificateConfig,
+    prefix: &str,
+) -> Vec<PropertyLine> {
     let (store_type, suffix) = match certificate.store_type {
         StoreType::Pem => ("PEM", "pem"),
         StoreType::Pkcs12 => ("PKCS12", "p12"),

@@ -5,13 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
-use crate::kafka::protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
+use crate::kafka::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, NodeConfig, NodeId};
 
 /// What a node reports, and the lines that it should use.
 pub struct ConfigComparison<'a> {

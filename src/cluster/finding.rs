@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::base::reason::Reason;
-use crate::base::yaml::tree::TextPosition;
+use crate::base::Reason;
+use crate::base::yaml::TextPosition;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingsFinding {
@@ -27,7 +27,7 @@ pub struct EntryFindings(pub Vec<(&'static str, String)>);
 
 /// The checks stop after this many findings, so that hostile settings cannot fill the memory. A hundred, and one more
 /// that shows that there are others.
-pub const MAX_FINDINGS: usize = 101;
+pub(crate) const MAX_FINDINGS: usize = 101;
 
 /// Further findings are only counted: a file with fifty mistakes is most likely not a settings file.
 const MAX_SHOWN: usize = 20;

@@ -7,16 +7,14 @@ use std::sync::OnceLock;
 
 use zeroize::Zeroizing;
 
-use crate::base::disk;
-use crate::base::disk::io::SymlinkHandling;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::disk::SymlinkHandling;
+use crate::base::{Reason, ReportedError, disk};
 
 /// A ConfigMap or a Secret holds at most 1 MiB, and the engine's jar is smaller.
 const MAX_BYTES: u64 = 1024 * 1024;
 
 /// A file of a folder: its path and its bytes, which may be secret.
-pub type FolderFile = (PathBuf, Zeroizing<Vec<u8>>);
+pub(crate) type FolderFile = (PathBuf, Zeroizing<Vec<u8>>);
 
 /// The whole file, or `MAX_BYTES + 1` bytes of a larger one, so that the caller can see that it is too large. The
 /// content may be a password, so it is wiped on drop.
@@ -39,7 +37,7 @@ pub fn read_standard_input() -> Result<Zeroizing<Vec<u8>>, ReportedError> {
 
 fn read_with(path: &Path, links: SymlinkHandling) -> io::Result<Zeroizing<Vec<u8>>> {
     let not_a_file = || io::Error::new(io::ErrorKind::InvalidInput, "not a file");
-    read_limited(disk::io::open_regular(path, links)?.ok_or_else(not_a_file)?)
+    read_limited(disk::open_regular(path, links)?.ok_or_else(not_a_file)?)
 }
 
 fn read_limited(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {

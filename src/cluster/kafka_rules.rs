@@ -9,9 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::{finding, schema_check};
-use crate::kafka::formats::config_names;
-use crate::kafka::formats::config_names::ConfigLineEffect;
-use crate::kafka::version::KafkaVersion;
+use crate::kafka;
+use crate::kafka::{ConfigLineEffect, KafkaVersion};
 
 /// A message for each rule that the lines violate, with the origin of the line.
 pub fn rule_violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
@@ -151,7 +150,7 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
     let listeners: Vec<&str> = listeners.collect();
     lines.iter().filter_map(move |line| {
         let effect = effect_of_unknown_listener(&line.key, &listeners)
-            .unwrap_or_else(|| config_names::config_line_effect(version, &line.key, &line.value));
+            .unwrap_or_else(|| kafka::config_line_effect(version, &line.key, &line.value));
         let ignored = format!("Kafka {version} ignores this key");
         let message = match &effect {
             ConfigLineEffect::Used => return None,

@@ -1,10 +1,10 @@
 //! A listener: its address, its clients, and how connections are secured.
 
-use crate::base::named_enum::named_enum;
+use crate::base::named_enum;
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{ClientAuth, ListenerPeer, ListenerSettings, SaslMechanism, SecurityProtocol};
 use crate::cluster::template::Template;
-use crate::kafka::protocol::sasl::LoginMechanism;
+use crate::kafka::LoginMechanism;
 
 /// Each name is compared with the variables of Confluent's images, so it must be short.
 const MAX_NAME_BYTES: usize = 64;
@@ -157,7 +157,7 @@ impl SaslMechanism {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::named_enum::NamedEnum;
+    use crate::base::NamedEnum;
 
     fn listener(yaml: &str) -> Result<Listener, String> {
         let settings: ListenerSettings = serde_saphyr::from_str(yaml).unwrap();

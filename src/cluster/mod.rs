@@ -1,30 +1,70 @@
 //! The settings file of a Kafka cluster, and the configuration of each node that follows from it.
 
-pub mod finding;
-pub mod settings_tree;
-pub mod template;
-pub mod source;
-pub mod settings;
-pub mod schema_check;
-pub mod pool;
-pub mod listener;
-pub mod certificate;
-pub mod property_keys;
-pub mod model;
-pub mod certificate_names;
-pub mod property_line;
-pub mod ssl_engine;
-pub mod principal_mapping;
-pub mod derived_properties;
-pub mod plugin_clients;
-pub mod dynamic_configs;
-pub mod server_properties;
-pub mod kafka_rules;
-pub mod validate;
-pub mod parse;
-pub mod io;
-pub mod image;
-pub mod pods;
+mod finding;
+mod settings_tree;
+mod template;
+mod source;
+mod settings;
+mod schema_check;
+mod pool;
+mod listener;
+mod certificate;
+mod property_keys;
+mod model;
+mod certificate_names;
+mod property_line;
+mod ssl_engine;
+mod principal_mapping;
+mod derived_properties;
+mod plugin_clients;
+mod dynamic_configs;
+mod server_properties;
+mod kafka_rules;
+mod validate;
+mod parse;
+mod io;
+mod image;
+mod pods;
 
 #[cfg(test)]
 pub(crate) mod testing;
+
+pub use certificate::CertificateConfig;
+pub(crate) use certificate::{parse_duration, parse_lifetime};
+pub use certificate_names::{advertised_names, certificate_names, node_specific_name};
+pub use derived_properties::{RenderContext, client_lines, derived_lines, host_port, super_users};
+pub use dynamic_configs::{ConfigComparison, ConfigTool, config_number, overridden_keys};
+pub use image::entry_point::{
+    entry_point_environment, properties_from_variables, used_by_init, variables_without_effect,
+};
+pub use image::profile::ImageProfile;
+pub use io::{read_file, read_folder, read_no_follow, read_standard_input};
+pub use kafka_rules::{ignored_properties, rejected_properties, rule_violations};
+pub use listener::Listener;
+pub use model::{Cluster, ClusterNode, QuorumVoters};
+pub use parse::{max_memory_bytes, parse_settings, settings_schema};
+pub use plugin_clients::{UnreloadedClient, tiered_storage_lines, unreloaded_clients};
+pub use pods::{ClusterPod, choose_cluster, pods_by_cluster};
+pub use pool::{Pool, ProcessRoles};
+pub use principal_mapping::{
+    BUILDER_KEY, RULES_KEY, has_own_builder, has_rules, is_node_subject, mapping_lines, mapping_violations,
+};
+pub use property_keys::is_secret;
+pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences};
+pub use schema_check::nearest_name;
+pub use server_properties::{
+    SECRETS_FILE, ServerProperties, merge_properties, properties_from_files, properties_from_settings,
+    render_properties,
+};
+pub use settings::{
+    AgentSettings, Authorizer, ClientAuth, DEFAULT_ORDERS_PORT, DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS,
+    MembershipMode, MembershipSettings, QuorumKind, ReloadSetting, SecurityProtocol, StoreType, default_cluster_domain,
+    default_run_folder,
+};
+pub use settings_tree::parse_settings_tree;
+pub use source::{ConfiguredSource, Issuer, SIGNER_NAME, mounted_folder};
+pub use ssl_engine::{
+    BUILT_IN_JAR, ENGINE_CLASS, REPORT_FOLDER, deprecated_jar_path, is_engine_configured, jar_path, report_folder,
+    report_path,
+};
+pub use template::{Template, TemplateError, TemplateVariable};

@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::listener::Listener;
 use crate::cluster::pool::Pool;
@@ -15,12 +14,9 @@ use crate::cluster::settings::{
     AgentSettings, Authorizer, MembershipSettings, PropertiesByRole, ReloadSetting, ScramUserSettings,
 };
 use crate::cluster::template::{Template, TemplateError, TemplateVariable};
-use crate::kafka::node_id::NodeId;
-use crate::kafka::uuid::{ClusterId, DirectoryId};
-use crate::kafka::version::{KafkaVersion, MetadataVersion};
-use crate::kubernetes::pod::metadata::PodMetadata;
-use crate::kubernetes::pod::name::PodName;
-use crate::pki::hostname::Host;
+use crate::kafka::{ClusterId, DirectoryId, KafkaVersion, MetadataVersion, NodeId};
+use crate::kubernetes::{PodMetadata, PodName};
+use crate::pki::Host;
 
 #[derive(Debug, Clone)]
 pub struct Cluster {

@@ -3,7 +3,7 @@
 use schemars::schema_for;
 use serde_json::Value as Json;
 
-use crate::base::yaml::tree::TextPosition;
+use crate::base::yaml::TextPosition;
 use crate::cluster::finding::{SettingsError, SettingsFinding};
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::ClusterSettings;
@@ -12,7 +12,7 @@ use crate::deprecated;
 
 /// The JSON schema of the settings (draft 2020-12).
 pub fn settings_schema() -> Json {
-    deprecated::settings::add_to_schema(schema_for!(ClusterSettings).to_value())
+    deprecated::add_to_schema(schema_for!(ClusterSettings).to_value())
 }
 
 /// Parses and validates the settings; `file` is their name in messages.
@@ -24,7 +24,7 @@ pub fn parse_settings(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError
         return Err(invalid(findings));
     }
     let text = std::str::from_utf8(bytes).unwrap_or_default();
-    let text = deprecated::settings::translate_settings(text, &root)
+    let text = deprecated::translate_settings(text, &root)
         .map_err(|error| invalid(vec![SettingsFinding::new(error.position, error.message)]))?;
     // A tree that matches the schema is expected to deserialize. If it does not, serde's message is reported. The
     // limits of the tree also apply here, because the text is the same and serde-saphyr's own limits (`Budget`: depth
@@ -59,7 +59,7 @@ mod tests {
     use crate::cluster::certificate::CertificateConfig;
     use crate::cluster::finding::MAX_FINDINGS;
     use crate::cluster::settings::CertificateSettings;
-    use crate::kubernetes::pod::metadata::PodMetadata;
+    use crate::kubernetes::PodMetadata;
 
     const HEAD: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: kafka\n\
                         clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n";

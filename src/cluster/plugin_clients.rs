@@ -21,7 +21,7 @@ pub struct UnreloadedClient<'a> {
     pub has_keystore: bool,
 }
 
-pub const ENGINE_KEY: &str = "ssl.engine.factory.class";
+pub(crate) const ENGINE_KEY: &str = "ssl.engine.factory.class";
 
 const TOPIC_BASED_MANAGER: &str =
     "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager";

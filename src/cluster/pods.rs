@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::base::reporting::text::BoundedText;
+use crate::base::reporting::BoundedText;
 use crate::cluster::image::profile::ImageProfile;
-use crate::kubernetes::annotations;
-use crate::kubernetes::container_exit::{ContainerExit, ExitSequel};
-use crate::kubernetes::object_meta::ObjectMeta;
-use crate::kubernetes::pod::name::PodName;
+use crate::kubernetes::{
+    CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, ContainerExit, ExitSequel, INIT_CONTAINER, ObjectMeta, PodName,
+    SIDECAR_CONTAINER,
+};
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
@@ -107,7 +107,7 @@ pub fn pods_by_cluster(mut pods: Vec<ClusterPod>) -> BTreeMap<(String, String), 
     let mut clusters: BTreeMap<_, Vec<ClusterPod>> = BTreeMap::new();
     for pod in pods {
         let ObjectMeta { namespace, name, labels, .. } = &pod.metadata;
-        let Some(cluster) = labels.get(annotations::CLUSTER_ANNOTATION) else { continue };
+        let Some(cluster) = labels.get(CLUSTER_ANNOTATION) else { continue };
         if [namespace, cluster, name].into_iter().all(|name| is_plain(name)) {
             clusters.entry((namespace.clone(), cluster.clone())).or_default().push(pod);
         }
@@ -131,7 +131,7 @@ pub fn choose_cluster(
     };
     chosen.ok_or_else(|| match wanted {
         _ if existing.is_empty() => {
-            let label = annotations::CLUSTER_ANNOTATION;
+            let label = CLUSTER_ANNOTATION;
             format!("namespace {namespace} has no pod with the label {label}; want the namespace of a Kafka cluster")
         }
         Some(wanted) => format!("namespace {namespace} has no pod of cluster {wanted}; it has pods of {existing}"),
@@ -169,13 +169,13 @@ impl ClusterPod {
 
     fn agent(&self) -> Option<&Container> {
         let mut containers = self.spec.init_containers.iter().chain(&self.spec.containers);
-        containers.find(|one| one.name == annotations::SIDECAR_CONTAINER)
+        containers.find(|one| one.name == SIDECAR_CONTAINER)
     }
 
     /// The port on which the pod's agent serves its status, or why the agent is not running.
     pub fn read_port(&self) -> Result<u16, String> {
         // The container and its port have the same name.
-        let name = annotations::SIDECAR_CONTAINER;
+        let name = SIDECAR_CONTAINER;
         let Some(agent) = self.agent() else {
             return Err(format!("the pod has no container {name}; kraftlet was not injected"));
         };
@@ -234,7 +234,7 @@ impl ClusterPod {
 
     /// The name of Kafka's container: the annotated one, `kafka`, one with an image of Kafka, or the first.
     pub fn kafka_container(&self) -> Option<&str> {
-        let name = self.metadata.annotations.get(annotations::CONTAINER_ANNOTATION).map_or("kafka", String::as_str);
+        let name = self.metadata.annotations.get(CONTAINER_ANNOTATION).map_or("kafka", String::as_str);
         let containers = &self.spec.containers;
         let by_name = containers.iter().find(|container| container.name == name);
         let by_image = containers.iter().find(|container| ImageProfile::of_image(&container.image).is_some());
@@ -267,7 +267,7 @@ impl ClusterPod {
     /// The environment of `kraftlet init` in this pod, and the variables whose values the manifest does not have.
     pub fn environment(&self, namespace: &str) -> (BTreeMap<String, String>, Vec<String>) {
         let (mut known, mut unknown) = (BTreeMap::new(), Vec::new());
-        let init = self.spec.init_containers.iter().find(|one| one.name == annotations::INIT_CONTAINER);
+        let init = self.spec.init_containers.iter().find(|one| one.name == INIT_CONTAINER);
         for EnvironmentVariable { name, value, value_from } in init.into_iter().flat_map(|init| &init.env) {
             match value_from {
                 None => drop(known.insert(name.clone(), value.clone())),
@@ -302,7 +302,7 @@ mod tests {
 
     fn of(cluster: &str, name: &str) -> ClusterPod {
         let mut pod = pod(name, ready());
-        pod.metadata.labels.insert(annotations::CLUSTER_ANNOTATION.to_owned(), cluster.to_owned());
+        pod.metadata.labels.insert(CLUSTER_ANNOTATION.to_owned(), cluster.to_owned());
         pod
     }
 

@@ -2,11 +2,11 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use crate::base::named_enum::named_enum;
+use crate::base::named_enum;
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{NodeRole, PoolSettings};
-use crate::kafka::node_id::NodeId;
-use crate::kubernetes::pod::name::{MAX_ORDINAL, PodName, is_dns_name};
+use crate::kafka::NodeId;
+use crate::kubernetes::{MAX_ORDINAL, PodName, is_dns_name};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {
@@ -37,7 +37,7 @@ named_enum!(ProcessRoles: Broker = "broker", Controller = "controller", Combined
 const DEFAULT_NODE_ID_COUNT: u32 = 1000;
 
 /// For all pools: ten times the largest known Kafka clusters. A typing error must not lead to gigabytes of voters.
-pub const MAX_REPLICAS: u32 = 10_000;
+pub(crate) const MAX_REPLICAS: u32 = 10_000;
 
 impl ProcessRoles {
     /// The roles of a pool; `None` if the list is empty or has a role twice.

@@ -5,7 +5,7 @@
 //! much later. The message names the setting to use instead.
 
 /// The message for a key that users cannot set; `None` if they can.
-pub fn key_rejection(key: &str) -> Option<String> {
+pub(crate) fn key_rejection(key: &str) -> Option<String> {
     // The name of a variable, and so its key, may have megabytes.
     let shown = || key.chars().take(200).collect::<String>();
     if key.is_empty() || key.chars().any(|c| c.is_whitespace() || c.is_control()) {

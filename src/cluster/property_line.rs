@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::cluster::property_keys;
-use crate::kafka::formats::properties;
+use crate::kafka;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct PropertyLine {
@@ -44,7 +44,7 @@ impl PropertyLine {
 
     /// The line as it is written in the file, without its line break.
     pub fn render(&self) -> String {
-        properties::render_property(&self.key, &self.value)
+        kafka::render_property(&self.key, &self.value)
     }
 }
 

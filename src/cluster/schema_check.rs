@@ -9,13 +9,13 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value as Json;
 
-use crate::base::yaml::tree::{TextPosition, YamlEntry, YamlNode, YamlValue};
+use crate::base::yaml::{TextPosition, YamlEntry, YamlNode, YamlValue};
 use crate::cluster::finding::{MAX_FINDINGS, SettingsFinding};
 
 /// The places where `node` differs from `schema`, a JSON schema made by schemars, up to [`MAX_FINDINGS`].
 ///
 /// The entries of a list or map that is too long are not checked. So later checks may compare each entry with each.
-pub fn check(node: &YamlNode, schema: &Json) -> Vec<SettingsFinding> {
+pub(crate) fn check(node: &YamlNode, schema: &Json) -> Vec<SettingsFinding> {
     let mut walk = SchemaCheck { root: schema, findings: Vec::new() };
     walk.check_value(node, schema, node.position, "");
     walk.findings

@@ -7,8 +7,8 @@ use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::PropertiesByRole;
-use crate::kafka::formats::properties;
-use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
+use crate::kafka;
+use crate::kafka::MIN_INSYNC_REPLICAS;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerProperties {
@@ -59,7 +59,7 @@ pub fn properties_from_files<'a>(
         };
         // Some editors write a byte order mark, which would become a part of the first key.
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        let pairs = properties::parse_properties(bytes).unwrap_or_else(|error| {
+        let pairs = kafka::parse_properties(bytes).unwrap_or_else(|error| {
             findings.push(format!("{file}: {error}"));
             Vec::new()
         });

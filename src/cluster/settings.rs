@@ -24,10 +24,12 @@ pub const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS: u32 = 300;
 /// A Kafka cluster in KRaft mode: its pools, listeners, storage and certificates.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ClusterSettings {
+pub(crate) struct ClusterSettings {
     /// The version of this file format.
+    #[expect(dead_code, reason = "parsing checks the value")]
     pub api_version: SettingsApiVersion,
     /// The kind of object that the file describes.
+    #[expect(dead_code, reason = "parsing checks the value")]
     pub kind: SettingsKind,
     /// The name of the cluster. It is in the nodes' certificates, and is the default name of the headless Service.
     pub name: String,
@@ -154,7 +156,7 @@ pub struct AgentLogin {
 
 /// The version of the settings format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
-pub enum SettingsApiVersion {
+pub(crate) enum SettingsApiVersion {
     /// The first version.
     #[serde(rename = "kraftlet.dev/v1")]
     V1,
@@ -162,7 +164,7 @@ pub enum SettingsApiVersion {
 
 /// The kind of object that a settings file describes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
-pub enum SettingsKind {
+pub(crate) enum SettingsKind {
     /// A Kafka cluster.
     KafkaCluster,
 }
@@ -170,7 +172,7 @@ pub enum SettingsKind {
 /// How nodes find the voters of the controller quorum.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub struct QuorumSettings {
+pub(crate) struct QuorumSettings {
     /// static: the voters are in controller.quorum.voters of every node. dynamic: the voters are in the metadata log
     /// (KIP-853); this needs Kafka 3.9.
     #[serde(rename = "type")]
@@ -194,7 +196,7 @@ pub enum QuorumKind {
 /// One of the voters with which a dynamic quorum is formed.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct InitialController {
+pub(crate) struct InitialController {
     /// The node id of the controller.
     pub node_id: u32,
     /// The id of its metadata log directory. It is only used to form the quorum; a replaced disk gets another.
@@ -386,7 +388,7 @@ pub enum SaslMechanism {
 /// The log directories.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-pub struct StorageSettings {
+pub(crate) struct StorageSettings {
     /// The log directories, templates as `host`. They must be below a mount, not its root (lost+found).
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub log_dirs: Vec<String>,

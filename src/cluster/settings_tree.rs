@@ -3,8 +3,8 @@
 //! The settings are parsed twice: here, to report all findings at once with their positions, and then by serde into
 //! the types of `settings`.
 
-use crate::base::yaml::tree;
-use crate::base::yaml::tree::{TextPosition, YamlLimits, YamlNode};
+use crate::base::yaml;
+use crate::base::yaml::{TextPosition, YamlLimits, YamlNode};
 use crate::cluster::finding::SettingsFinding;
 
 /// Settings have up to 10 KiB. The webhook and the signer parse those of all clusters with at least 64 MiB of memory each.
@@ -22,7 +22,7 @@ pub fn parse_settings_tree(bytes: &[u8]) -> Result<YamlNode, SettingsFinding> {
         return Err(SettingsFinding::new(top, message));
     }
     let text = std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?;
-    let root = tree::parse_within(text, LIMITS).map_err(|error| SettingsFinding::new(error.position, error.message))?;
+    let root = yaml::parse_within(text, LIMITS).map_err(|error| SettingsFinding::new(error.position, error.message))?;
     root.ok_or_else(|| SettingsFinding::new(top, "the settings are empty; want a mapping with `apiVersion`, `kind`, …"))
 }
 
@@ -37,7 +37,7 @@ fn not_utf8(bytes: &[u8], valid_up_to: usize) -> SettingsFinding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::yaml::tree::YamlValue;
+    use crate::base::yaml::YamlValue;
 
     fn finding(bytes: &[u8]) -> String {
         let finding = parse_settings_tree(bytes).unwrap_err();

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::cluster::template::Template;
-use crate::kubernetes::pod::name::is_dns_name;
+use crate::kubernetes::is_dns_name;
 
 /// The source of a certificate. Exactly one may be set.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
@@ -100,7 +100,7 @@ pub enum ConfiguredSource {
 }
 
 /// The address of the signer that `manifests/install` deploys.
-pub const SIGNER_ADDRESS: &str = "kraftlet-signer.kraftlet-system.svc:9643";
+pub(crate) const SIGNER_ADDRESS: &str = "kraftlet-signer.kraftlet-system.svc:9643";
 
 /// The default signer name of pod certificates. The part before the slash is a domain of kraftlet.
 pub const SIGNER_NAME: &str = "kraftlet.dev/kafka-node";

@@ -44,7 +44,7 @@ pub fn report_path(run_folder: &Path) -> PathBuf {
 }
 
 /// The properties for a TLS listener, or for one to which the node only connects.
-pub fn lines(listener: &Listener, run_folder: &Path) -> [PropertyLine; 2] {
+pub(crate) fn lines(listener: &Listener, run_folder: &Path) -> [PropertyLine; 2] {
     let path = report_folder(run_folder).join(listener.name.to_lowercase());
     let line = |key, value: String| PropertyLine::new(listener.property_key(key), value, PropertyOrigin::Derived);
     [line("ssl.engine.factory.class", ENGINE_CLASS.to_owned()), line(REPORT_KEY, path.display().to_string())]

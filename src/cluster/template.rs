@@ -6,9 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::base::named_enum::{NamedEnum, named_enum};
-use crate::base::reason::Reason;
-use crate::base::reported_error::{ReportedError, check_size};
+use crate::base::{NamedEnum, Reason, ReportedError, check_size, named_enum};
 
 /// A text with expressions in braces. It is parsed once; [`Template::render`] then fails only if a value is missing.
 /// Each listener has a copy of the cluster's host template, so the text is shared.

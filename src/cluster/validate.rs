@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
 
-use crate::base::yaml::tree::YamlNode;
+use crate::base::yaml::YamlNode;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::finding::{EntryFindings, MAX_FINDINGS, SettingsFinding};
 use crate::cluster::listener::Listener;
@@ -13,14 +13,12 @@ use crate::cluster::pool::{MAX_REPLICAS, Pool};
 use crate::cluster::property_keys;
 use crate::cluster::settings::{Authorizer, ClusterSettings, MembershipMode, QuorumKind};
 use crate::cluster::template::Template;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::uuid::{ClusterId, DirectoryId};
-use crate::kafka::version::{KafkaVersion, MetadataVersion};
-use crate::kubernetes::pod::name::{PodName, is_dns_name};
+use crate::kafka::{ClusterId, DirectoryId, KafkaVersion, MetadataVersion, NodeId};
+use crate::kubernetes::{PodName, is_dns_name};
 
 /// The cluster, or the findings, up to [`MAX_FINDINGS`]. `schema_check` has already limited the length of each list,
 /// so entries may be compared with each other here. `root` is the tree of the same settings.
-pub fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Cluster, Vec<SettingsFinding>> {
+pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Cluster, Vec<SettingsFinding>> {
     let mut validator = SettingsValidator { settings: &settings, root, findings: Vec::new() };
     let cluster_id = validator.parse::<ClusterId>(&["clusterId"], &settings.cluster_id);
     let versions = validator.versions();

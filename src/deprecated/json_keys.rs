@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::deprecated::reasons;
 
 /// A key that was renamed.

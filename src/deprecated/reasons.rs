@@ -3,7 +3,7 @@
 //! They appear only in deprecated metrics and below deprecated keys. The reasons of a stalled CA rotation are not
 //! listed: the old rules exclude their former names from one alert, and would miss them in the other.
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 
 /// Each former name with its reason.
 pub const REASONS: [(&str, Reason); 6] = [
@@ -16,11 +16,11 @@ pub const REASONS: [(&str, Reason); 6] = [
 ];
 
 /// Returns `name` if it is not listed.
-pub fn old_name(name: &str) -> &str {
+pub(crate) fn old_name(name: &str) -> &str {
     REASONS.iter().find(|(_, reason)| reason.name() == name).map_or(name, |(old, _)| old)
 }
 
 /// Returns `name` if it is not listed.
-pub fn current_name(name: &str) -> &str {
+pub(crate) fn current_name(name: &str) -> &str {
     REASONS.iter().find(|(old, _)| *old == name).map_or(name, |(_, reason)| reason.name())
 }

@@ -4,7 +4,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::base::yaml::tree::{YamlEntry, YamlError, YamlNode, YamlValue};
+use crate::base::yaml::{YamlEntry, YamlError, YamlNode, YamlValue};
 
 pub const OLD_RENEW_KEY: &str = "renewAtPercent";
 pub const RENEW_KEY: &str = "renewBeforePercentage";

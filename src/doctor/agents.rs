@@ -4,19 +4,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::agent_api::agent_target::AgentTarget;
-use crate::agent_api::client::AgentError;
-use crate::agent_api::{address, client};
-use crate::base::reporting::text::BoundedText;
+use crate::agent_api::{AgentError, AgentTarget};
+use crate::base::reporting::BoundedText;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::node_files::DoctorNodes;
-use crate::health::snapshot::Snapshot;
-use crate::kafka::node_id::NodeId;
-use crate::program;
-use crate::program::command_error::CommandError;
+use crate::health::Snapshot;
+use crate::kafka::NodeId;
+use crate::program::CommandError;
+use crate::{agent_api, program};
 
 /// An agent responds from memory, so this time is for the network.
-pub const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Each query has a connection, and some machines allow only few file descriptors.
 pub const MAX_CONCURRENT: usize = 64;
@@ -26,14 +24,14 @@ pub const MAX_CONCURRENT: usize = 64;
 const MAX_ENTRIES: usize = 500;
 
 /// Queries the agents of all nodes concurrently. The results have the order of the nodes.
-pub async fn query_agents(nodes: &DoctorNodes) -> Result<Vec<AgentReport>, CommandError> {
+pub(crate) async fn query_agents(nodes: &DoctorNodes) -> Result<Vec<AgentReport>, CommandError> {
     let Some(first) = nodes.local.first() else { return Ok(Vec::new()) };
     let mut queries = Vec::new();
     for node in &nodes.all {
         let pod = node.pod.to_string();
         let target = match nodes.local.iter().find(|local| local.inputs.node.pod == node.pod) {
             Some(local) => AgentTarget::Direct(local.agent_address.clone()),
-            None => AgentTarget::Direct(address::read_address(&first.inputs.cluster, node)?),
+            None => AgentTarget::Direct(agent_api::read_address(&first.inputs.cluster, node)?),
         };
         queries.push(query_agent(pod, Some(node.node_id), target, QUERY_TIMEOUT));
     }
@@ -44,7 +42,7 @@ pub async fn query_agents(nodes: &DoctorNodes) -> Result<Vec<AgentReport>, Comma
 pub async fn query_agent(pod: String, node_id: Option<NodeId>, target: AgentTarget, timeout: Duration) -> AgentReport {
     let status = fetch_status(&pod, &target, timeout).await;
     let liveness = match &status {
-        Ok(_) => client::check_liveness(&target, Instant::now() + timeout).await,
+        Ok(_) => agent_api::check_liveness(&target, Instant::now() + timeout).await,
         Err(_) => Ok(()),
     };
     AgentReport { pod, node_id, status, liveness }
@@ -52,7 +50,7 @@ pub async fn query_agent(pod: String, node_id: Option<NodeId>, target: AgentTarg
 
 /// Reads the status of an agent for a person. `pod` is the name by which the agent was selected.
 pub async fn fetch_status(pod: &str, target: &AgentTarget, timeout: Duration) -> Result<Snapshot, AgentError> {
-    check_status(client::fetch_status(target, Instant::now() + timeout).await?, pod, target)
+    check_status(agent_api::fetch_status(target, Instant::now() + timeout).await?, pod, target)
 }
 
 /// A compromised agent could respond with the name of another pod, so that name is replaced by `pod`. With `--address`,

@@ -4,23 +4,23 @@
 
 use std::time::SystemTime;
 
-use crate::agent_api::agent_target::AgentTarget;
-use crate::base::error_chain::error_chain;
-use crate::certificates::preflight::preflight;
+use crate::agent_api::AgentTarget;
+use crate::base::error_chain;
+use crate::certificates::preflight;
 use crate::doctor::agents::{QUERY_TIMEOUT, query_agent};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorSeverity, NextCommand};
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{agents, listeners, recovery, stores};
 use crate::doctor::handshakes;
-use crate::node::local_agent::AttachedAgent;
-use crate::reload::attached_node::AttachedNode;
-use crate::reload::io as reload_io;
+use crate::node::AttachedAgent;
+use crate::reload;
+use crate::reload::AttachedNode;
 
-pub async fn check(agent: &AttachedAgent) -> DoctorReport {
+pub(crate) async fn check(agent: &AttachedAgent) -> DoctorReport {
     let pod = agent.pod.as_str();
     let mut report = DoctorReport::default();
     let mut node_id = None;
-    match reload_io::read_node(&agent.server_properties, agent.kafka_version) {
+    match reload::read_node(&agent.server_properties, agent.kafka_version) {
         Ok(node) => {
             node_id = Some(node.node.node_id);
             check_files(pod, &node, &mut report);

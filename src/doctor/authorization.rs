@@ -4,22 +4,19 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
+use crate::base::{Reason, error_chain};
 use crate::doctor::agents::MAX_CONCURRENT;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::node_files::NodeFiles;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::{access, io as kafka_io};
-use crate::program;
+use crate::kafka::{ConnectionError, Endpoint};
+use crate::{kafka, program};
 
 /// As for a round of queries to the quorum.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A finding for each denied request. Each controller has its own `super.users`, so all are queried. The check of the
 /// quorum reports those that do not respond.
-pub async fn denied_requests(node_files: &[NodeFiles<'_>]) -> Vec<DoctorFinding> {
+pub(crate) async fn denied_requests(node_files: &[NodeFiles<'_>]) -> Vec<DoctorFinding> {
     let mut queries = Vec::new();
     for local in node_files {
         let controllers = local.controller_endpoints().into_iter();
@@ -29,8 +26,8 @@ pub async fn denied_requests(node_files: &[NodeFiles<'_>]) -> Vec<DoctorFinding>
 }
 
 async fn denied_request(pod: String, endpoint: Endpoint) -> Option<DoctorFinding> {
-    let error = kafka_io::describe_quorum(&endpoint, Instant::now() + QUERY_TIMEOUT).await.err()?;
-    if !matches!(&error, ConnectionError::Response { source, .. } if access::is_denial(source)) {
+    let error = kafka::describe_quorum(&endpoint, Instant::now() + QUERY_TIMEOUT).await.err()?;
+    if !matches!(&error, ConnectionError::Response { source, .. } if kafka::is_denial(source)) {
         return None;
     }
     let principal = CheckedObject::of_pod(DoctorArea::Kafka, &pod, "principal");

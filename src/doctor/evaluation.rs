@@ -2,8 +2,8 @@
 
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
-use crate::cluster::model::ClusterNode;
+use crate::base::Reason;
+use crate::cluster::ClusterNode;
 use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::doctor::checks::report::DoctorReport;
@@ -16,7 +16,7 @@ use crate::doctor::quorum::ObservedQuorum;
 
 impl ClusterObservation<'_> {
     /// Runs every check of every node.
-    pub fn evaluate(&self, nodes: &DoctorNodes, now: SystemTime) -> DoctorReport {
+    pub(crate) fn evaluate(&self, nodes: &DoctorNodes, now: SystemTime) -> DoctorReport {
         let mut report = DoctorReport::default();
         for (local, settings) in self.node_files.iter().zip(&nodes.local) {
             self.check_files(local, now, &mut report);

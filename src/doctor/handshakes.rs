@@ -5,23 +5,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::reason::Reason;
-use crate::cluster::derived_properties::host_port;
-use crate::cluster::listener::Listener;
-use crate::cluster::model::ClusterNode;
+use crate::base::Reason;
+use crate::cluster::{ClusterNode, Listener, host_port};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::listeners::HandshakeResult;
 use crate::doctor::node_files::NodeFiles;
-use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use crate::pki::certificate::Fingerprint;
-use crate::pki::hostname::Host;
-use crate::pki::io as pki_io;
-use crate::program;
-use crate::program::command_error::CommandError;
-use crate::reload::attached_certificate::AttachedCertificate;
-use crate::reload::attached_node::AttachedNode;
-use crate::reload::io as reload_io;
-use crate::reload::verify::ListenerHandshake;
+use crate::kafka::{Endpoint, EndpointTls};
+use crate::pki::{Fingerprint, Host};
+use crate::program::CommandError;
+use crate::reload::{AttachedCertificate, AttachedNode, ListenerHandshake};
+use crate::{pki, program, reload};
 
 /// A handshake takes milliseconds, and some hundred on a busy machine.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -30,7 +23,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 const MAX_CONCURRENT: usize = 32;
 
 /// Makes all handshakes from the checked nodes. Also returns findings about the listeners that cannot be checked.
-pub async fn check_listeners(
+pub(crate) async fn check_listeners(
     node_files: &[NodeFiles<'_>],
     all: &[ClusterNode],
 ) -> Result<(Vec<HandshakeResult>, Vec<DoctorFinding>), CommandError> {
@@ -62,7 +55,10 @@ pub async fn check_listeners(
 }
 
 /// The same for an attached node. Its peers are not known, so only its own listeners are checked.
-pub async fn check_attached_listeners(pod: &str, node: &AttachedNode) -> (Vec<HandshakeResult>, Vec<DoctorFinding>) {
+pub(crate) async fn check_attached_listeners(
+    pod: &str,
+    node: &AttachedNode,
+) -> (Vec<HandshakeResult>, Vec<DoctorFinding>) {
     let mut planned = Vec::new();
     let mut unchecked = Vec::new();
     for listener in &node.node.listeners {
@@ -71,8 +67,7 @@ pub async fn check_attached_listeners(pod: &str, node: &AttachedNode) -> (Vec<Ha
         let certificate = node.certificates.iter().find(|certificate| certificate.listeners.contains(&listener.name));
         let bundle = certificate.filter(|_| has_tls).and_then(AttachedCertificate::bundle);
         let installed_leaf = bundle.as_ref().map(|bundle| bundle.leaf().fingerprint());
-        let mut client =
-            bundle.and_then(|bundle| pki_io::tls_client(bundle.key(), bundle.chain(), bundle.anchors()).ok());
+        let mut client = bundle.and_then(|bundle| pki::tls_client(bundle.key(), bundle.chain(), bundle.anchors()).ok());
         if listener.tls_name.is_none() {
             // No name is known for which the leaf must be valid.
             client = client.map(|client| client.with_pinned_leaves(installed_leaf.into_iter().collect()));
@@ -117,7 +112,7 @@ async fn handshake(
     endpoint: Endpoint,
     installed_leaf: Option<Fingerprint>,
 ) -> HandshakeResult {
-    let (presented, response) = reload_io::handshake(&endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await;
+    let (presented, response) = reload::handshake(&endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await;
     let observation = ListenerHandshake::new(&presented, response);
     let leaf = presented.certificates().ok().and_then(|chain| chain.into_iter().next());
     HandshakeResult { client_pod, pod, listener, observation, leaf, installed_leaf }

@@ -3,17 +3,34 @@
 //! It reads the files and disks of a node, makes handshakes with all listeners, and queries the controllers and the
 //! agents. Then [`crate::doctor::checks`] evaluates the observations. It writes nothing and orders nothing.
 
-pub mod checks;
-pub mod next_start;
-pub mod node_files;
-pub mod handshakes;
-pub mod quorum;
-pub mod agents;
-pub mod authorization;
-pub mod attached;
-pub mod observation;
-pub mod evaluation;
-pub mod output;
+mod checks;
+mod next_start;
+mod node_files;
+mod handshakes;
+mod quorum;
+mod agents;
+mod authorization;
+mod attached;
+mod observation;
+mod evaluation;
+mod output;
+
+pub use agents::{MAX_CONCURRENT, fetch_status, query_agent};
+pub use checks::agents::{check_agents, snapshots, unexplained_health};
+pub use checks::changed_node::{DownNode, check_changed_nodes};
+pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
+pub use checks::finding::{DoctorFinding, DoctorSeverity, NextCommand};
+pub use checks::installation::{
+    SIGNER, WEBHOOK, check_agent_versions, check_ca_bundles, check_images, check_kubernetes_version, check_permission,
+    check_replicas, check_signer_ca, check_signer_leader, check_webhook, injected_image, installation_exists,
+    installation_missing,
+};
+pub use checks::kafka_log::{last_error, own_denied_request};
+pub use checks::next_command::{DoctorLocation, ShellQuoted};
+pub use checks::pods::{check_pods, different_reports, outdated_template, template_unknown};
+pub use checks::recovery::check_recovery;
+pub use checks::report::DoctorReport;
+pub use output::DoctorView;
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -22,18 +39,13 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::base::reason::Reason;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, NextCommand};
-use crate::doctor::checks::next_command::DoctorLocation;
-use crate::doctor::checks::report::DoctorReport;
+use crate::base::Reason;
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
 use crate::doctor::node_files::DoctorNodes;
 use crate::doctor::observation::ClusterObservation;
-use crate::doctor::output::DoctorView;
-use crate::node::inputs::InputArgs;
-use crate::node::local_agent::AttachedAgent;
+use crate::node::{AttachedAgent, InputArgs};
 use crate::program;
-use crate::program::command_error::{CommandError, CommandOutput, Exit};
-use crate::program::output_format::OutputFormat;
+use crate::program::{CommandError, CommandOutput, Exit, OutputFormat};
 
 /// Check settings, files, certificates, handshakes, quorum, disks, clocks, engine and agents.
 #[derive(Debug, Args)]

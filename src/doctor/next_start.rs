@@ -2,16 +2,13 @@
 
 use std::time::SystemTime;
 
-use crate::agent_api::address;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
+use crate::base::{Reason, error_chain};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::node::certificates::CertificateProvisioner;
-use crate::node::inputs::{InputArgs, NodeInputs};
-use crate::node::{inputs, local_agent, next_start};
-use crate::program::command_error::CommandError;
+use crate::node::{CertificateProvisioner, InputArgs, NodeInputs};
+use crate::program::CommandError;
+use crate::{agent_api, node};
 
-pub struct NodeSettings {
+pub(crate) struct NodeSettings {
     /// From the mounted settings. If `init` would refuse them, those that the node was started with.
     pub inputs: NodeInputs,
     /// Where the node's agent serves its status in the pod. Changed settings do not move it.
@@ -20,10 +17,10 @@ pub struct NodeSettings {
 }
 
 /// Fails if the mounted settings are invalid and `init` has never accepted others here.
-pub fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
-    let accepted = local_agent::accepted_inputs(args);
-    let mounted = inputs::read_inputs(args).and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
-    let address_of = |inputs: &NodeInputs| address::local_read_address(&inputs.cluster, &inputs.node);
+pub(crate) fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
+    let accepted = node::accepted_inputs(args);
+    let mounted = node::read_inputs(args).and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
+    let address_of = |inputs: &NodeInputs| agent_api::local_read_address(&inputs.cluster, &inputs.node);
     match (mounted, accepted) {
         (Ok((refusals, inputs)), accepted) => {
             let agent_address = address_of(accepted.as_ref().unwrap_or(&inputs))?;
@@ -49,13 +46,13 @@ fn refusals(mounted: &NodeInputs, accepted: Option<&NodeInputs>) -> Result<Vec<D
     let pod = mounted.node.pod.to_string();
     let storage = CheckedObject::of_pod(DoctorArea::Disk, &pod, "storage");
     let mut findings = Vec::new();
-    for refusal in next_start::storage_refusals(mounted)? {
+    for refusal in node::storage_refusals(mounted)? {
         let cause = format!("this pod cannot start again: {}", error_chain(&refusal));
         findings.push(storage.critical(refusal.reason(), cause).with_next(NextCommand::Explain));
     }
     let started_with = &accepted.unwrap_or(mounted).cluster;
     let source = CheckedObject::of_pod(DoctorArea::Files, &pod, "mounted certificate");
-    for refusal in next_start::certificate_refusals(mounted, started_with, SystemTime::now()) {
+    for refusal in node::certificate_refusals(mounted, started_with, SystemTime::now()) {
         let cause = format!("this pod cannot start again with its mounted files: {refusal}");
         findings.push(source.critical(Reason::MountedCertificateRefused, cause).with_next(NextCommand::Describe));
     }

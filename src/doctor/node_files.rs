@@ -5,45 +5,35 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::agent_api::address;
-use crate::base::disk::step::FileContent;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::install;
-use crate::certificates::install::InstalledStores;
-use crate::certificates::renewal_task::StoreRole;
-use crate::cluster::listener::Listener;
-use crate::cluster::model::ClusterNode;
-use crate::cluster::server_properties::SECRETS_FILE;
-use crate::cluster::{io as cluster_io, ssl_engine};
+use crate::base::disk::FileContent;
+use crate::base::{Reason, error_chain};
+use crate::certificates::{CertificateBundle, InstalledStores, StoreRole};
+use crate::cluster::{ClusterNode, Listener, SECRETS_FILE};
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::properties::{CheckedFile, PropertiesFile};
 use crate::doctor::checks::stores::CheckedStores;
 use crate::doctor::next_start;
 use crate::doctor::next_start::NodeSettings;
-use crate::kafka::formats::meta_properties::MetaProperties;
-use crate::node::certificates::CertificateProvisioner;
-use crate::node::channels::{node_channels, peer_tls_client};
-use crate::node::controllers::QuorumClientConfig;
-use crate::node::inputs::{InputArgs, NodeInputs};
-use crate::node::{accepted_settings, desired_storage, inputs};
-use crate::program::command_error::{CommandError, Exit};
-use crate::quorum::io::ControllerEndpoint;
-use crate::quorum::node_config::NodeConfig;
-use crate::reload::channel::{NodeChannels, ReloadMethod};
-use crate::storage::desired::DesiredStorage;
-use crate::storage::observed::{LogDirState, MetadataLog, ObservedFile as StorageFile, ObservedStorage};
+use crate::kafka::MetaProperties;
+use crate::node::{
+    ACCEPTED_SETTINGS_FILE, CertificateProvisioner, InputArgs, NodeInputs, QuorumClientConfig, node_channels,
+    peer_tls_client,
+};
+use crate::program::{CommandError, Exit};
+use crate::quorum::{ControllerEndpoint, NodeConfig};
+use crate::reload::{NodeChannels, ReloadMethod};
+use crate::storage::{DesiredStorage, LogDirState, MetadataLog, ObservedFile as StorageFile, ObservedStorage};
+use crate::{agent_api, certificates, cluster, node};
 
 /// The nodes to check, and all nodes of the cluster.
-pub struct DoctorNodes {
+pub(crate) struct DoctorNodes {
     /// The nodes whose files can be read here; at least one.
     pub local: Vec<NodeSettings>,
     pub all: Vec<ClusterNode>,
     pub location: DoctorLocation,
 }
 
-pub struct NodeFiles<'a> {
+pub(crate) struct NodeFiles<'a> {
     pub inputs: &'a NodeInputs,
     pub pod: String,
     pub properties_files: Vec<PropertiesFile>,
@@ -59,9 +49,9 @@ pub struct NodeFiles<'a> {
 impl DoctorNodes {
     /// Reads the settings. Fails if they are invalid and `init` has accepted no others, because then nothing can be
     /// checked.
-    pub fn read(args: &InputArgs, with_all: bool) -> Result<Self, CommandError> {
+    pub(crate) fn read(args: &InputArgs, with_all: bool) -> Result<Self, CommandError> {
         let pods: Vec<Option<String>> = if with_all {
-            let nodes = inputs::read_cluster(&args.settings)?.nodes(None);
+            let nodes = node::read_cluster(&args.settings)?.nodes(None);
             nodes.iter().map(|node| Some(node.pod.to_string())).collect()
         } else {
             vec![args.pod_name.clone()]
@@ -72,7 +62,7 @@ impl DoctorNodes {
             let settings = next_start::read(&InputArgs { pod_name: pod_name.clone(), ..args.clone() })?;
             let inputs = &settings.inputs;
             // Several nodes run on this machine, with all their files, only if each has its own loopback address.
-            if address::listen_addresses(&inputs.cluster, &inputs.node)?.read_ip.is_none() {
+            if agent_api::listen_addresses(&inputs.cluster, &inputs.node)?.read_ip.is_none() {
                 if let Some(pod) = pod_name {
                     let message = format!(
                         "the files of {pod} are not on this machine, because it has no loopback address of its own; \
@@ -90,24 +80,24 @@ impl DoctorNodes {
         Ok(Self { local, all, location })
     }
 
-    pub fn pod_names(&self) -> Vec<String> {
+    pub(crate) fn pod_names(&self) -> Vec<String> {
         self.local.iter().map(|settings| settings.inputs.node.pod.to_string()).collect()
     }
 }
 
 impl<'a> NodeFiles<'a> {
     /// Reads the files, without network access.
-    pub fn read(inputs: &'a NodeInputs) -> Result<Self, CommandError> {
+    pub(crate) fn read(inputs: &'a NodeInputs) -> Result<Self, CommandError> {
         let (properties, channels) = node_channels(inputs)?;
         let mut stores = Vec::new();
         for certificate in inputs.cluster.certificates_of(&inputs.node) {
             stores.push(read_stores(CertificateProvisioner::new(inputs, certificate)?));
         }
-        let required_storage = desired_storage::required_storage(inputs)?;
-        let observed_storage = desired_storage::observe_storage(&required_storage);
+        let required_storage = node::required_storage(inputs)?;
+        let observed_storage = node::observe_storage(&required_storage);
         let mut controllers = QuorumClientConfig::from_settings(inputs, &properties, &channels)?;
         set_identity(&required_storage, &observed_storage, &mut controllers.node_config);
-        let uses_engine = ssl_engine::is_engine_configured(&inputs.server_properties.lines);
+        let uses_engine = cluster::is_engine_configured(&inputs.server_properties.lines);
         Ok(Self {
             inputs,
             pod: inputs.node.pod.to_string(),
@@ -121,19 +111,19 @@ impl<'a> NodeFiles<'a> {
         })
     }
 
-    pub fn stores_of(&self, listener: &Listener) -> Option<&CheckedStores> {
+    pub(crate) fn stores_of(&self, listener: &Listener) -> Option<&CheckedStores> {
         let name = listener.certificate.as_ref()?;
         self.stores.iter().find(|one| one.name == *name)
     }
 
     /// Empty if the controllers need a certificate and this node has no usable one.
-    pub fn controller_endpoints(&self) -> Vec<ControllerEndpoint> {
+    pub(crate) fn controller_endpoints(&self) -> Vec<ControllerEndpoint> {
         let stores = self.inputs.cluster.controller_listener().and_then(|listener| self.stores_of(listener));
         self.controllers.endpoints(stores.and_then(|stores| stores.client.as_ref()))
     }
 
     /// The listeners whose channels use the engine, each with its installed certificate.
-    pub fn engine_listeners(&self) -> Vec<(&str, &CertificateBundle)> {
+    pub(crate) fn engine_listeners(&self) -> Vec<(&str, &CertificateBundle)> {
         let mut found: Vec<(&str, &CertificateBundle)> = Vec::new();
         for channel in self.channels.channels.iter().filter(|one| one.leaf_reload == ReloadMethod::Engine) {
             let name = channel.listener.as_str();
@@ -149,7 +139,7 @@ impl<'a> NodeFiles<'a> {
 }
 
 fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
-    let found = match (std::fs::metadata(&path), cluster_io::read_file(&path)) {
+    let found = match (std::fs::metadata(&path), cluster::read_file(&path)) {
         (Err(error), _) if error.kind() == io::ErrorKind::NotFound => CheckedFile::Missing,
         (Err(error), _) => CheckedFile::Unreadable(error.to_string()),
         (Ok(_), Err(error)) => CheckedFile::Unreadable(error_chain(&error)),
@@ -160,10 +150,9 @@ fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
 
 /// The `init` of the first release wrote the jar only to its deprecated path, and no accepted settings.
 fn read_engine_jar(run_folder: &Path) -> (PathBuf, CheckedFile) {
-    let path = ssl_engine::jar_path(run_folder);
-    let deprecated = ssl_engine::deprecated_jar_path(run_folder);
-    let is_older =
-        deprecated.exists() && !path.exists() && !run_folder.join(accepted_settings::ACCEPTED_SETTINGS_FILE).exists();
+    let path = cluster::jar_path(run_folder);
+    let deprecated = cluster::deprecated_jar_path(run_folder);
+    let is_older = deprecated.exists() && !path.exists() && !run_folder.join(ACCEPTED_SETTINGS_FILE).exists();
     read_file(if is_older { deprecated } else { path })
 }
 
@@ -185,8 +174,8 @@ fn read_stores(provisioner: CertificateProvisioner) -> CheckedStores {
         CheckedFile::Missing | CheckedFile::Unreadable(_) => None,
     });
     let installed = InstalledStores { keystore, truststore };
-    let bundle = install::read_installed(&installed, &provisioner.store_kind);
-    let read_anchors = |store: &FileContent| install::read_truststore(store.bytes(), &provisioner.store_kind);
+    let bundle = certificates::read_installed(&installed, &provisioner.store_kind);
+    let read_anchors = |store: &FileContent| certificates::read_truststore(store.bytes(), &provisioner.store_kind);
     CheckedStores {
         files,
         is_truststore_valid: bundle.is_some() || installed.truststore.as_ref().and_then(read_anchors).is_some(),

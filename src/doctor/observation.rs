@@ -4,10 +4,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::base::disk::io::device_name;
-use crate::base::disk::step::FileContent;
-use crate::base::reported_error::ReportedError;
-use crate::cluster::{io as cluster_io, ssl_engine};
+use crate::base::ReportedError;
+use crate::base::disk::{FileContent, device_name};
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::finding::DoctorFinding;
@@ -16,14 +14,12 @@ use crate::doctor::checks::quorum::reported_state;
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::quorum::ObservedQuorum;
 use crate::doctor::{agents, authorization, handshakes, quorum};
-use crate::health::log_dir_condition;
-use crate::node::engine;
-use crate::program::command_error::CommandError;
-use crate::quorum::status::QuorumState;
-use crate::reload::io as reload_io;
-use crate::storage::observed::LogDirState;
+use crate::program::CommandError;
+use crate::quorum::QuorumState;
+use crate::storage::LogDirState;
+use crate::{cluster, health, node, reload};
 
-pub struct ClusterObservation<'a> {
+pub(crate) struct ClusterObservation<'a> {
     pub node_files: Vec<NodeFiles<'a>>,
     /// In the order of `node_files`.
     pub engine_reports: Vec<EngineReport>,
@@ -42,7 +38,7 @@ pub struct ClusterObservation<'a> {
 }
 
 impl<'a> ClusterObservation<'a> {
-    pub async fn observe(nodes: &'a DoctorNodes, engine_jar: Option<&Path>) -> Result<Self, CommandError> {
+    pub(crate) async fn observe(nodes: &'a DoctorNodes, engine_jar: Option<&Path>) -> Result<Self, CommandError> {
         let node_files = nodes.local.iter().map(|settings| NodeFiles::read(&settings.inputs));
         let node_files: Vec<NodeFiles<'a>> = node_files.collect::<Result<_, _>>()?;
         let (handshakes, agents, quorum, denials) = tokio::join!(
@@ -54,7 +50,7 @@ impl<'a> ClusterObservation<'a> {
         let (handshakes, unchecked) = handshakes?;
         // A handshake has the engines check their files, so their reports are read afterwards.
         let engine_report =
-            |local: &NodeFiles<'_>| reload_io::read_engine_report(&ssl_engine::report_path(&local.inputs.run_folder));
+            |local: &NodeFiles<'_>| reload::read_engine_report(&cluster::report_path(&local.inputs.run_folder));
         Ok(Self {
             engine_reports: node_files.iter().map(engine_report).collect(),
             read_only_devices: read_only_devices(&node_files),
@@ -64,13 +60,13 @@ impl<'a> ClusterObservation<'a> {
             denials,
             agents: agents?,
             quorum,
-            release_jar: engine::read_jar(engine_jar).map(FileContent::new),
+            release_jar: node::read_jar(engine_jar).map(FileContent::new),
         })
     }
 
     /// Whether findings may disappear soon, because a renewal is in progress, or because agents still have a
     /// condition of a quorum that has recovered.
-    pub fn is_change_in_progress(&self) -> bool {
+    pub(crate) fn is_change_in_progress(&self) -> bool {
         self.is_renewal_in_progress() || self.has_outdated_agent_conditions()
     }
 
@@ -99,12 +95,12 @@ impl<'a> ClusterObservation<'a> {
 
 /// Without `/proc/self/mountinfo` no file system counts as read-only.
 fn read_only_devices(node_files: &[NodeFiles<'_>]) -> BTreeSet<u64> {
-    let mounts = cluster_io::read_file(Path::new("/proc/self/mountinfo")).ok();
+    let mounts = cluster::read_file(Path::new("/proc/self/mountinfo")).ok();
     let mounts = mounts.as_ref().map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let dirs = node_files.iter().flat_map(|local| &local.observed_storage.dirs);
     let devices = dirs.filter_map(|dir| {
         let LogDirState::Present(contents) = &dir.state else { return None };
         Some(contents.access.device)
     });
-    devices.filter(|device| log_dir_condition::is_read_only(&mounts, &device_name(*device))).collect()
+    devices.filter(|device| health::is_read_only(&mounts, &device_name(*device))).collect()
 }

@@ -7,14 +7,14 @@ use anstyle::Style;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::{BoundedText, pluralize};
-use crate::deprecated::json_keys;
+use crate::base::Reason;
+use crate::base::reporting::{BoundedText, pluralize};
+use crate::deprecated;
+use crate::deprecated::DOCTOR_KEYS;
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 use crate::doctor::checks::next_command::DoctorLocation;
 use crate::doctor::checks::report::DoctorReport;
-use crate::program::command_error::{CommandError, CommandOutput, Exit};
-use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
+use crate::program::{BOLD, CommandError, CommandOutput, Exit, GREEN, OutputFormat, RED, YELLOW};
 
 pub struct DoctorView<'a> {
     pub report: &'a DoctorReport,
@@ -96,7 +96,7 @@ impl DoctorView<'_> {
             "findings": findings,
             "notChecked": self.report.unchecked,
         });
-        json_keys::add_old_keys(report, json_keys::DOCTOR_KEYS)
+        deprecated::add_old_keys(report, DOCTOR_KEYS)
     }
 
     fn next_command(&self, finding: &DoctorFinding) -> Option<BoundedText> {

@@ -7,13 +7,11 @@ use tokio::time::{Instant, sleep};
 use crate::doctor::checks::clock::ClockSample;
 use crate::doctor::checks::quorum::is_observation_complete;
 use crate::doctor::node_files::NodeFiles;
-use crate::kafka::node_id::NodeId;
-use crate::quorum::evaluator::QuorumEvaluator;
-use crate::quorum::io::{ControllerEndpoint, QuorumPoller};
-use crate::quorum::observation::QuorumObservation;
+use crate::kafka::NodeId;
+use crate::quorum::{ControllerEndpoint, QuorumEvaluator, QuorumObservation, QuorumPoller};
 
 /// The observations of the controllers from one node.
-pub struct ObservedQuorum {
+pub(crate) struct ObservedQuorum {
     pub observer_pod: String,
     pub observer: QuorumEvaluator,
     /// The same observations, evaluated for each checked node.
@@ -33,7 +31,7 @@ const MAX_DURATION: Duration = Duration::from_secs(60);
 
 /// Observes the controllers until a further observation would add nothing; `None` if no node can query them.
 /// Observations are not kept, because a compromised controller decides how long they are.
-pub async fn observe(node_files: &[NodeFiles<'_>]) -> Option<ObservedQuorum> {
+pub(crate) async fn observe(node_files: &[NodeFiles<'_>]) -> Option<ObservedQuorum> {
     let (local, controllers) = choose_observer(node_files)?;
     let evaluator = |one: &NodeFiles<'_>| QuorumEvaluator::new(one.controllers.node_config.clone());
     let mut observed = ObservedQuorum {

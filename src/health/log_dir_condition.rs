@@ -4,9 +4,8 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::rfc3339;
+use crate::base::Reason;
+use crate::base::reporting::{HealthCondition, rfc3339};
 use crate::health::snapshot::LogDirSnapshot;
 
 /// The free bytes of a log directory in the last hours, oldest first.
@@ -86,7 +85,7 @@ impl FreeSpaceHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::reporting::text::BoundedText;
+    use crate::base::reporting::BoundedText;
     use crate::health::testing::at;
 
     const HOUR: u64 = 60 * 60;

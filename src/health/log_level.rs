@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 
-use crate::base::named_enum::named_enum;
+use crate::base::named_enum;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {

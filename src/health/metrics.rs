@@ -18,12 +18,12 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::base::reporting::condition::HealthCondition;
-use crate::deprecated::metrics::RenamedMetric;
+use crate::base::reporting::HealthCondition;
+use crate::deprecated::RenamedMetric;
 use crate::health::probe;
 use crate::health::probe::Probe;
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, LogDirSnapshot, Snapshot};
-use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
+use crate::quorum::{QuorumEvaluation, QuorumVoter};
 
 pub const METRICS_CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -268,8 +268,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::base::reporting::text::BoundedText;
-    use crate::deprecated::metrics::METRICS;
+    use crate::base::reporting::BoundedText;
+    use crate::deprecated::METRICS;
     use crate::health::testing::{at, full_snapshot};
 
     fn record(probe_durations: &ProbeDurations, micros: u64) {

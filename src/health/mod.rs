@@ -1,17 +1,41 @@
 //! The agent's snapshot of its node, and what follows from it: status document, probes, metrics and Events.
 
-pub mod log_level;
-pub mod order;
-pub mod snapshot;
-pub mod log_dir_condition;
-pub mod status_document;
-pub mod peer_status;
-pub mod pod_events;
-pub mod probe;
-pub mod node_health;
-pub mod watchdog;
-pub mod metrics;
-pub mod prestop;
+mod log_level;
+mod order;
+mod snapshot;
+mod log_dir_condition;
+mod status_document;
+mod peer_status;
+mod pod_events;
+mod probe;
+mod node_health;
+mod watchdog;
+mod metrics;
+mod prestop;
+
+pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, is_read_only};
+pub use log_level::LogLevel;
+pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_metrics};
+pub use node_health::NodeHealth;
+pub use order::{
+    AcceptedOrder, CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH,
+    FINALIZE_FEATURES_PATH, FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, OrderAcceptedBody, OrderKind,
+    OrderResult, OrderState, OrderStatus, REBALANCE_PATH, RENEW_PATH, RebalanceStep, SCALE_DOWN_PATH, ScaleDownBody,
+    UNBLOCK_FEATURES_PATH,
+};
+pub use peer_status::{PeerCertificate, PeerStatus, parse_certificates, parse_peer_status};
+pub use pod_events::{EventType, MAX_EVENTS, PodEvent, may_be_kafka_restart, new_events};
+pub use prestop::{PrestopWait, is_released, is_unblocked, max_prestop_wait, prestop_outcome, shutdown_timeouts};
+pub use probe::{Probe, ProbeResult, outdated_observation, readyz, safe_to_remove, safe_to_stop, startupz};
+pub use snapshot::{
+    AgentEvent, AgentInfo, AgentMode, AnchorSnapshot, CertificateSnapshot, ChannelKind, ChannelSnapshot, InstalledLeaf,
+    LeafInUse, LogDirSnapshot, NodeInfo, RecentItems, RenewalOutcome, RenewalPhase, Snapshot, UnfinishedChanges,
+};
+pub use status_document::{
+    DocumentError, MAX_BYTES, StopReport, order_to_json, parse_order, parse_status, parse_stop, parse_stop_report,
+    render_document, render_removal, render_stop, status_to_json,
+};
+pub use watchdog::Watchdog;
 
 #[cfg(test)]
 pub(crate) mod testing {

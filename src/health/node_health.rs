@@ -2,12 +2,11 @@
 
 use std::time::SystemTime;
 
-use crate::base::named_enum::named_enum;
-use crate::base::reason::Reason;
+use crate::base::{Reason, named_enum};
 use crate::health::probe;
 use crate::health::probe::CheckResult;
 use crate::health::snapshot::Snapshot;
-use crate::quorum::status::QuorumState;
+use crate::quorum::QuorumState;
 
 /// The health of several nodes is the greatest of theirs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,10 +81,10 @@ impl Snapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::pool::ProcessRoles;
+    use crate::cluster::ProcessRoles;
     use crate::health::testing::{at, full_snapshot};
-    use crate::quorum::status::BrokerStatus;
-    use crate::reload::channel_status::LeafStatus;
+    use crate::quorum::BrokerStatus;
+    use crate::reload::LeafStatus;
 
     #[test]
     fn node_is_unhealthy_only_after_the_deadline() {

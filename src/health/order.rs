@@ -7,11 +7,9 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use crate::base::named_enum::{NamedEnum, named_enum};
-use crate::base::reason::Reason;
 use crate::base::reporting::open_enum::OpenEnum;
-use crate::base::reporting::text::{BoundedText, ReasonText};
-use crate::base::reporting::{json_format, open_enum};
+use crate::base::reporting::{BoundedText, ReasonText, json_format, open_enum};
+use crate::base::{NamedEnum, Reason, named_enum};
 use crate::health::log_level::LogLevel;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

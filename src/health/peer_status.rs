@@ -6,13 +6,12 @@
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::base::reporting::text::BoundedText;
-use crate::deprecated::json_keys;
+use crate::base::reporting::BoundedText;
+use crate::deprecated::STATUS_KEYS;
 use crate::health::snapshot::StatusApiVersion;
 use crate::health::status_document::{DocumentError, from_json_bytes};
-use crate::pki::certificate::Fingerprint;
-use crate::quorum::status::QuorumEvaluation;
-use crate::quorum::stop::PeerShutdownPhase;
+use crate::pki::Fingerprint;
+use crate::quorum::{PeerShutdownPhase, QuorumEvaluation};
 
 /// What an agent needs from a peer before its own node stops.
 #[derive(Debug, PartialEq, Eq)]
@@ -73,13 +72,13 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
         // A stop in an unknown format counts as one in progress.
         Err(_) => require_stop_key(bytes).map(|()| PeerShutdownPhase::Released)?,
     };
-    let quorum = from_json_bytes(bytes, json_keys::STATUS_KEYS).ok().and_then(|QuorumField { quorum }| quorum);
+    let quorum = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|QuorumField { quorum }| quorum);
     Ok(PeerStatus { shutdown, quorum })
 }
 
 /// An error makes a CA rotation wait for this peer.
 pub fn parse_certificates(bytes: &[u8]) -> Result<Vec<PeerCertificate>, DocumentError> {
-    from_json_bytes(bytes, json_keys::STATUS_KEYS).map(|CertificatesField { certificates, .. }| certificates)
+    from_json_bytes(bytes, STATUS_KEYS).map(|CertificatesField { certificates, .. }| certificates)
 }
 
 fn require_stop_key(bytes: &[u8]) -> Result<(), DocumentError> {
@@ -92,7 +91,7 @@ mod tests {
 
     use super::*;
     use crate::health::testing::full_snapshot;
-    use crate::quorum::status::QuorumState;
+    use crate::quorum::QuorumState;
 
     const OLD_STATUS: &[u8] = include_bytes!("../../tests/releases/3f19185/running-status.json");
 

@@ -9,9 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::{BoundedText, ReasonText, rfc3339};
+use crate::base::Reason;
+use crate::base::reporting::{BoundedText, HealthCondition, ReasonText, rfc3339};
 use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, Snapshot};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

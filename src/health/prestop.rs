@@ -5,9 +5,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::cluster::settings::DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS;
-use crate::quorum::shutdown::ShutdownTimeouts;
-use crate::quorum::status::StopDecision;
+use crate::cluster::DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS;
+use crate::quorum::{ShutdownTimeouts, StopDecision};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PrestopWait {

@@ -37,13 +37,14 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::base::network::http_server::io::PROBE_PATHS;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::rfc3339;
+use crate::base::Reason;
+use crate::base::network::PROBE_PATHS;
+use crate::base::reporting::rfc3339;
 use crate::health::snapshot::{ChannelKind, ChannelSnapshot, Snapshot};
-use crate::quorum::status::{BrokerStatus, ControllerStatus, ListenerPort, QuorumState, StopDecision, StopFinding};
-use crate::quorum::stop::MAX_OBSERVATION_AGE;
-use crate::reload::channel_status::LeafStatus;
+use crate::quorum::{
+    BrokerStatus, ControllerStatus, ListenerPort, MAX_OBSERVATION_AGE, QuorumState, StopDecision, StopFinding,
+};
+use crate::reload::LeafStatus;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Probe {
@@ -364,11 +365,11 @@ fn broker(snapshot: &Snapshot) -> ProbeCheck {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::named_enum::NamedEnum;
-    use crate::base::reporting::text::BoundedText;
-    use crate::cluster::pool::ProcessRoles;
+    use crate::base::NamedEnum;
+    use crate::base::reporting::BoundedText;
+    use crate::cluster::ProcessRoles;
     use crate::health::testing::{at, full_snapshot};
-    use crate::quorum::status::{LogRecovery, QuorumEvaluation, StartupProgress};
+    use crate::quorum::{LogRecovery, QuorumEvaluation, StartupProgress};
 
     const HEALTHY: (ControllerStatus, BrokerStatus) = (ControllerStatus::CaughtUp, BrokerStatus::Unfenced);
 

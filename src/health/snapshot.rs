@@ -8,22 +8,17 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::named_enum::named_enum;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
 use crate::base::reporting::open_enum::OpenEnum;
-use crate::base::reporting::text::{BoundedText, ReasonText};
-use crate::base::reporting::{json_format, open_enum};
-use crate::cluster::pool::ProcessRoles;
-use crate::cluster::settings::ReloadSetting;
+use crate::base::reporting::{BoundedText, HealthCondition, ReasonText, json_format, open_enum};
+use crate::base::{Reason, named_enum};
+use crate::cluster::{ProcessRoles, ReloadSetting};
 use crate::health::order::OrderStatus;
-use crate::kafka::node_id::NodeId;
-use crate::pki::certificate::{Certificate as X509, Fingerprint};
-use crate::quorum::status::{
+use crate::kafka::NodeId;
+use crate::pki::{Certificate as X509, Fingerprint};
+use crate::quorum::{
     BrokerEvaluation, ControllerEvaluation, ListenerPort, QuorumEvaluation, StartupProgress, StopDecision,
 };
-use crate::reload::channel::{ChannelName, NodeClient};
-use crate::reload::channel_status::LeafStatus;
+use crate::reload::{ChannelName, LeafStatus, NodeClient};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

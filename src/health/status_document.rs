@@ -10,12 +10,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use crate::base::reporting::text::BoundedText;
-use crate::deprecated::json_keys;
-use crate::deprecated::json_keys::RenamedKey;
+use crate::base::reporting::BoundedText;
+use crate::deprecated;
+use crate::deprecated::{ORDER_KEYS, RenamedKey, STATUS_KEYS, STOP_KEYS};
 use crate::health::order::OrderStatus;
 use crate::health::snapshot::Snapshot;
-use crate::quorum::status::StopDecision;
+use crate::quorum::StopDecision;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -47,18 +47,18 @@ pub fn render_document(document: &impl Serialize) -> String {
 
 /// The document as it is published, with its deprecated keys.
 pub fn status_to_json(snapshot: &Snapshot) -> Json {
-    json_keys::add_old_keys(json!(snapshot), json_keys::STATUS_KEYS)
+    deprecated::add_old_keys(json!(snapshot), STATUS_KEYS)
 }
 
 /// The same for the status of an order.
 pub fn order_to_json(order: &OrderStatus) -> Json {
-    json_keys::add_old_keys(json!(order), json_keys::ORDER_KEYS)
+    deprecated::add_old_keys(json!(order), ORDER_KEYS)
 }
 
 /// Renders whether this node can be stopped safely, with a message and the details.
 pub fn render_stop(safe: bool, message: &str, stop: Option<&StopDecision>) -> String {
     let document = json!({"safe": safe, "message": BoundedText::new(message), "stop": stop});
-    render_document(&json_keys::add_old_keys(document, json_keys::STOP_KEYS))
+    render_document(&deprecated::add_old_keys(document, STOP_KEYS))
 }
 
 /// Renders whether this node can be removed. It has no details, because the webhook reads only a short response.
@@ -67,21 +67,21 @@ pub fn render_removal(safe: bool, message: &str) -> String {
 }
 
 pub fn parse_status(bytes: &[u8]) -> Result<Snapshot, DocumentError> {
-    from_json_bytes(bytes, json_keys::STATUS_KEYS)
+    from_json_bytes(bytes, STATUS_KEYS)
 }
 
 pub fn parse_order(bytes: &[u8]) -> Result<OrderStatus, DocumentError> {
-    from_json_bytes(bytes, json_keys::ORDER_KEYS)
+    from_json_bytes(bytes, ORDER_KEYS)
 }
 
 /// Parses the output of [`render_stop`] or [`render_removal`]. The inner error is the reason why the node must stay.
 pub fn parse_stop(bytes: &[u8]) -> Result<Result<(), BoundedText>, DocumentError> {
-    let StopVerdict { safe, message } = from_json_bytes(bytes, json_keys::STOP_KEYS)?;
+    let StopVerdict { safe, message } = from_json_bytes(bytes, STOP_KEYS)?;
     Ok(if safe { Ok(()) } else { Err(message) })
 }
 
 pub fn parse_stop_report(bytes: &[u8]) -> Result<StopReport, DocumentError> {
-    from_json_bytes(bytes, json_keys::STOP_KEYS)
+    from_json_bytes(bytes, STOP_KEYS)
 }
 
 /// `old_keys` are those that an old agent has in this document instead of the current ones.
@@ -91,7 +91,7 @@ pub(crate) fn from_json_bytes<T: DeserializeOwned>(bytes: &[u8], old_keys: &[Ren
         return Err(DocumentError(format!("the status document has {size} bytes; want at most {MAX_BYTES}")));
     }
     let parsed = serde_json::from_slice(bytes).or_else(|error| {
-        let translated = json_keys::translate_old_document(bytes, old_keys).ok_or(error)?;
+        let translated = deprecated::translate_old_document(bytes, old_keys).ok_or(error)?;
         serde_json::from_slice(translated.to_string().as_bytes())
     });
     parsed.map_err(|error| {

@@ -6,8 +6,7 @@
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
-use crate::base::lock::lock;
-use crate::base::reason::Reason;
+use crate::base::{Reason, lock};
 use crate::health::probe::{ProbeCheck, ProbeResult};
 
 /// Watches all loops of the agent. Clones share their state.

@@ -7,20 +7,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
+use crate::base::error_chain;
 use crate::init::peers;
 use crate::init::peers::{MAX_CONCURRENT, POLL_INTERVAL, Peer, RESPONSE_TIMEOUT};
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::topics::TopicPage;
+use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, TopicPage};
 use crate::program;
-use crate::storage::broker_disk::{BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown};
-use crate::storage::quorum_query::LeaderResponse;
+use crate::storage::{BrokerDiskObservation, LeaderResponse, LeaderUnknown, LostReplicas, PartitionsUnknown};
 
-pub struct BrokerQuery<'a> {
+pub(crate) struct BrokerQuery<'a> {
     pub own_id: NodeId,
     /// The log directories of this node that are not empty.
     pub intact_dirs: Vec<PathBuf>,
@@ -52,7 +46,7 @@ const MAX_SOURCES: usize = 2;
 const MAX_CAUSES: usize = 4;
 
 impl BrokerQuery<'_> {
-    pub async fn observe(&self) -> BrokerDiskObservation {
+    pub(crate) async fn observe(&self) -> BrokerDiskObservation {
         let registration = self.registration().await;
         let mut partitions = self.read_partitions().await;
         if let (Err(PartitionsUnknown(cause)), Some(Err(error))) = (&mut partitions, &registration) {

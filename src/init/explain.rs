@@ -7,20 +7,15 @@ use anstyle::{AnsiColor, Style};
 use clap::Args;
 use serde_json::{Value as Json, json};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reporting::text::rfc3339;
-use crate::cluster::certificate::CertificateConfig;
-use crate::cluster::property_line::{PropertyDifference, PropertyLine, PropertyOrigin};
-use crate::cluster::{io as cluster_io, kafka_rules, property_line};
+use crate::base::error_chain;
+use crate::base::reporting::rfc3339;
+use crate::cluster::{CertificateConfig, PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::init::storage;
-use crate::kafka::formats::properties;
-use crate::kafka::version::KafkaVersion;
-use crate::node::certificates::CertificateProvisioner;
-use crate::node::inputs::{InputArgs, NodeInputs};
-use crate::node::{certificates, desired_storage, engine, inputs};
-use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
-use crate::storage::metadata_dir;
+use crate::kafka::KafkaVersion;
+use crate::node::{CertificateProvisioner, InputArgs, NodeInputs};
+use crate::program::{BOLD, CommandError, CommandOutput, GREEN, OutputFormat, RED, YELLOW};
+use crate::storage::needs_quorum_query;
+use crate::{cluster, kafka, node};
 
 /// Print every line of server.properties with its origin, the changes to the file, and the plan for the log
 /// directories.
@@ -44,7 +39,7 @@ pub struct ExplainArgs {
 ///
 /// A refusal of `init` is printed after the properties, because both help to find out why a pod does not start.
 pub fn explain(args: &ExplainArgs) -> Result<CommandOutput, CommandError> {
-    let inputs = inputs::read_with_stateful_set(&args.inputs)?;
+    let inputs = node::read_with_stateful_set(&args.inputs)?;
     let path = inputs.run_folder.join("server.properties");
     let changes = path.exists().then(|| changes(&path, &inputs.server_properties.lines));
     let (sources, storage) = (describe_sources(&inputs)?, describe_storage_plan(&inputs));
@@ -69,7 +64,7 @@ pub fn render_lines(lines: &[PropertyLine]) -> String {
 
 /// The warnings and notes about lines that Kafka ignores, after an empty line.
 pub fn render_ignored_lines(lines: &[PropertyLine], version: KafkaVersion) -> String {
-    let ignored = kafka_rules::ignored_properties(lines, version);
+    let ignored = cluster::ignored_properties(lines, version);
     if ignored.is_empty() { String::new() } else { format!("\n{}\n", ignored.join("\n")) }
 }
 
@@ -93,9 +88,9 @@ struct ExplainView {
 
 fn changes(path: &Path, lines: &[PropertyLine]) -> Result<Vec<PropertyDifference>, String> {
     let after: Vec<(String, String)> = lines.iter().map(|line| (line.key.clone(), line.value.clone())).collect();
-    let bytes = cluster_io::read_no_follow(path).map_err(|error| error_chain(&error))?;
-    let before = properties::parse_properties(&bytes).map_err(|error| error.to_string())?;
-    Ok(property_line::property_differences(&before, &after))
+    let bytes = cluster::read_no_follow(path).map_err(|error| error_chain(&error))?;
+    let before = kafka::parse_properties(&bytes).map_err(|error| error.to_string())?;
+    Ok(cluster::property_differences(&before, &after))
 }
 
 fn describe_sources(inputs: &NodeInputs) -> Result<Vec<(String, String)>, CommandError> {
@@ -104,9 +99,9 @@ fn describe_sources(inputs: &NodeInputs) -> Result<Vec<(String, String)>, Comman
 }
 
 fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<String, CommandError> {
-    let fetch = certificates::certificate_source(inputs, certificate)?.describe();
+    let fetch = node::certificate_source(inputs, certificate)?.describe();
     // Outside the pod there are no stores, and the files with further trust anchors are missing too.
-    if !certificates::stores_folder(inputs, &certificate.name).exists() {
+    if !node::stores_folder(inputs, &certificate.name).exists() {
         return Ok(fetch);
     }
     let provisioner = CertificateProvisioner::new(inputs, certificate)?;
@@ -119,9 +114,9 @@ fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) ->
 
 /// The plan for the storage without queries to other controllers: `explain` may run where it cannot reach them.
 fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandError> {
-    let wanted = desired_storage::required_storage(inputs)?;
-    let found = desired_storage::observe_storage(&wanted);
-    let ids = desired_storage::random_ids(&found)?;
+    let wanted = node::required_storage(inputs)?;
+    let found = node::observe_storage(&wanted);
+    let ids = node::random_ids(&found)?;
     let plan = storage::plan_with_responses(&wanted, &found, &[], &ids)?;
     // `init` generates other ids.
     let without_ids = |line: String| ids.iter().fold(line, |line, id| line.replace(&id.to_string(), "<random>"));
@@ -130,7 +125,7 @@ fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandErro
     let mut lines: Vec<String> = plan.directories.iter().map(ToString::to_string).map(without_ids).collect();
     lines.extend(plan.steps.iter().map(|step| format!("  {step}")));
     lines.extend(plan.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));
-    lines.extend(metadata_dir::needs_quorum_query(&found, &wanted).then(|| query_note.to_owned()));
+    lines.extend(needs_quorum_query(&found, &wanted).then(|| query_note.to_owned()));
     Ok(lines)
 }
 
@@ -158,7 +153,7 @@ impl ExplainView {
         }
         lines.push(format!("\n{BOLD}Certificates{BOLD:#}"));
         lines.extend(self.sources.iter().map(|(name, description)| format!("{name}: {description}")));
-        if let Some(variable) = engine::kafka_environment(&self.inputs) {
+        if let Some(variable) = node::kafka_environment(&self.inputs) {
             lines.push(format!("\n{BOLD}Environment of Kafka's container{BOLD:#}\n{variable}"));
         }
         lines.push(format!("\n{BOLD}Log directories{BOLD:#}"));
@@ -182,11 +177,11 @@ impl ExplainView {
             "roles": node.pool.roles.to_string(),
             "file": self.path.display().to_string(),
             "lines": lines_to_json(&server_properties.lines),
-            "ignored": kafka_rules::ignored_properties(&server_properties.lines, cluster.kafka_version),
+            "ignored": cluster::ignored_properties(&server_properties.lines, cluster.kafka_version),
             "changes": changes,
             "warnings": Vec::from_iter(&self.inputs.ineffective_variables),
             "certificates": sources.collect::<Json>(),
-            "environment": engine::kafka_environment(&self.inputs),
+            "environment": node::kafka_environment(&self.inputs),
             "disks": self.storage.as_deref().unwrap_or_default(),
             "refused": self.storage.as_ref().err().map(ToString::to_string),
         })

@@ -1,9 +1,11 @@
 //! `kraftlet init`: writes everything that Kafka needs on the disk before it starts.
 
-pub mod peers;
-pub mod broker_queries;
-pub mod storage;
-pub mod explain;
+mod peers;
+mod broker_queries;
+mod storage;
+mod explain;
+
+pub use explain::{ExplainArgs, explain, lines_to_json, render_ignored_lines, render_lines};
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -12,23 +14,17 @@ use std::time::Instant;
 use clap::Args;
 use nix::fcntl::Flock;
 
-use crate::base::disk::io as disk_io;
-use crate::base::disk::io::DiskError;
-use crate::base::disk::step::DiskStep;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::rfc3339;
-use crate::base::yaml::tree::YamlNode;
-use crate::certificates::node_trust;
-use crate::cluster::property_line::PropertyLine;
-use crate::cluster::server_properties::SECRETS_FILE;
-use crate::cluster::{kafka_rules, server_properties};
-use crate::node::accepted_settings::AcceptedSettings;
-use crate::node::certificates::{CertificateProvisioner, CheckedCertificate};
-use crate::node::inputs::{InputArgs, NodeInputs};
-use crate::node::{accepted_settings, inputs};
-use crate::program::command_error::{CommandError, Exit};
-use crate::storage::file_names::META_PROPERTIES;
-use crate::storage::plan::{LogDirOutcome, PlannedLogDir, StoragePlan};
+use crate::base::disk::{DiskError, DiskStep};
+use crate::base::reporting::rfc3339;
+use crate::base::yaml::YamlNode;
+use crate::base::{Reason, disk};
+use crate::cluster::{PropertyLine, SECRETS_FILE};
+use crate::node::{
+    ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs,
+};
+use crate::program::{CommandError, Exit};
+use crate::storage::{LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
+use crate::{certificates, cluster, node};
 
 /// Write server.properties, format the log directories and install the certificates of this pod.
 #[derive(Debug, Args)]
@@ -65,7 +61,7 @@ const FOLDER_MODE: u32 = 0o755;
 /// Executes the plan and returns the lines to print.
 pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     let begun = Instant::now();
-    let (inputs, settings) = inputs::read_with_settings(&args.inputs)?;
+    let (inputs, settings) = node::read_with_settings(&args.inputs)?;
     let run_folder = &inputs.run_folder;
     let plan = || plan(&inputs, &settings, args.engine_jar.as_deref());
     let (_lock, prepared) = if run_folder.exists() {
@@ -73,14 +69,14 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     } else {
         // Plan first: creating the folder, which is needed for the lock, is already a change.
         let prepared = plan()?;
-        disk_io::apply(&disk_io::create_dir_steps(run_folder, FOLDER_MODE)).map_err(disk_error)?;
+        disk::apply(&disk::create_dir_steps(run_folder, FOLDER_MODE)).map_err(disk_error)?;
         let lock = lock(run_folder)?;
         // A concurrent run may have created the folder and finished already. Then the plan is outdated.
         let is_unused = run_folder.read_dir().is_ok_and(|mut entries| entries.next().is_none());
         (lock, if is_unused { prepared } else { plan()? })
     };
     check_still_unformatted(&prepared.storage)?;
-    disk_io::apply(&prepared.steps).map_err(disk_error)?;
+    disk::apply(&prepared.steps).map_err(disk_error)?;
     Ok(summary(&inputs, &prepared, begun))
 }
 
@@ -88,8 +84,8 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 /// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
 /// cannot be taken back; and notes on what other nodes have reported.
 fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> Result<InitPlan, CommandError> {
-    let wanted = crate::node::desired_storage::required_storage(inputs)?;
-    let found = crate::node::desired_storage::observe_storage(&wanted);
+    let wanted = crate::node::required_storage(inputs)?;
+    let found = crate::node::observe_storage(&wanted);
     let mut errors = Vec::new();
     let needed = inputs.cluster.certificates_of(&inputs.node).into_iter();
     let provisioners = needed.map(|certificate| CertificateProvisioner::new(inputs, certificate));
@@ -99,10 +95,10 @@ fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> 
     // The certificate for queries to other controllers.
     let name = inputs.cluster.controller_listener().and_then(|listener| listener.certificate.as_ref());
     let installed = certificates.iter().find(|checked| Some(&checked.name) == name);
-    let client = installed.map(|checked| crate::node::certificates::tls_client(&checked.bundle)).transpose()?;
+    let client = installed.map(|checked| crate::node::tls_client(&checked.bundle)).transpose()?;
     let is_ca_missing = creating_ca.iter().any(|provisioner| Some(&provisioner.name) == name);
     let client = if is_ca_missing { Err("the local CA does not exist yet") } else { Ok(client.as_ref()) };
-    let engine_steps = successes([crate::node::engine::engine_steps(inputs, engine_jar)], &mut errors);
+    let engine_steps = successes([crate::node::engine_steps(inputs, engine_jar)], &mut errors);
     let plan = storage::plan(inputs, &wanted, &found, client, &certificates);
     if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
         return Err(plan.err().into_iter().fold(error, CommandError::combine));
@@ -111,8 +107,8 @@ fn plan(inputs: &NodeInputs, settings: &YamlNode, engine_jar: Option<&Path>) -> 
     let mut errors = Vec::new();
     certificates.extend(successes(creating_ca.iter().map(CertificateProvisioner::fetch_and_check), &mut errors));
     errors.into_iter().reduce(CommandError::combine).map_or(Ok(()), Err)?;
-    let mut steps = disk_io::create_dir_steps(&inputs.run_folder, FOLDER_MODE);
-    steps.extend(disk_io::create_dir_steps(&inputs.run_folder.join("tls"), FOLDER_MODE));
+    let mut steps = disk::create_dir_steps(&inputs.run_folder, FOLDER_MODE);
+    steps.extend(disk::create_dir_steps(&inputs.run_folder.join("tls"), FOLDER_MODE));
     // Also the stores with a kept leaf: the trust anchors may have changed, and the truststore may be missing.
     steps.extend(certificates.iter().flat_map(|checked| checked.steps.iter().cloned()));
     steps.extend(engine_steps.into_iter().flatten());
@@ -129,7 +125,7 @@ fn successes<T>(results: impl IntoIterator<Item = Result<T, CommandError>>, erro
 
 /// Locks the run folder. Concurrent runs would overwrite each other's files.
 pub fn lock(run_folder: &Path) -> Result<Flock<File>, CommandError> {
-    disk_io::lock_dir(run_folder).map_err(disk_error)?.ok_or_else(|| {
+    disk::lock_dir(run_folder).map_err(disk_error)?.ok_or_else(|| {
         let message = format!("another kraftlet process is using {}", run_folder.display());
         CommandError::new(Exit::Retryable, Reason::RunFolderLocked, message)
     })
@@ -156,11 +152,7 @@ fn disk_error(error: DiskError) -> CommandError {
 fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {
     let server_properties = render_properties(inputs, &inputs.server_properties.lines);
     let accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
-    DiskStep::replace(
-        inputs.run_folder.join(accepted_settings::ACCEPTED_SETTINGS_FILE),
-        accepted.encode(),
-        PROPERTIES_MODE,
-    )
+    DiskStep::replace(inputs.run_folder.join(ACCEPTED_SETTINGS_FILE), accepted.encode(), PROPERTIES_MODE)
 }
 
 fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
@@ -179,7 +171,7 @@ fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
 
 fn render_properties(inputs: &NodeInputs, lines: &[PropertyLine]) -> String {
     let by = format!("{}, written by kraftlet init; the next start overwrites changes", inputs.node.pod);
-    server_properties::render_properties(&by, lines)
+    cluster::render_properties(&by, lines)
 }
 
 /// A summary for the container's log.
@@ -197,15 +189,15 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
         lines.extend(checked.warnings.iter().map(|warning| format!("warning: {warning}")));
     }
     let bundles = prepared.certificates.iter().map(|checked| (checked.name.as_str(), &checked.bundle)).collect();
-    let of_trust = node_trust::node_trust_warnings(cluster, &bundles);
+    let of_trust = certificates::node_trust_warnings(cluster, &bundles);
     lines.extend(of_trust.iter().map(|warning| format!("warning: {warning} [{}]", warning.reason())));
     lines.extend(prepared.storage.directories.iter().map(ToString::to_string));
     lines.extend(inputs.ineffective_variables.iter().map(|names| format!("warning: {names}")));
     lines.extend(prepared.storage.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));
-    lines.extend(kafka_rules::ignored_properties(&server_properties.lines, cluster.kafka_version));
+    lines.extend(cluster::ignored_properties(&server_properties.lines, cluster.kafka_version));
     let (path, count) = (run_folder.join("server.properties"), server_properties.lines.len());
     lines.push(format!("wrote {} ({count} lines) in {} ms", path.display(), begun.elapsed().as_millis()));
-    let variable = crate::node::engine::kafka_environment(inputs);
+    let variable = crate::node::kafka_environment(inputs);
     lines.extend(variable.map(|variable| format!("Kafka finds the engine with {variable}, which the injection sets")));
     lines
 }
@@ -213,8 +205,8 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::uuid::DirectoryId;
-    use crate::storage::plan::DirectoryType;
+    use crate::kafka::DirectoryId;
+    use crate::storage::DirectoryType;
 
     #[test]
     fn log_dir_that_others_have_formatted_is_refused() {
@@ -227,7 +219,7 @@ mod tests {
         };
         let formatted = LogDirOutcome::Formatted { directory_id, directory_type: DirectoryType::Metadata };
         check(formatted, Ok(()));
-        disk_io::apply([&DiskStep::replace(root.path().join(META_PROPERTIES), "version=1", 0o644)]).unwrap();
+        disk::apply([&DiskStep::replace(root.path().join(META_PROPERTIES), "version=1", 0o644)]).unwrap();
         check(formatted, Err(Exit::Retryable));
         check(LogDirOutcome::Kept { directory_id: None }, Ok(()));
     }

@@ -4,48 +4,37 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::cluster::derived_properties;
-use crate::cluster::listener::Listener;
-use crate::cluster::model::ClusterNode;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::sasl::SaslLogin;
-use crate::node::certificates::{CheckedCertificate, tls_client};
-use crate::node::desired_storage::other_controllers;
-use crate::node::inputs::NodeInputs;
-use crate::pki::handshake::TlsClient;
-use crate::program;
-use crate::program::command_error::{CommandError, Exit};
-use crate::storage::desired::ClusterFormation;
-use crate::storage::holders::Holders;
-use crate::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
+use crate::base::{Reason, error_chain};
+use crate::cluster::{ClusterNode, Listener};
+use crate::kafka::{ConnectionError, Endpoint, EndpointTls, KafkaConnection, NodeId, SaslLogin};
+use crate::node::{CheckedCertificate, NodeInputs, other_controllers, tls_client};
+use crate::pki::TlsClient;
+use crate::program::{CommandError, Exit};
+use crate::storage::{ClusterFormation, Holders, QuorumQueryError, QuorumQueryResponse};
+use crate::{cluster, program};
 
 /// The other nodes of the settings. A combined node is in both lists.
 #[derive(Debug)]
-pub struct Peers {
+pub(crate) struct Peers {
     pub controllers: Vec<Peer>,
     pub brokers: Vec<Peer>,
 }
 
 /// A listener of another node.
 #[derive(Debug, Clone)]
-pub struct Peer {
+pub(crate) struct Peer {
     pub node_id: NodeId,
     pub endpoint: Result<Endpoint, QuorumQueryError>,
 }
 
 /// More than a quorum has controllers.
-pub const MAX_CONCURRENT: usize = 64;
+pub(crate) const MAX_CONCURRENT: usize = 64;
 
 /// A healthy voter fetches twice a second.
-pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// For a node that accepts connections. A busy JVM may need seconds for a handshake.
-pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// When a cluster is formed no other node runs yet, and each node may wait for this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -55,7 +44,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Peers {
     /// `client` is for the controllers, and for the brokers if this node lacks the certificate of their listener.
-    pub fn new(
+    pub(crate) fn new(
         inputs: &NodeInputs,
         client: Result<Option<&TlsClient>, &str>,
         certificates: &[CheckedCertificate],
@@ -70,7 +59,7 @@ impl Peers {
     }
 
     /// Whether the other nodes show that the cluster has formed. A node keeps its metadata when the leader is lost.
-    pub async fn formation(&self) -> ClusterFormation {
+    pub(crate) async fn formation(&self) -> ClusterFormation {
         let queries = self.controllers.iter().chain(&self.brokers).map(|peer| {
             let endpoint = peer.endpoint.clone().ok();
             async move { Some(applied_offset(&endpoint?).await) }
@@ -116,7 +105,7 @@ fn endpoints(
         let (host, port) = inputs.cluster.address(node, listener)?;
         let endpoint = match (&login, &client) {
             (Ok(login), Ok(client)) => tls_for(&host, listener, *client)
-                .map(|tls| Endpoint { address: derived_properties::host_port(&host, port), tls, login: login.clone() })
+                .map(|tls| Endpoint { address: cluster::host_port(&host, port), tls, login: login.clone() })
                 .map_err(QuorumQueryError::MayBeRunning),
             // No node can be queried. A new cluster forms all the same. With an empty disk of a cluster that has
             // formed, `init` refuses and shows this message.
@@ -128,13 +117,16 @@ fn endpoints(
 }
 
 /// Queries the controllers about the quorum, concurrently.
-pub fn query_controllers(own_id: NodeId, controllers: &[Peer]) -> Result<Vec<QuorumQueryResponse>, CommandError> {
+pub(crate) fn query_controllers(
+    own_id: NodeId,
+    controllers: &[Peer],
+) -> Result<Vec<QuorumQueryResponse>, CommandError> {
     let queries = controllers.iter().cloned().map(|controller| query_controller(own_id, controller));
     program::block_on(Exit::Retryable, program::run_concurrently(MAX_CONCURRENT, queries))
 }
 
 /// Opens a connection, whose deadline is [`RESPONSE_TIMEOUT`] from now.
-pub async fn connect(endpoint: &Endpoint) -> Result<KafkaConnection, ConnectionError> {
+pub(crate) async fn connect(endpoint: &Endpoint) -> Result<KafkaConnection, ConnectionError> {
     let mut connection = match KafkaConnection::open(endpoint, Instant::now() + CONNECT_TIMEOUT).await {
         Err(ConnectionError::ResponseTimedOut { .. }) => {
             KafkaConnection::open(endpoint, Instant::now() + RESPONSE_TIMEOUT).await?
@@ -146,7 +138,7 @@ pub async fn connect(endpoint: &Endpoint) -> Result<KafkaConnection, ConnectionE
 }
 
 /// The offset up to which each node has applied the metadata, if it has applied any. Queries them concurrently.
-pub async fn applied_offsets(peers: &[Peer]) -> Vec<Result<Option<i64>, QuorumQueryError>> {
+pub(crate) async fn applied_offsets(peers: &[Peer]) -> Vec<Result<Option<i64>, QuorumQueryError>> {
     let queries = peers.iter().map(|peer| {
         let endpoint = peer.endpoint.clone();
         async move { applied_offset(&endpoint?).await.map_err(classify_query_error) }
@@ -155,7 +147,7 @@ pub async fn applied_offsets(peers: &[Peer]) -> Vec<Result<Option<i64>, QuorumQu
 }
 
 /// On a controller, the offset only changes with the features.
-pub async fn applied_offset(endpoint: &Endpoint) -> Result<Option<i64>, ConnectionError> {
+pub(crate) async fn applied_offset(endpoint: &Endpoint) -> Result<Option<i64>, ConnectionError> {
     let mut connection = connect(endpoint).await?;
     let versions = connection.api_versions().await;
     connection.close().await;
@@ -227,8 +219,7 @@ fn classify_query_error(error: ConnectionError) -> QuorumQueryError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pki::io::tls_client;
-    use crate::pki::testing;
+    use crate::pki::{testing, tls_client};
 
     #[test]
     fn tls_listener_is_never_queried_in_plaintext() {

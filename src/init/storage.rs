@@ -3,40 +3,36 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use crate::base::disk::step::DiskStep;
-use crate::base::reason::Reason;
+use crate::base::Reason;
+use crate::base::disk::DiskStep;
 use crate::init::broker_queries::BrokerQuery;
 use crate::init::peers;
 use crate::init::peers::Peers;
-use crate::kafka::uuid::DirectoryId;
-use crate::node::certificates::CheckedCertificate;
-use crate::node::desired_storage::random_ids;
-use crate::node::inputs::NodeInputs;
-use crate::node::notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
-use crate::pki::handshake::TlsClient;
-use crate::program;
-use crate::program::command_error::{CommandError, Exit};
-use crate::storage::broker_disk::LeaderUnknown;
-use crate::storage::desired::{ClusterFormation, DesiredStorage};
-use crate::storage::observed::{MetadataLog, ObservedStorage};
-use crate::storage::plan::StoragePlan;
-use crate::storage::quorum_query::QuorumQueryResponse;
-use crate::storage::refusal::StorageFinding;
-use crate::storage::{broker_disk, metadata_dir, plan, quorum_query};
+use crate::kafka::DirectoryId;
+use crate::node::{
+    CheckedCertificate, LEADER_SEEN_FILE, NOTE_MODE, NodeInputs, UNREGISTERED_FILE, has_note, random_ids, write_note,
+};
+use crate::pki::TlsClient;
+use crate::program::{CommandError, Exit};
+use crate::storage::{
+    ClusterFormation, DesiredStorage, LeaderUnknown, MetadataLog, ObservedStorage, QuorumQueryResponse, StorageFinding,
+    StoragePlan,
+};
+use crate::{program, storage};
 
 /// Plans the formatting. Queries the other nodes first if the plan depends on them.
 ///
 /// `client` has the leaf and the trust anchors that this run installs for the controllers, if there are any. It is an
 /// error if they do not exist yet: a local CA is only created after all refusals were ruled out.
-pub fn plan(
+pub(crate) fn plan(
     inputs: &NodeInputs,
     wanted: &DesiredStorage,
     found: &ObservedStorage,
     client: Result<Option<&TlsClient>, &str>,
     certificates: &[CheckedCertificate],
 ) -> Result<StoragePlan, CommandError> {
-    let has_empty_log_dir = !broker_disk::empty_log_dirs(found, wanted).is_empty();
-    if !has_empty_log_dir && !metadata_dir::needs_quorum_query(found, wanted) {
+    let has_empty_log_dir = !storage::empty_log_dirs(found, wanted).is_empty();
+    if !has_empty_log_dir && !storage::needs_quorum_query(found, wanted) {
         return plan_with_responses(wanted, found, &[], &random_ids(found)?);
     }
     let peers = Peers::new(inputs, client, certificates)?;
@@ -45,8 +41,8 @@ pub fn plan(
     let planned = plan_with_responses(wanted, found, &responses, &random_ids(found)?);
     let broker_note = check_broker_disk(inputs, wanted, found, &peers, &responses);
     let others: Vec<_> = peers.controllers.iter().map(|other| other.node_id).collect();
-    let is_voter_refused = planned.is_err() && !quorum_query::is_only_new_voter(&responses, wanted.node_id, &others);
-    let is_shown_by_peer = quorum_query::has_leader(&responses) || formation.is_shown_by_peer();
+    let is_voter_refused = planned.is_err() && !storage::is_only_new_voter(&responses, wanted.node_id, &others);
+    let is_shown_by_peer = storage::has_leader(&responses) || formation.is_shown_by_peer();
     if is_shown_by_peer && (is_voter_refused || broker_note.is_err()) {
         write_note(&inputs.run_folder, LEADER_SEEN_FILE, &wanted.cluster_id);
     }
@@ -73,7 +69,7 @@ fn query_cluster(
     peers: &Peers,
 ) -> Result<(ClusterFormation, Vec<QuorumQueryResponse>), CommandError> {
     let responses = peers::query_controllers(wanted.node_id, &peers.controllers)?;
-    if wanted.formation != ClusterFormation::NeverFormed || quorum_query::has_leader(&responses) {
+    if wanted.formation != ClusterFormation::NeverFormed || storage::has_leader(&responses) {
         return Ok((wanted.formation, responses));
     }
     let formation = program::block_on(Exit::Retryable, peers.formation())?;
@@ -82,7 +78,7 @@ fn query_cluster(
     }
     // A new cluster may have elected its first leader between the two queries.
     let responses = peers::query_controllers(wanted.node_id, &peers.controllers)?;
-    Ok((if quorum_query::has_leader(&responses) { wanted.formation } else { formation }, responses))
+    Ok((if storage::has_leader(&responses) { wanted.formation } else { formation }, responses))
 }
 
 /// Whether an intact directory of this node has partitions or metadata records, which only a formed cluster writes.
@@ -101,15 +97,14 @@ fn check_broker_disk(
     peers: &Peers,
     responses: &[QuorumQueryResponse],
 ) -> Result<Option<StorageFinding>, CommandError> {
-    let empty: Vec<&PathBuf> = broker_disk::empty_log_dirs(found, wanted).iter().map(|dir| &dir.path).collect();
+    let empty: Vec<&PathBuf> = storage::empty_log_dirs(found, wanted).iter().map(|dir| &dir.path).collect();
     let Some(first) = empty.first() else { return Ok(None) };
     let subject = format!("log directory {} of broker {} is empty", first.display(), wanted.node_id);
     if wanted.formation == ClusterFormation::FormedAndLossAccepted {
         let message = format!("{subject}, and is formatted without a check of its partitions, as the settings accept");
         return Ok(Some(StorageFinding::new(Reason::EmptyDiskLossAccepted, message)));
     }
-    if wanted.formation == ClusterFormation::NeverFormed && !has_records(found) && !quorum_query::has_leader(responses)
-    {
+    if wanted.formation == ClusterFormation::NeverFormed && !has_records(found) && !storage::has_leader(responses) {
         return Ok(None);
     }
     let query = BrokerQuery {
@@ -117,7 +112,7 @@ fn check_broker_disk(
         intact_dirs: wanted.log_dirs.iter().filter(|dir| !empty.contains(dir)).cloned().collect(),
         controllers: &peers.controllers,
         brokers: &peers.brokers,
-        leader: quorum_query::leader(responses).ok_or_else(|| LeaderUnknown(quorum_query::render_responses(responses))),
+        leader: storage::leader(responses).ok_or_else(|| LeaderUnknown(storage::render_responses(responses))),
     };
     let mut observation = program::block_on(Exit::Retryable, query.observe())?;
     if observation.is_unregistered {
@@ -125,7 +120,7 @@ fn check_broker_disk(
     } else if observation.quorum_leader.is_err() {
         observation.is_unregistered = has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
     }
-    match broker_disk::evaluate_broker_disk(&observation) {
+    match storage::evaluate_broker_disk(&observation) {
         Ok(evidence) => {
             let message = format!("{subject}, and may be formatted: {evidence}");
             Ok(Some(StorageFinding::new(Reason::EmptyDiskVerified, message)))
@@ -135,7 +130,7 @@ fn check_broker_disk(
 }
 
 /// `ids` are those of [`random_ids`].
-pub fn plan_with_responses(
+pub(crate) fn plan_with_responses(
     wanted: &DesiredStorage,
     found: &ObservedStorage,
     responses: &[QuorumQueryResponse],
@@ -143,7 +138,7 @@ pub fn plan_with_responses(
 ) -> Result<StoragePlan, CommandError> {
     let mut ids = ids.iter().copied();
     let fresh_id = || ids.next().expect("there is an id for each directory");
-    plan::plan_storage(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
+    storage::plan_storage(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
         let failures = refusals.iter().map(CommandError::from_reported);
         let refused = || CommandError::new(Exit::ActionRequired, Reason::StorageRefused, "the storage cannot be used");
         failures.reduce(CommandError::combine).unwrap_or_else(refused)

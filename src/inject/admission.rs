@@ -9,10 +9,9 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::base::reason::Reason;
-use crate::cluster::model::{Cluster, QuorumVoters};
-use crate::cluster::parse;
-use crate::cluster::pool::Pool;
+use crate::base::Reason;
+use crate::cluster;
+use crate::cluster::{Cluster, Pool, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
@@ -22,9 +21,10 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::scale::{ScaleDown, check_ordinals};
 use crate::inject::{injection_request, plan, reinjection};
-use crate::kubernetes::annotations;
-use crate::kubernetes::annotations::SETTINGS_KEY;
-use crate::kubernetes::fields::{annotation, annotation_lists, object_name, text};
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, SETTINGS_KEY, annotation, annotation_lists,
+    object_name, text,
+};
 
 /// The settings in a ConfigMap, or why no pod can use them.
 pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;
@@ -59,7 +59,7 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     // settings before, the next pod would be refused.
     let before = request.old_object.pointer("/spec/template").map(injection_request::parse);
     let may_be_missing = request.dry_run || !matches!(before, Some(Ok(InjectionRequest::Manage { .. })));
-    let config_map = annotation(pod(request), annotations::CLUSTER_ANNOTATION).unwrap_or_default();
+    let config_map = annotation(pod(request), CLUSTER_ANNOTATION).unwrap_or_default();
     let cluster = match cluster {
         Err(refusal) if may_be_missing && refusal == settings_missing(namespace, config_map) => {
             return Ok(InjectionPlan { operations: Vec::new(), warnings: vec![refusal.to_string()] });
@@ -109,7 +109,7 @@ pub fn parse_settings(config_map: &Value) -> SettingsResult {
         return Err(InjectionRefusal::new(Reason::SettingsMissing, message));
     };
     // The text of the settings is not in the message, because it may contain a password.
-    let parsed = parse::parse_settings(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
+    let parsed = cluster::parse_settings(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
     parsed.map_err(|error| InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets()))
 }
 
@@ -135,7 +135,7 @@ fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRef
             ));
         }
     }
-    let (reason, accept) = (Reason::QuorumTypeChanged, annotations::ACCEPT_ANNOTATION);
+    let (reason, accept) = (Reason::QuorumTypeChanged, ACCEPT_ANNOTATION);
     let is_accepted = annotation_lists(config_map, accept, reason.name());
     if before.quorum == QuorumVoters::Static && now.quorum != QuorumVoters::Static && !is_accepted {
         let message = format!(
@@ -245,6 +245,6 @@ fn assumed_container_warning(template: &Value) -> Option<String> {
     let kafka =
         KafkaContainer::find(template).ok().filter(|one| one.matched_by == KafkaContainerMatch::OnlyContainer)?;
     let assumed = format!("container {} is assumed to be Kafka's because it is the only one", kafka.name);
-    let annotation = annotations::CONTAINER_ANNOTATION;
+    let annotation = CONTAINER_ANNOTATION;
     Some(format!("{assumed}; if webhooks add containers to the pods, name it with the annotation {annotation}"))
 }

@@ -7,7 +7,7 @@
 use serde_json::{Value, json};
 
 use crate::inject::pod_patch::PatchOperation;
-use crate::kubernetes::annotations;
+use crate::kubernetes::{INJECT_ANNOTATION, SIDECAR_CONTAINER};
 
 #[derive(Debug, Clone)]
 pub struct StatefulSetChanges {
@@ -78,11 +78,11 @@ fn created_pods() -> Value {
 
 /// The same condition as in the webhook's configuration. A pod with `"yes"` must not run without kraftlet.
 fn requests_kraftlet() -> String {
-    format!("object.metadata.?annotations[?{}].orValue(\"false\") != \"false\"", json!(annotations::INJECT_ANNOTATION))
+    format!("object.metadata.?annotations[?{}].orValue(\"false\") != \"false\"", json!(INJECT_ANNOTATION))
 }
 
 fn has_sidecar() -> String {
-    format!("object.spec.?initContainers.orValue([]).exists(c, c.name == {})", json!(annotations::SIDECAR_CONTAINER))
+    format!("object.spec.?initContainers.orValue([]).exists(c, c.name == {})", json!(SIDECAR_CONTAINER))
 }
 
 /// The patch in CEL: an expression for a list of `JSONPatch`, with one operation in each line.

@@ -4,10 +4,10 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::inject::plan::InjectionPlan;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::pod::name::is_dns_name;
+use crate::kubernetes::is_dns_name;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -2,24 +2,23 @@
 
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::certificates::signer_api;
-use crate::certificates::sources::signer;
-use crate::cluster::certificate::CertificateConfig;
-use crate::cluster::image::entry_point;
-use crate::cluster::image::profile::ImageProfile;
-use crate::cluster::model::Cluster;
-use crate::cluster::settings::{AgentSettings, default_run_folder};
-use crate::cluster::source::{ConfiguredSource, mounted_folder};
+use crate::base::Reason;
+use crate::certificates::{SIGNER_CA, TOKEN_AUDIENCE, TOKEN_FILE, TOKEN_FOLDER};
+use crate::cluster::{
+    AgentSettings, CertificateConfig, Cluster, ConfiguredSource, ImageProfile, default_run_folder, mounted_folder,
+};
 use crate::inject::injection_request::AttachRequest;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::mount;
 use crate::inject::mount::AgentMounts;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kafka::version::KafkaVersion;
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation, has_named, text};
-use crate::kubernetes::io::SERVICE_ACCOUNT_DIR;
+use crate::kafka::KafkaVersion;
+use crate::kubernetes::{
+    CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, INIT_CONTAINER,
+    RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR, SETTINGS_FOLDER, SETTINGS_KEY, SIDECAR_CONTAINER, annotation,
+    has_named, text,
+};
+use crate::{cluster, kubernetes};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InjectionConfig {
@@ -29,25 +28,25 @@ pub struct InjectionConfig {
 }
 
 const API_VOLUME: &str = "kraftlet-api";
-pub const LOGIN_VOLUME: &str = "kraftlet-login";
+pub(crate) const LOGIN_VOLUME: &str = "kraftlet-login";
 const SETTINGS_VOLUME: &str = "kraftlet-settings";
-pub const SIGNER_VOLUME: &str = "kraftlet-signer";
+pub(crate) const SIGNER_VOLUME: &str = "kraftlet-signer";
 const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
 
 /// The variables that the injection sets only for some pods. In an earlier injection they may be outdated.
-pub const DERIVED_VARIABLES: [&str; 8] = [
+pub(crate) const DERIVED_VARIABLES: [&str; 8] = [
     "KRAFTLET_ATTACH",
     "KRAFTLET_KAFKA_VERSION",
     "KRAFTLET_SETTINGS",
     "KRAFTLET_STATE",
     "KRAFTLET_TERMINATION_GRACE_PERIOD_SECONDS",
-    annotations::IMAGE_PROFILE_VARIABLE,
-    annotations::IMAGE_RELEASE_VARIABLE,
-    annotations::RUN_FOLDER_VARIABLE,
+    IMAGE_PROFILE_VARIABLE,
+    IMAGE_RELEASE_VARIABLE,
+    RUN_FOLDER_VARIABLE,
 ];
 
 /// The beginning of the variables that come with [`LOGIN_VOLUME`].
-pub const LOGIN_VARIABLE_PREFIX: &str = "KRAFTLET_SASL_";
+pub(crate) const LOGIN_VARIABLE_PREFIX: &str = "KRAFTLET_SASL_";
 
 /// The same as for the kubelet's own tokens for the API server.
 const API_TOKEN_SECONDS: u32 = 3607;
@@ -56,7 +55,7 @@ const API_TOKEN_SECONDS: u32 = 3607;
 const SIGNER_TOKEN_SECONDS: u32 = 600;
 
 /// The run folder and the volumes with settings, certificates and tokens; and their mounts in the agent's containers.
-pub fn volumes(
+pub(crate) fn volumes(
     pod: &Value,
     cluster: &Cluster,
     namespace: Option<&str>,
@@ -67,8 +66,8 @@ pub fn volumes(
         volumes.push(json!({"name": name, kind: source}));
         mounts.push(json!({"name": name, "mountPath": path, "readOnly": true}));
     };
-    let config_map = annotation(pod, annotations::CLUSTER_ANNOTATION);
-    add(SETTINGS_VOLUME, annotations::SETTINGS_FOLDER, "configMap", json!({"name": config_map}));
+    let config_map = annotation(pod, CLUSTER_ANNOTATION);
+    add(SETTINGS_VOLUME, SETTINGS_FOLDER, "configMap", json!({"name": config_map}));
     for certificate in cluster.certificates.values() {
         let (kind, source) = match &certificate.source {
             ConfiguredSource::Secret(name) => ("secret", json!({"secretName": name, "defaultMode": 0o440})),
@@ -85,10 +84,10 @@ pub fn volumes(
     }
     if needs_signer(cluster) {
         let source = json!({"defaultMode": 0o440, "sources": [
-            {"serviceAccountToken": {"audience": signer_api::TOKEN_AUDIENCE, "path": signer::TOKEN_FILE,
+            {"serviceAccountToken": {"audience": TOKEN_AUDIENCE, "path": TOKEN_FILE,
                                      "expirationSeconds": SIGNER_TOKEN_SECONDS}}
         ]});
-        add(SIGNER_VOLUME, signer::TOKEN_FOLDER, "projected", source);
+        add(SIGNER_VOLUME, TOKEN_FOLDER, "projected", source);
     }
     // For CertificateRequests of cert-manager, and for Events of the pod.
     if uses_cert_manager(cluster) || cluster.agent.events {
@@ -103,25 +102,25 @@ pub fn volumes(
 }
 
 /// Whether [`volumes`] can add a volume with this name.
-pub fn is_own_volume(name: &str) -> bool {
-    [annotations::RUN_VOLUME, API_VOLUME, LOGIN_VOLUME, SETTINGS_VOLUME, SIGNER_VOLUME].contains(&name)
+pub(crate) fn is_own_volume(name: &str) -> bool {
+    [RUN_VOLUME, API_VOLUME, LOGIN_VOLUME, SETTINGS_VOLUME, SIGNER_VOLUME].contains(&name)
         || name.starts_with(CERTIFICATE_VOLUME_PREFIX)
 }
 
 /// The volume of the run folder. It contains keys, so it is in memory. An attached agent keeps its state there.
 fn run_volume() -> Value {
     // Keystores, truststores, the engine's jar and its report: at most 1 MB, and twice that while they are written.
-    json!({"name": annotations::RUN_VOLUME, "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}})
+    json!({"name": RUN_VOLUME, "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}})
 }
 
-pub fn run_mount(run_folder: &str) -> Value {
-    json!({"name": annotations::RUN_VOLUME, "mountPath": run_folder})
+pub(crate) fn run_mount(run_folder: &str) -> Value {
+    json!({"name": RUN_VOLUME, "mountPath": run_folder})
 }
 
 /// `kraftlet init`, and `kraftlet sidecar`, which Kubernetes starts before Kafka and stops after it. `own_mounts` are
 /// those of [`volumes`], and `kafka_mounts` come from Kafka's container.
 #[expect(clippy::indexing_slicing, reason = "the indexed values are objects that are made here")]
-pub fn init_and_sidecar(
+pub(crate) fn init_and_sidecar(
     kafka: &KafkaContainer<'_>,
     cluster: &Cluster,
     own_mounts: Vec<Value>,
@@ -136,15 +135,14 @@ pub fn init_and_sidecar(
     let older_release =
         older_release.and_then(|(major, minor)| format!("{major}.{minor}").parse::<KafkaVersion>().ok());
     // Only if it is older: in injected manifests, the variable would remain after a change of the image.
-    let older_release =
-        older_release.map(|one| json!({"name": annotations::IMAGE_RELEASE_VARIABLE, "value": one.to_string()}));
+    let older_release = older_release.map(|one| json!({"name": IMAGE_RELEASE_VARIABLE, "value": one.to_string()}));
     let mut init = container(kafka, config, env.iter().cloned().chain(older_release).collect(), for_init.collect())?;
-    init["name"] = json!(annotations::INIT_CONTAINER);
+    init["name"] = json!(INIT_CONTAINER);
     init["args"] = json!(["init"]);
     // A restarted sidecar has to find the folder although the settings may have changed.
     let run_folder = cluster.templates.run_folder.to_string();
     if run_folder != default_run_folder() {
-        env.push(json!({"name": annotations::RUN_FOLDER_VARIABLE, "value": run_folder}));
+        env.push(json!({"name": RUN_FOLDER_VARIABLE, "value": run_folder}));
     }
     let for_sidecar = own_mounts.into_iter().chain(kafka_mounts.for_sidecar());
     let mut sidecar = container(kafka, config, env, for_sidecar.collect())?;
@@ -159,7 +157,7 @@ pub fn init_and_sidecar(
     Ok(vec![init, sidecar])
 }
 
-pub fn attached_sidecar(
+pub(crate) fn attached_sidecar(
     kafka: &KafkaContainer<'_>,
     request: &AttachRequest,
     grace_period_seconds: u64,
@@ -190,7 +188,7 @@ pub fn attached_sidecar(
 }
 
 /// The volumes that [`attached_sidecar`] mounts beside those of Kafka.
-pub fn attached_volumes(request: &AttachRequest) -> Vec<Value> {
+pub(crate) fn attached_volumes(request: &AttachRequest) -> Vec<Value> {
     // The pod may have no `fsGroup`, so the file keeps its default mode. No other container mounts it.
     let login = request.login.iter().map(|(_, secret)| {
         json!({"name": LOGIN_VOLUME, "secret": {"secretName": secret, "items": [{"key": "password", "path": "password"}]}})
@@ -224,14 +222,14 @@ fn pod_certificate(
                        `namespace` in the settings";
         InjectionRefusal::new(Reason::NamespaceUnknown, format!("certificate {name}: {problem}"))
     })?;
-    let trust_bundle = annotations::trust_bundle_name(signer_name, namespace, &cluster.name);
+    let trust_bundle = kubernetes::trust_bundle_name(signer_name, namespace, &cluster.name);
     Ok(json!({"defaultMode": 0o440, "sources": [
         {"podCertificate": {
             "signerName": signer_name,
             "keyType": certificate.key_algorithm.pod_certificate_key_type(),
             "credentialBundlePath": "bundle.pem",
             "maxExpirationSeconds": certificate.lifetime.as_secs(),
-            "userAnnotations": {annotations::CERTIFICATE_ANNOTATION: name}
+            "userAnnotations": {CERTIFICATE_ANNOTATION: name}
         }},
         {"clusterTrustBundle": {"name": trust_bundle, "path": "ca.crt"}}
     ]}))
@@ -240,17 +238,17 @@ fn pod_certificate(
 /// The pod's identity, the path of the settings, and the variables of Kafka's container that set properties.
 fn managed_variables(kafka: &KafkaContainer<'_>, cluster: &Cluster, config: &InjectionConfig) -> Vec<Value> {
     let mut env = pod_variables();
-    let settings = format!("{}/{}", annotations::SETTINGS_FOLDER, annotations::SETTINGS_KEY);
+    let settings = format!("{}/{}", SETTINGS_FOLDER, SETTINGS_KEY);
     env.push(json!({"name": "KRAFTLET_SETTINGS", "value": settings}));
     if let Some(pem) = config.signer_ca.as_ref().filter(|_| needs_signer(cluster)) {
-        env.push(json!({"name": signer::SIGNER_CA, "value": pem}));
+        env.push(json!({"name": SIGNER_CA, "value": pem}));
     }
     let profile = kafka.profile();
     if profile != ImageProfile::Apache {
-        env.push(json!({"name": annotations::IMAGE_PROFILE_VARIABLE, "value": profile.to_string()}));
+        env.push(json!({"name": IMAGE_PROFILE_VARIABLE, "value": profile.to_string()}));
     }
     // Of two variables with the same name the last one counts, so Kafka's must not replace those of kraftlet.
-    let mut of_kafka = entry_point::used_by_init(kafka.list("env"), profile);
+    let mut of_kafka = cluster::used_by_init(kafka.list("env"), profile);
     of_kafka.retain(|one| text(one, "name").is_some_and(|name| !has_named(&env, name)));
     env.extend(of_kafka.into_iter().cloned());
     env
@@ -284,7 +282,7 @@ fn container(
 }
 
 /// Whether these are the resources that the injection sets for some pod, and so not a choice of the user.
-pub fn is_injected_resources(found: &Value) -> bool {
+pub(crate) fn is_injected_resources(found: &Value) -> bool {
     [true, false].into_iter().any(|is_guaranteed| resources(is_guaranteed) == *found)
 }
 
@@ -314,7 +312,7 @@ fn pod_variables() -> Vec<Value> {
 /// Makes a container `kraftlet sidecar`, a native sidecar (KEP-753) with a liveness probe. It has no startup probe:
 /// Kafka would wait for it, and would not start without a working agent.
 fn make_sidecar(container: &mut Value, port: u16) {
-    container["name"] = json!(annotations::SIDECAR_CONTAINER);
+    container["name"] = json!(SIDECAR_CONTAINER);
     container["args"] = json!(["sidecar"]);
     container["restartPolicy"] = json!("Always");
     container["ports"] = json!([{"name": "kraftlet", "containerPort": port}]);

@@ -2,15 +2,16 @@
 
 use serde_json::Value;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::quoted;
-use crate::cluster::schema_check::nearest_name;
+use crate::base::Reason;
+use crate::base::reporting::quoted;
+use crate::cluster::nearest_name;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kafka::protocol::sasl::LoginMechanism;
-use crate::kafka::version::KafkaVersion;
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation, list};
-use crate::kubernetes::pod::name::is_dns_name;
+use crate::kafka::{KafkaVersion, LoginMechanism};
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, CLUSTER_ANNOTATION, INJECT_ANNOTATION, KAFKA_VERSION_ANNOTATION, LOGIN_MECHANISM_ANNOTATION,
+    LOGIN_SECRET_ANNOTATION, MODE_ANNOTATION, POD_ANNOTATIONS, SECRETS_ANNOTATION, SERVER_PROPERTIES_ANNOTATION,
+    annotation, is_dns_name, list,
+};
 
 /// With `Manage`, kraftlet configures Kafka, with the settings in the ConfigMap `cluster`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,43 +41,42 @@ const MAX_LIST_BYTES: usize = 16 * 1024;
 /// A pod can have thousands of annotations.
 const MAX_WARNINGS: usize = 4;
 
-pub fn parse(pod: &Value) -> Result<InjectionRequest, InjectionRefusal> {
+pub(crate) fn parse(pod: &Value) -> Result<InjectionRequest, InjectionRefusal> {
     let annotation = |name| annotation(pod, name);
     let check = |is_valid: bool, name, want| {
         let invalid = || InjectionRefusal::invalid_annotation(name, annotation(name).unwrap_or_default(), want);
         is_valid.then_some(()).ok_or_else(invalid)
     };
-    let requested = annotation(annotations::INJECT_ANNOTATION).unwrap_or("false");
+    let requested = annotation(INJECT_ANNOTATION).unwrap_or("false");
     if requested == "false" {
         return Ok(InjectionRequest::NotRequested);
     }
-    check(requested == "true", annotations::INJECT_ANNOTATION, "\"true\" or \"false\"")?;
+    check(requested == "true", INJECT_ANNOTATION, "\"true\" or \"false\"")?;
     check_lists(pod.get("spec"))?;
-    for name in [annotations::SECRETS_ANNOTATION, annotations::ACCEPT_ANNOTATION] {
+    for name in [SECRETS_ANNOTATION, ACCEPT_ANNOTATION] {
         check(annotation(name).is_none_or(|text| text.len() <= MAX_LIST_BYTES), name, "at most 16384 bytes")?;
     }
-    let cluster = annotation(annotations::CLUSTER_ANNOTATION);
-    let mode = annotation(annotations::MODE_ANNOTATION).unwrap_or("manage");
+    let cluster = annotation(CLUSTER_ANNOTATION);
+    let mode = annotation(MODE_ANNOTATION).unwrap_or("manage");
     if mode == "manage" {
         let want = "the name of the ConfigMap with the settings under the key cluster.yaml";
-        check(cluster.is_some_and(is_dns_name), annotations::CLUSTER_ANNOTATION, want)?;
+        check(cluster.is_some_and(is_dns_name), CLUSTER_ANNOTATION, want)?;
         return Ok(InjectionRequest::Manage { cluster: cluster.unwrap_or_default().to_owned() });
     }
-    check(mode == "attach", annotations::MODE_ANNOTATION, "\"manage\" or \"attach\"")?;
-    let server_properties = annotation(annotations::SERVER_PROPERTIES_ANNOTATION).unwrap_or_default();
+    check(mode == "attach", MODE_ANNOTATION, "\"manage\" or \"attach\"")?;
+    let server_properties = annotation(SERVER_PROPERTIES_ANNOTATION).unwrap_or_default();
     let want = "the absolute path of the server.properties that Kafka is started with";
-    check(server_properties.starts_with('/'), annotations::SERVER_PROPERTIES_ANNOTATION, want)?;
-    let kafka_version = annotation(annotations::KAFKA_VERSION_ANNOTATION);
+    check(server_properties.starts_with('/'), SERVER_PROPERTIES_ANNOTATION, want)?;
+    let kafka_version = annotation(KAFKA_VERSION_ANNOTATION);
     let is_release = kafka_version.is_none_or(|text| text.parse::<KafkaVersion>().is_ok());
-    check(is_release, annotations::KAFKA_VERSION_ANNOTATION, "a release such as 4.4.0")?;
+    check(is_release, KAFKA_VERSION_ANNOTATION, "a release such as 4.4.0")?;
     let is_label = cluster.is_none_or(|name| is_dns_name(name) && name.len() <= MAX_LABEL_BYTES);
-    check(is_label, annotations::CLUSTER_ANNOTATION, "a name for the cluster that is a valid label value")?;
-    let (secret, mechanism) =
-        (annotation(annotations::LOGIN_SECRET_ANNOTATION), annotation(annotations::LOGIN_MECHANISM_ANNOTATION));
+    check(is_label, CLUSTER_ANNOTATION, "a name for the cluster that is a valid label value")?;
+    let (secret, mechanism) = (annotation(LOGIN_SECRET_ANNOTATION), annotation(LOGIN_MECHANISM_ANNOTATION));
     let is_secret = secret.map_or(mechanism.is_none(), is_dns_name);
-    check(is_secret, annotations::LOGIN_SECRET_ANNOTATION, "the name of a Secret with the keys username and password")?;
+    check(is_secret, LOGIN_SECRET_ANNOTATION, "the name of a Secret with the keys username and password")?;
     let mechanism = mechanism.map_or(Some(LoginMechanism::Plain), |name| name.parse().ok());
-    check(mechanism.is_some(), annotations::LOGIN_MECHANISM_ANNOTATION, "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")?;
+    check(mechanism.is_some(), LOGIN_MECHANISM_ANNOTATION, "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")?;
     Ok(InjectionRequest::Attach(AttachRequest {
         server_properties: server_properties.to_owned(),
         kafka_version: kafka_version.map(str::to_owned),
@@ -101,12 +101,11 @@ fn check_lists(spec: Option<&Value>) -> Result<(), InjectionRefusal> {
 }
 
 /// A warning for each of the first annotations in kraftlet's domain that have no effect.
-pub fn unknown_annotation_warnings(pod: &Value) -> Vec<String> {
+pub(crate) fn unknown_annotation_warnings(pod: &Value) -> Vec<String> {
     let all = pod.get("metadata").and_then(|metadata| metadata.get("annotations")).and_then(Value::as_object);
-    let is_unknown =
-        |name: &&String| name.starts_with("kraftlet.dev/") && !annotations::POD_ANNOTATIONS.contains(&name.as_str());
+    let is_unknown = |name: &&String| name.starts_with("kraftlet.dev/") && !POD_ANNOTATIONS.contains(&name.as_str());
     let warning = |name: &String| {
-        let hint = nearest_name(name, &annotations::POD_ANNOTATIONS).map(|near| format!("; did you mean {near}?"));
+        let hint = nearest_name(name, &POD_ANNOTATIONS).map(|near| format!("; did you mean {near}?"));
         format!("annotation {} has no effect{}", quoted(name), hint.unwrap_or_default())
     };
     all.into_iter().flat_map(|all| all.keys()).filter(is_unknown).take(MAX_WARNINGS).map(warning).collect()

@@ -4,23 +4,20 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::agent_api::routes::{ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
-use crate::base::reason::Reason;
-use crate::cluster::model::Cluster;
-use crate::cluster::settings::{AgentSettings, ReloadSetting};
-use crate::cluster::ssl_engine;
-use crate::health::prestop;
+use crate::agent_api::{ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
+use crate::base::Reason;
+use crate::cluster::{AgentSettings, Cluster, REPORT_FOLDER, ReloadSetting};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::{agent_containers, mount};
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::text;
+use crate::kubernetes::{RUN_VOLUME, text};
+use crate::{cluster, health};
 
-pub const CLASS_PATH: &str = "CLASSPATH";
+pub(crate) const CLASS_PATH: &str = "CLASSPATH";
 
 /// Makes Kafka start with the files that `init` writes.
-pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+pub(crate) fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
     let run_folder = &cluster.templates.run_folder.to_string();
     // Read-only: this container must not replace files that the agent reads back, or that Kafka's next start loads.
     add_mount(kafka, mount::read_only(&agent_containers::run_mount(run_folder)));
@@ -34,8 +31,8 @@ pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), I
     }
     if cluster.reload == ReloadSetting::Engine {
         // The kubelet creates this folder in the volume if `init` has not.
-        let report_folder = ssl_engine::report_folder(run_folder.as_ref()).display().to_string();
-        let (volume, folder) = (annotations::RUN_VOLUME, ssl_engine::REPORT_FOLDER);
+        let report_folder = cluster::report_folder(run_folder.as_ref()).display().to_string();
+        let (volume, folder) = (RUN_VOLUME, REPORT_FOLDER);
         add_mount(kafka, json!({"name": volume, "mountPath": report_folder, "subPath": folder}));
         add_engine_to_class_path(kafka, run_folder)?;
     }
@@ -44,7 +41,7 @@ pub fn manage(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), I
 
 /// Adds a readiness probe on the agent's read port, and a preStop hook that calls the agent before a shutdown. `grace`
 /// is the pod's `terminationGracePeriodSeconds`.
-pub fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSettings, grace: u64) {
+pub(crate) fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSettings, grace: u64) {
     let (port, orders_port) = (agent.port, agent.orders_port);
     let KafkaContainer { patch, container, name, pointer, .. } = kafka;
     if patch.pod.pointer("/spec/hostNetwork") == Some(&Value::Bool(true)) {
@@ -81,7 +78,7 @@ pub fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSettings,
     }
 }
 
-pub fn readiness_probe(port: u16) -> Value {
+pub(crate) fn readiness_probe(port: u16) -> Value {
     let ready = json!({"path": "/readyz", "port": port});
     json!({"httpGet": ready, "periodSeconds": 5, "timeoutSeconds": 2, "failureThreshold": 3})
 }
@@ -97,7 +94,7 @@ pub fn readiness_probe(port: u16) -> Value {
 pub fn pre_stop_hook(orders_port: u16, grace: Duration) -> Value {
     let request =
         format!(r"POST {PRESTOP_PATH} HTTP/1.1\r\nHost: localhost\r\n{ORDER_HEADER}: {ORDER_HEADER_VALUE}\r\n\r\n");
-    let within = prestop::max_prestop_wait(grace).as_secs() + 1;
+    let within = health::max_prestop_wait(grace).as_secs() + 1;
     let script =
         format!("exec 3<>/dev/tcp/127.0.0.1/{orders_port} && printf '{request}' >&3 && read -r -t {within} <&3");
     json!({"exec": {"command": ["/bin/bash", "-c", script]}})
@@ -113,7 +110,7 @@ fn add_mount(kafka: &mut KafkaContainer<'_>, mount: Value) {
 
 /// Puts the engine's jar at the beginning of the class path.
 fn add_engine_to_class_path(kafka: &mut KafkaContainer<'_>, run_folder: &str) -> Result<(), InjectionRefusal> {
-    let jar = ssl_engine::jar_path(run_folder.as_ref()).display().to_string();
+    let jar = cluster::jar_path(run_folder.as_ref()).display().to_string();
     // Of several variables with the same name, the kubelet uses the last.
     let found = kafka.list("env").iter().enumerate().rfind(|(_, one)| text(one, "name") == Some(CLASS_PATH));
     match found.map(|(index, one)| (index, text(one, "value"))) {

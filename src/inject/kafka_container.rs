@@ -2,18 +2,19 @@
 
 use serde_json::Value;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::quoted;
-use crate::cluster::image::profile::ImageProfile;
+use crate::base::Reason;
+use crate::base::reporting::quoted;
+use crate::cluster::ImageProfile;
 use crate::inject::pod_patch::PodPatch;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation, annotation_lists, has_named, list, text};
-use crate::kubernetes::pod::name::is_dns_name;
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, CONTAINER_ANNOTATION, IMAGE_PROFILE_ANNOTATION, INJECTED_ANNOTATION, RUN_VOLUME, annotation,
+    annotation_lists, has_named, is_dns_name, list, text,
+};
 
 /// Kafka's container in a Pod or a pod template (an object with `metadata` and `spec`), as it was found.
 #[derive(Debug, Clone)]
-pub struct KafkaContainer<'a> {
+pub(crate) struct KafkaContainer<'a> {
     /// The changes to the pod that are planned so far.
     pub patch: PodPatch<'a>,
     pub container: &'a Value,
@@ -26,7 +27,7 @@ pub struct KafkaContainer<'a> {
 
 /// How Kafka's container was recognised, the most reliable way first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KafkaContainerMatch {
+pub(crate) enum KafkaContainerMatch {
     /// An annotation names it, it is called `kafka`, or it mounts the run folder and so was injected before.
     Certain,
     /// It is the only one with a known image of Kafka.
@@ -37,47 +38,48 @@ pub enum KafkaContainerMatch {
 
 impl<'a> KafkaContainer<'a> {
     /// Other webhooks may add containers before or between two calls of this one. Each call has to find the same one.
-    pub fn find(pod: &'a Value) -> Result<Self, InjectionRefusal> {
+    pub(crate) fn find(pod: &'a Value) -> Result<Self, InjectionRefusal> {
         let containers = list(pod.get("spec"), "containers");
         let Some((matched_by, (index, container))) = find_container(pod, containers) else {
             let names = containers.iter().take(20).filter_map(|one| text(one, "name")).map(quoted);
             let names = names.collect::<Vec<_>>().join(", ");
-            let name = quoted(annotation(pod, annotations::CONTAINER_ANNOTATION).unwrap_or(KAFKA_CONTAINER));
-            let advice = format!("name Kafka's container with the annotation {}", annotations::CONTAINER_ANNOTATION);
+            let name = quoted(annotation(pod, CONTAINER_ANNOTATION).unwrap_or(KAFKA_CONTAINER));
+            let advice = format!("name Kafka's container with the annotation {}", CONTAINER_ANNOTATION);
             let message = format!("the pod has no container {name}, only [{names}]; {advice}");
             return Err(InjectionRefusal::new(Reason::ContainerNotFound, message));
         };
-        let profile = match annotation(pod, annotations::IMAGE_PROFILE_ANNOTATION) {
-            Some(name) => Some(name.parse().map_err(|want: String| {
-                InjectionRefusal::invalid_annotation(annotations::IMAGE_PROFILE_ANNOTATION, name, &want)
-            })?),
-            None => ImageProfile::of_image(text(container, "image").unwrap_or_default()),
-        };
+        let profile =
+            match annotation(pod, IMAGE_PROFILE_ANNOTATION) {
+                Some(name) => Some(name.parse().map_err(|want: String| {
+                    InjectionRefusal::invalid_annotation(IMAGE_PROFILE_ANNOTATION, name, &want)
+                })?),
+                None => ImageProfile::of_image(text(container, "image").unwrap_or_default()),
+            };
         let (name, pointer) = (text(container, "name").unwrap_or_default(), format!("/spec/containers/{index}"));
         Ok(Self { patch: PodPatch::new(pod), container, name, pointer, matched_by, profile })
     }
 
-    pub fn list(&self, key: &str) -> &'a [Value] {
+    pub(crate) fn list(&self, key: &str) -> &'a [Value] {
         list(Some(self.container), key)
     }
 
     /// The image profile; Apache's if the image is not known.
-    pub fn profile(&self) -> ImageProfile {
+    pub(crate) fn profile(&self) -> ImageProfile {
         self.profile.unwrap_or(ImageProfile::Apache)
     }
 
     /// The major and minor version of Kafka according to the tag of the image.
-    pub fn image_release(&self) -> Option<(u8, u8)> {
+    pub(crate) fn image_release(&self) -> Option<(u8, u8)> {
         self.profile().kafka_release(text(self.container, "image")?)
     }
 
-    pub fn start_script(&self) -> Result<&'static str, InjectionRefusal> {
+    pub(crate) fn start_script(&self) -> Result<&'static str, InjectionRefusal> {
         let unknown = || self.unknown_image("its start script", "give the container a `command`");
         self.profile.map(ImageProfile::start_script).ok_or_else(unknown)
     }
 
     /// Kafka's user, and a group that can write to the disks: from the container, the pod, or the image profile.
-    pub fn user(&self) -> Result<(u64, u64), InjectionRefusal> {
+    pub(crate) fn user(&self) -> Result<(u64, u64), InjectionRefusal> {
         let of = |owner: Option<&Value>, key: &str| owner?.get("securityContext")?.get(key)?.as_u64();
         let spec = self.patch.pod.get("spec");
         let value = |key| of(Some(self.container), key).or_else(|| of(spec, key));
@@ -94,7 +96,7 @@ impl<'a> KafkaContainer<'a> {
 
     /// The kind of a volume that is deleted with the pod; `None` for others. Volumes from a StatefulSet's
     /// volumeClaimTemplates are not in its template.
-    pub fn ephemeral_volume_kind(&self, volume: &str) -> Option<&'static str> {
+    pub(crate) fn ephemeral_volume_kind(&self, volume: &str) -> Option<&'static str> {
         let volumes = list(self.patch.pod.get("spec"), "volumes");
         let found = volumes.iter().find(|one| text(one, "name") == Some(volume))?;
         // The PersistentVolumeClaim of a generic ephemeral volume belongs to the pod (KEP-1698).
@@ -103,20 +105,20 @@ impl<'a> KafkaContainer<'a> {
     }
 
     /// Only a warning if the pod's annotation accepts the reason, or if the pod was injected, and so has run like this.
-    pub fn refuse_unless_accepted(&mut self, reason: Reason, message: String) -> Result<(), InjectionRefusal> {
-        let was_injected = annotation(self.patch.pod, annotations::INJECTED_ANNOTATION).is_some();
-        if was_injected || annotation_lists(self.patch.pod, annotations::ACCEPT_ANNOTATION, reason.name()) {
+    pub(crate) fn refuse_unless_accepted(&mut self, reason: Reason, message: String) -> Result<(), InjectionRefusal> {
+        let was_injected = annotation(self.patch.pod, INJECTED_ANNOTATION).is_some();
+        if was_injected || annotation_lists(self.patch.pod, ACCEPT_ANNOTATION, reason.name()) {
             // The message may contain a long name from the pod, and a refusal limits its length.
             self.patch.warnings.push(InjectionRefusal::new(reason, message).to_string());
             return Ok(());
         }
-        let accept = format!("accept it with the annotation {}: {reason}", annotations::ACCEPT_ANNOTATION);
+        let accept = format!("accept it with the annotation {}: {reason}", ACCEPT_ANNOTATION);
         Err(InjectionRefusal::new(reason, format!("{message}; if this is intended, {accept}")))
     }
 
     /// Whether the pod's quality of service is Guaranteed (k8s.io/kubernetes/pkg/apis/core/v1/helper/qos): each
     /// container has limits for CPU and memory, and equal requests. Quantities are compared as text.
-    pub fn is_guaranteed(&self) -> bool {
+    pub(crate) fn is_guaranteed(&self) -> bool {
         let spec = self.patch.pod.get("spec");
         let mut containers = list(spec, "containers").iter().chain(list(spec, "initContainers"));
         containers.all(|one| {
@@ -130,7 +132,7 @@ impl<'a> KafkaContainer<'a> {
     fn unknown_image(&self, what: &str, instead: &str) -> InjectionRefusal {
         let image = quoted(text(self.container, "image").unwrap_or_default());
         let problem = format!("the image {image} has no known profile, so {what} is unknown");
-        let advice = format!("{instead}, or set the annotation {}", annotations::IMAGE_PROFILE_ANNOTATION);
+        let advice = format!("{instead}, or set the annotation {}", IMAGE_PROFILE_ANNOTATION);
         InjectionRefusal::new(Reason::ImageUnknown, format!("container {}: {problem}; {advice}", self.name))
     }
 }
@@ -146,10 +148,10 @@ fn find_container<'a>(pod: &Value, containers: &'a [Value]) -> Option<(KafkaCont
         let is_only = containers.iter().filter(|one| matches(one)).count() == 1;
         first(matches).filter(|_| is_only)
     };
-    if let Some(name) = annotation(pod, annotations::CONTAINER_ANNOTATION) {
+    if let Some(name) = annotation(pod, CONTAINER_ANNOTATION) {
         return Some((KafkaContainerMatch::Certain, first(&|one| text(one, "name") == Some(name))?));
     }
-    let mounts_run_volume = |one: &Value| has_named(list(Some(one), "volumeMounts"), annotations::RUN_VOLUME);
+    let mounts_run_volume = |one: &Value| has_named(list(Some(one), "volumeMounts"), RUN_VOLUME);
     let is_kafka = |one: &Value| text(one, "image").and_then(ImageProfile::of_image).is_some();
     let certain = first(&|one| text(one, "name") == Some(KAFKA_CONTAINER)).or_else(|| first(&mounts_run_volume));
     let found = certain.map(|found| (KafkaContainerMatch::Certain, found));
@@ -195,7 +197,7 @@ mod tests {
     #[test]
     fn the_warning_of_an_accepted_refusal_is_limited() {
         let pod = json!({
-            "metadata": {"annotations": {annotations::ACCEPT_ANNOTATION: "DiskEphemeral"}},
+            "metadata": {"annotations": {ACCEPT_ANNOTATION: "DiskEphemeral"}},
             "spec": {"containers": [{"name": "kafka"}]}
         });
         let mut kafka = KafkaContainer::find(&pod).unwrap();

@@ -6,12 +6,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::base::reason::Reason;
-use crate::base::yaml::tree;
-use crate::cluster::image::entry_point;
-use crate::cluster::image::profile::ImageProfile;
-use crate::cluster::model::Cluster;
-use crate::cluster::parse;
+use crate::base::yaml::YamlError;
+use crate::base::{Reason, yaml};
+use crate::cluster;
+use crate::cluster::{Cluster, ImageProfile};
 use crate::inject::admission::SettingsResult;
 use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
@@ -22,8 +20,7 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::yaml::{edit, remove, rewrite};
 use crate::inject::{admission, injection_request, plan, reinjection, removal};
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation, object_name, text};
+use crate::kubernetes::{INJECT_ANNOTATION, INJECTED_ANNOTATION, SETTINGS_KEY, annotation, object_name, text};
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -97,7 +94,7 @@ pub fn kafka_variables(file: &str, stateful_set: &str) -> Option<(BTreeMap<Strin
     let mut sets = objects.filter(|object| text(object, "kind") == Some("StatefulSet"));
     let kafka =
         KafkaContainer::find(sets.find(|set| object_name(set) == stateful_set)?.pointer("/spec/template")?).ok()?;
-    let mut variables = entry_point::entry_point_environment(kafka.list("env"));
+    let mut variables = cluster::entry_point_environment(kafka.list("env"));
     variables.retain(|_, value| !value.is_empty());
     Some((variables, kafka.profile()))
 }
@@ -112,12 +109,12 @@ fn plan_files<T>(files: &[&str], inputs: &ManifestInputs, plan: DocumentPlan<T>)
         for document in documents {
             if let Err(error) = &document.value {
                 // Other documents that cannot be read here are kept: kubectl may be able to read them.
-                if document.text.contains(annotations::INJECT_ANNOTATION) {
+                if document.text.contains(INJECT_ANNOTATION) {
                     refused.push(InjectionRefusal::new(Reason::ManifestInvalid, error.to_string()));
                 }
-                if document.text.contains(annotations::SETTINGS_KEY) {
+                if document.text.contains(SETTINGS_KEY) {
                     let problem = "cannot be read, so no settings are taken from it";
-                    warnings.push(format!("a document with {} {problem}: {error}", annotations::SETTINGS_KEY));
+                    warnings.push(format!("a document with {} {problem}: {error}", SETTINGS_KEY));
                 }
             }
             warnings.extend(document.objects().iter().filter_map(ManifestObject::unsupported_kind_warning));
@@ -177,7 +174,7 @@ struct ManifestDocument<'a> {
     /// The number of lines before it in its file.
     lines_before: usize,
     text: &'a str,
-    value: Result<Option<Value>, tree::YamlError>,
+    value: Result<Option<Value>, YamlError>,
 }
 
 /// An object in a document, and the JSON pointer to it: a `List` has several.
@@ -201,8 +198,8 @@ const SIGNER_CA_WARNING: &str =
 impl<'a> ManifestDocument<'a> {
     fn read_all(file_name: &'a str, file: &'a str) -> Vec<Self> {
         let (mut documents, mut lines_before) = (Vec::new(), 0);
-        for text in tree::split_documents(file) {
-            let mut value = tree::parse(text).map(|tree| tree.map(|node| node.value()));
+        for text in yaml::split_documents(file) {
+            let mut value = yaml::parse(text).map(|tree| tree.map(|node| node.value()));
             if let Err(error) = &mut value {
                 error.position.line += lines_before;
             }
@@ -216,7 +213,7 @@ impl<'a> ManifestDocument<'a> {
     fn settings(&self, config_map: &Value) -> SettingsResult {
         let block = admission::settings_text(config_map).and_then(|yaml| Some((yaml, self.find_block(yaml)?)));
         let Some((yaml, (lines, indentation))) = block else { return admission::parse_settings(config_map) };
-        parse::parse_settings(self.file_name, yaml.as_bytes()).map(Arc::new).map_err(|mut error| {
+        cluster::parse_settings(self.file_name, yaml.as_bytes()).map(Arc::new).map_err(|mut error| {
             for finding in &mut error.findings {
                 finding.position.line += lines;
                 finding.position.column += indentation;
@@ -302,8 +299,7 @@ impl ManifestObject<'_> {
     /// A warning if an object of another kind than StatefulSet or Pod requests kraftlet, such as a Deployment.
     fn unsupported_kind_warning(&self) -> Option<String> {
         let is_supported = matches!(text(self.value, "kind"), Some("StatefulSet" | "Pod"));
-        let requests =
-            |at| self.value.pointer(at).and_then(|template| annotation(template, annotations::INJECT_ANNOTATION));
+        let requests = |at| self.value.pointer(at).and_then(|template| annotation(template, INJECT_ANNOTATION));
         let mut values = ["/spec/template", "/spec/jobTemplate/spec/template"].into_iter().filter_map(requests);
         let message = "its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed";
         (!is_supported && values.any(|value| value != "false")).then(|| self.about(message))
@@ -326,8 +322,7 @@ impl ManifestObject<'_> {
         warnings: &mut Vec<String>,
     ) -> Result<Option<StatefulSetChanges>, InjectionRefusal> {
         let Some(ObjectPlan { plan, needs_webhook, .. }) = self.plan(context)? else { return Ok(None) };
-        let is_injected =
-            self.pod().is_some_and(|(_, pod)| annotation(pod, annotations::INJECTED_ANNOTATION).is_some());
+        let is_injected = self.pod().is_some_and(|(_, pod)| annotation(pod, INJECTED_ANNOTATION).is_some());
         if is_injected || text(self.value, "kind") != Some("StatefulSet") {
             warnings.push(self.about("no policy is created; policies are for StatefulSets that are not injected yet"));
             return Ok(None);

@@ -5,21 +5,43 @@
 //! with a warning. A plan for a pod that was injected already is empty, unless the added parts were changed since,
 //! or come from an earlier release ([`reinjection`]).
 
-pub mod refusal;
-pub mod pod_patch;
-pub mod kafka_container;
-pub mod injection_request;
-pub mod repair;
-pub mod mount;
-pub mod agent_containers;
-pub mod kafka_changes;
-pub mod plan;
-pub mod removal;
-pub mod user_additions;
-pub mod reinjection;
-pub mod admission_review;
-pub mod scale;
-pub mod admission;
-pub mod yaml;
-pub mod admission_policy;
-pub mod manifests;
+mod refusal;
+mod pod_patch;
+mod kafka_container;
+mod injection_request;
+mod repair;
+mod mount;
+mod agent_containers;
+mod kafka_changes;
+mod plan;
+mod removal;
+mod user_additions;
+mod reinjection;
+mod admission_review;
+mod scale;
+mod admission;
+mod yaml;
+mod admission_policy;
+mod manifests;
+
+pub use admission::{
+    SettingsResult, check_voters, parse_settings, plan_attached, plan_managed, plan_template, requested_injection,
+    settings_missing, settings_text,
+};
+pub use admission_policy::admission_policies;
+pub use admission_review::{AdmissionRequest, parse_review, render_review};
+pub use agent_containers::{InjectionConfig, needs_signer};
+pub use injection_request::InjectionRequest;
+pub use kafka_changes::pre_stop_hook;
+pub use kafka_container::KAFKA_CONTAINER;
+pub use manifests::{
+    ManifestFileResult, ManifestInputs, inject_files, kafka_variables, plan_policies, report, settings_in,
+    settings_text_in, uninject_files,
+};
+pub use plan::{ControllingOwner, InjectionPlan, PlanResult, manage};
+pub use pod_patch::apply_patch;
+pub use refusal::InjectionRefusal;
+pub use reinjection::Reinjection;
+pub use scale::{ManagedStatefulSet, RemovedPod, ScaleDown, ScaledStatefulSet};
+pub use yaml::edit::edit_yaml;
+pub use yaml::remove::remove_from_yaml;

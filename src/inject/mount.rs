@@ -5,15 +5,14 @@ use std::ptr;
 
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::cluster::model::Cluster;
-use crate::cluster::source::ConfiguredSource;
+use crate::base::Reason;
+use crate::cluster::{Cluster, ConfiguredSource};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::fields::text;
+use crate::kubernetes::text;
 
 #[derive(Debug)]
-pub struct AgentMounts {
+pub(crate) struct AgentMounts {
     /// Kafka's disks. `init` writes to them, the sidecar only reads.
     disks: Vec<Value>,
     files: Vec<Value>,
@@ -24,7 +23,7 @@ type MountedPath = (String, Option<&'static str>);
 
 impl AgentMounts {
     /// The mounts of Kafka's container with the files and folders in the settings.
-    pub fn of(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<Self, InjectionRefusal> {
+    pub(crate) fn of(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<Self, InjectionRefusal> {
         let templates = &cluster.templates;
         let what = "a log directory in the settings; want a persistent volume there, or another storage.logDirs";
         let log_dirs = templates.log_dirs.iter().chain(&templates.metadata_log_dir);
@@ -40,7 +39,11 @@ impl AgentMounts {
     }
 
     /// Checks for disks that are deleted with the pod: refused for a voter in a formed cluster, a warning for others.
-    pub fn check_disks(&self, kafka: &mut KafkaContainer<'_>, is_formed_voter: bool) -> Result<(), InjectionRefusal> {
+    pub(crate) fn check_disks(
+        &self,
+        kafka: &mut KafkaContainer<'_>,
+        is_formed_voter: bool,
+    ) -> Result<(), InjectionRefusal> {
         for volume in self.disks.iter().filter_map(|mount| text(mount, "name")) {
             let Some(kind) = kafka.ephemeral_volume_kind(volume) else { continue };
             let logs = format!("container {} keeps Kafka's logs on the volume {volume}", kafka.name);
@@ -54,11 +57,11 @@ impl AgentMounts {
         Ok(())
     }
 
-    pub fn for_init(&self) -> impl Iterator<Item = Value> {
+    pub(crate) fn for_init(&self) -> impl Iterator<Item = Value> {
         self.disks.iter().cloned().chain(self.files.iter().map(read_only))
     }
 
-    pub fn for_sidecar(&self) -> impl Iterator<Item = Value> {
+    pub(crate) fn for_sidecar(&self) -> impl Iterator<Item = Value> {
         self.disks.iter().chain(&self.files).map(read_only)
     }
 }
@@ -142,7 +145,7 @@ fn innermost_mounts<'a>(kafka: &KafkaContainer<'a>, paths: &[MountedPath]) -> Ve
 
 /// The same mount for a container that only reads.
 #[expect(clippy::indexing_slicing, reason = "the indexed values are objects that are made here")]
-pub fn read_only(mount: &Value) -> Value {
+pub(crate) fn read_only(mount: &Value) -> Value {
     let mut mount = plain(mount);
     mount["readOnly"] = json!(true);
     mount
@@ -161,7 +164,7 @@ mod tests {
     use std::{iter, thread};
 
     use super::*;
-    use crate::cluster::parse;
+    use crate::cluster;
 
     const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
         clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
@@ -170,7 +173,7 @@ mod tests {
 
     /// The mounts of `init` if the settings name `file` and Kafka's container has a volume at `folder`.
     fn mount_paths(folder: &str, file: &str) -> Result<Vec<String>, &'static str> {
-        let cluster = parse::parse_settings("f", SETTINGS.replace("FILE", file).as_bytes()).unwrap();
+        let cluster = cluster::parse_settings("f", SETTINGS.replace("FILE", file).as_bytes()).unwrap();
         let mounts = json!([{"name": "data", "mountPath": "/var/lib/kafka/data"}, {"name": "ca", "mountPath": folder}]);
         let pod = json!({"spec": {"containers": [{"name": "kafka", "volumeMounts": mounts}]}});
         let mounts = AgentMounts::of(&KafkaContainer::find(&pod).unwrap(), &cluster);
@@ -200,7 +203,7 @@ mod tests {
         let files = (0..64).map(|number| format!("/{number}/ca.crt")).collect::<Vec<_>>().join(", ");
         let more: String = (1..64).map(|number| format!(", c{number}: {{trust: [{files}]}}")).collect();
         let settings = SETTINGS.replace("FILE]}", &format!("{files}]}}{more}"));
-        let cluster = parse::parse_settings("f", settings.as_bytes()).unwrap();
+        let cluster = cluster::parse_settings("f", settings.as_bytes()).unwrap();
         let folders = iter::once(String::new()).chain((0..50_000).map(|number| number.to_string()));
         let mounts: Value = folders.map(|name| json!({"mountPath": format!("/{name}")})).collect();
         let pod = json!({"spec": {"containers": [{"name": "kafka", "volumeMounts": mounts}]}});

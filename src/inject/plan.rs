@@ -2,14 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::quoted;
-use crate::cluster::image::entry_point;
-use crate::cluster::model::{Cluster, QuorumVoters};
-use crate::cluster::pool::Pool;
-use crate::cluster::settings::AgentSettings;
-use crate::cluster::source::ConfiguredSource;
-use crate::health::prestop;
+use crate::base::Reason;
+use crate::base::reporting::quoted;
+use crate::cluster::{AgentSettings, Cluster, ConfiguredSource, Pool, QuorumVoters};
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::injection_request::AttachRequest;
 use crate::inject::kafka_container::{KafkaContainer, KafkaContainerMatch};
@@ -17,8 +12,11 @@ use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{agent_containers, injection_request, kafka_changes, repair};
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation, annotation_lists, has_named, list, text};
+use crate::kubernetes::{
+    CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, INJECTED_ANNOTATION, SECRETS_ANNOTATION, SIDECAR_CONTAINER, annotation,
+    annotation_lists, has_named, list, text,
+};
+use crate::{cluster, health};
 
 /// The changes for a pod, and warnings for its owner.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,15 +54,15 @@ impl<'a> ControllingOwner<'a> {
 }
 
 /// Recorded on injected pods.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Adds kraftlet to a pod whose Kafka it configures.
 pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config: &InjectionConfig) -> PlanResult {
     let mut kafka = KafkaContainer::find(pod)?;
     let (name, profile) = (kafka.name, kafka.profile());
     let pool = pool(set.name, cluster)?;
-    let environment = entry_point::entry_point_environment(kafka.list("env"));
-    let properties = entry_point::properties_from_variables(&environment, profile, cluster).map_err(|findings| {
+    let environment = cluster::entry_point_environment(kafka.list("env"));
+    let properties = cluster::properties_from_variables(&environment, profile, cluster).map_err(|findings| {
         InjectionRefusal::new(Reason::PropertiesInvalid, format!("container {name}: {}", findings.join("; ")))
     });
     let (user, kafka_mounts) = (kafka.user(), AgentMounts::of(&kafka, cluster));
@@ -78,14 +76,14 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
         add_cluster_label(&mut kafka.patch, &cluster.name).err(),
     ])?;
     let ((_, group), kafka_mounts) = (user?, kafka_mounts?);
-    let grace = prestop::shutdown_timeouts(cluster.agent.termination_grace_period_seconds).grace_period.as_secs();
+    let grace = health::shutdown_timeouts(cluster.agent.termination_grace_period_seconds).grace_period.as_secs();
     set_pod_fields(&mut kafka.patch, group, grace);
     let is_formed_voter = cluster.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
     kafka_mounts.check_disks(&mut kafka, is_formed_voter)?;
     kafka.patch.warnings.extend(release_warning(&kafka, cluster));
     let (volumes, own_mounts) = agent_containers::volumes(pod, cluster, set.namespace)?;
     add_items(&mut kafka.patch, "volumes", volumes);
-    let without_effect = entry_point::variables_without_effect(&environment, profile);
+    let without_effect = cluster::variables_without_effect(&environment, profile);
     kafka.patch.warnings.extend(without_effect.map(|names| format!("container {name}: {names}")));
     kafka_changes::manage(&mut kafka, cluster)?;
     kafka_changes::add_probe_and_hook(&mut kafka, &cluster.agent, grace);
@@ -96,7 +94,7 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
 
 /// A pod with certificates from the signer cannot start without the signer's CA. [`manage`] does not check this, because
 /// the webhook adds a missing CA to the pods of an injected StatefulSet.
-pub fn check_signer_ca(cluster: &Cluster, config: &InjectionConfig) -> Result<(), InjectionRefusal> {
+pub(crate) fn check_signer_ca(cluster: &Cluster, config: &InjectionConfig) -> Result<(), InjectionRefusal> {
     if agent_containers::needs_signer(cluster) && config.signer_ca.is_none() {
         let message = "the settings have certificates from the signer, whose CA is unknown; install the signer first; \
                        kraftlet inject needs --signer-ca";
@@ -106,7 +104,7 @@ pub fn check_signer_ca(cluster: &Cluster, config: &InjectionConfig) -> Result<()
 }
 
 /// Adds only the sidecar, beside a Kafka that is configured by other means. `object` is the pod or its StatefulSet.
-pub fn attach(object: &Value, pod: &Value, request: &AttachRequest, config: &InjectionConfig) -> PlanResult {
+pub(crate) fn attach(object: &Value, pod: &Value, request: &AttachRequest, config: &InjectionConfig) -> PlanResult {
     let mut kafka = KafkaContainer::find(pod)?;
     let name = kafka.name;
     // Kubernetes' default is 30 s (`v1.DefaultTerminationGracePeriodSeconds`).
@@ -117,7 +115,7 @@ pub fn attach(object: &Value, pod: &Value, request: &AttachRequest, config: &Inj
     }
     // Recorded for the next injection: an attached Kafka's container has no mount by which it could be recognised.
     if kafka.matched_by != KafkaContainerMatch::Certain {
-        kafka.patch.set("/metadata/annotations", annotations::CONTAINER_ANNOTATION, json!(name));
+        kafka.patch.set("/metadata/annotations", CONTAINER_ANNOTATION, json!(name));
     }
     for mount in kafka.list("volumeMounts").iter().filter(|mount| mount.get("subPathExpr").is_some()) {
         let path = quoted(text(mount, "mountPath").unwrap_or_default());
@@ -138,7 +136,7 @@ fn owner_name(object: &Value) -> Option<&str> {
     }
 }
 
-pub fn pool<'a>(set: &str, cluster: &'a Cluster) -> Result<&'a Pool, InjectionRefusal> {
+pub(crate) fn pool<'a>(set: &str, cluster: &'a Cluster) -> Result<&'a Pool, InjectionRefusal> {
     cluster.pools.iter().find(|pool| pool.stateful_set == set).ok_or_else(|| {
         let pools = cluster.pool_names();
         let message =
@@ -173,9 +171,9 @@ fn check_run_folder(cluster: &Cluster) -> Result<(), InjectionRefusal> {
 fn check_secrets(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
     for certificate in cluster.certificates.values() {
         if let ConfiguredSource::Secret(secret) = &certificate.source
-            && !annotation_lists(kafka.patch.pod, annotations::SECRETS_ANNOTATION, secret)
+            && !annotation_lists(kafka.patch.pod, SECRETS_ANNOTATION, secret)
         {
-            let (name, list) = (&certificate.name, annotations::SECRETS_ANNOTATION);
+            let (name, list) = (&certificate.name, SECRETS_ANNOTATION);
             let message = format!(
                 "certificate {name}: the settings take it from the Secret {secret}, which the pod does not allow; want \
                  the annotation {list}: {secret}"
@@ -197,7 +195,7 @@ fn release_warning(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Option<Stri
 
 /// Adds the label by which `kubectl kraftlet` finds pods. An existing one is kept, because a Service may select by it.
 fn add_cluster_label(patch: &mut PodPatch<'_>, cluster: &str) -> Result<(), InjectionRefusal> {
-    let label = annotations::CLUSTER_ANNOTATION;
+    let label = CLUSTER_ANNOTATION;
     match patch.pod.pointer("/metadata/labels").and_then(|labels| text(labels, label)) {
         None => patch.set("/metadata/labels", label, json!(cluster)),
         Some(found) if found == cluster => {}
@@ -267,8 +265,8 @@ fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
 /// Records the injected version. If the pod has the injection of another version, the planned changes are discarded:
 /// they may not work with its agent.
 fn record_version(mut patch: PodPatch<'_>) -> InjectionPlan {
-    match annotation(patch.pod, annotations::INJECTED_ANNOTATION) {
-        None => patch.set("/metadata/annotations", annotations::INJECTED_ANNOTATION, json!(VERSION)),
+    match annotation(patch.pod, INJECTED_ANNOTATION) {
+        None => patch.set("/metadata/annotations", INJECTED_ANNOTATION, json!(VERSION)),
         Some(version) if version != VERSION => patch = keep_other_version(patch.pod, version),
         Some(_) => {}
     }
@@ -279,7 +277,7 @@ fn record_version(mut patch: PodPatch<'_>) -> InjectionPlan {
 /// Restores only the field that every version needs.
 fn keep_other_version<'a>(pod: &'a Value, version: &str) -> PodPatch<'a> {
     let mut patch = PodPatch::new(pod);
-    let name = annotations::SIDECAR_CONTAINER;
+    let name = SIDECAR_CONTAINER;
     if has_named(list(pod.get("spec"), "initContainers"), name) {
         add_items(&mut patch, "initContainers", vec![json!({"name": name, "restartPolicy": "Always"})]);
     }

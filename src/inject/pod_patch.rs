@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 /// Operations and warnings for a pod. The pod is not copied: that would take a quarter of the time of a review.
 #[derive(Debug, Clone)]
-pub struct PodPatch<'a> {
+pub(crate) struct PodPatch<'a> {
     /// Without the operations.
     pub pod: &'a Value,
     pub operations: Vec<PatchOperation>,
@@ -25,12 +25,12 @@ pub struct PatchOperation {
 }
 
 impl<'a> PodPatch<'a> {
-    pub fn new(pod: &'a Value) -> Self {
+    pub(crate) fn new(pod: &'a Value) -> Self {
         Self { pod, operations: Vec::new(), warnings: Vec::new() }
     }
 
     /// Sets the key `key` of the object at `parent`.
-    pub fn set(&mut self, parent: &str, key: &str, value: Value) {
+    pub(crate) fn set(&mut self, parent: &str, key: &str, value: Value) {
         if self.has_value(parent, Value::is_object) {
             self.operations.push(PatchOperation { path: format!("{parent}/{}", escaped(key)), value });
         } else if let Some((grandparent, own)) = parent.rsplit_once('/') {
@@ -40,7 +40,7 @@ impl<'a> PodPatch<'a> {
     }
 
     /// Appends `item` to the list `key` of the object at `parent`.
-    pub fn push(&mut self, parent: &str, key: &str, item: Value) {
+    pub(crate) fn push(&mut self, parent: &str, key: &str, item: Value) {
         let list = format!("{parent}/{}", escaped(key));
         if self.has_value(&list, Value::is_array) {
             self.operations.push(PatchOperation { path: format!("{list}/-"), value: item });
@@ -85,12 +85,12 @@ pub fn apply_patch(value: &mut Value, root: &str, operations: &[PatchOperation])
 }
 
 /// A key as a part of a JSON pointer.
-pub fn escaped(key: &str) -> String {
+pub(crate) fn escaped(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }
 
 /// The key in a part of a JSON pointer.
-pub fn unescaped(part: &str) -> String {
+pub(crate) fn unescaped(part: &str) -> String {
     part.replace("~1", "/").replace("~0", "~")
 }
 

@@ -1,7 +1,7 @@
 //! Why a pod cannot be injected. Each message has to be clear by itself: for a denied pod, it is the only output.
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::quoted;
+use crate::base::Reason;
+use crate::base::reporting::quoted;
 
 /// A Pod, a StatefulSet or settings that are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -9,15 +9,17 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::quoted;
+use crate::base::Reason;
+use crate::base::reporting::quoted;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{InjectionPlan, PlanResult, VERSION};
 use crate::inject::pod_patch::{PatchOperation, PodPatch, escaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{agent_containers, pod_patch, removal, user_additions};
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation, has_named, list, text};
+use crate::kubernetes::{
+    AGENT_CONTAINERS, CONTAINER_ANNOTATION, INIT_CONTAINER, INJECTED_ANNOTATION, SIDECAR_CONTAINER, annotation,
+    has_named, list, text,
+};
 
 /// What happens to an injection of this release. That of an earlier release is always replaced, with its image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -31,10 +33,10 @@ pub enum Reinjection {
 }
 
 /// The plan for a pod that may have been injected before. `inject` plans the injection of the pod that it is given.
-pub fn plan(pod: &Value, reinjection: Reinjection, inject: impl Fn(&Value) -> PlanResult) -> PlanResult {
+pub(crate) fn plan(pod: &Value, reinjection: Reinjection, inject: impl Fn(&Value) -> PlanResult) -> PlanResult {
     let repair = inject(pod)?;
-    let Some(version) = annotation(pod, annotations::INJECTED_ANNOTATION) else { return Ok(repair) };
-    if is_later_release(version) && agent(pod, annotations::SIDECAR_CONTAINER).is_some() {
+    let Some(version) = annotation(pod, INJECTED_ANNOTATION) else { return Ok(repair) };
+    if is_later_release(version) && agent(pod, SIDECAR_CONTAINER).is_some() {
         return Ok(repair);
     }
     let is_outdated = version != VERSION || changes_agent_interface(pod, &repair)?;
@@ -77,7 +79,7 @@ fn changes_agent_interface(pod: &Value, repair: &InjectionPlan) -> Result<bool, 
     let interface = |pod: &Value| {
         // The numbers in the hook are a port and a time, which follow the settings.
         let hook = pod.pointer(&hook_pointer).map(|hook| hook.to_string().replace(|c: char| c.is_ascii_digit(), ""));
-        (hook, annotations::AGENT_CONTAINERS.map(|name| agent(pod, name).and_then(|one| one.get("args")).cloned()))
+        (hook, AGENT_CONTAINERS.map(|name| agent(pod, name).and_then(|one| one.get("args")).cloned()))
     };
     Ok(interface(pod) != interface(&patched(pod.clone(), &repair.operations)?))
 }
@@ -87,8 +89,8 @@ fn changes_agent_interface(pod: &Value, repair: &InjectionPlan) -> Result<bool, 
 fn uninjected(pod: &Value, kafka_name: &str) -> Result<Value, InjectionRefusal> {
     let removed = removal::plan(pod)?.and_then(|plan| plan.apply(pod)).ok_or_else(not_editable)?;
     let mut patch = PodPatch::new(&removed);
-    patch.set("/metadata/annotations", annotations::INJECTED_ANNOTATION, json!(VERSION));
-    patch.set("/metadata/annotations", annotations::CONTAINER_ANNOTATION, json!(kafka_name));
+    patch.set("/metadata/annotations", INJECTED_ANNOTATION, json!(VERSION));
+    patch.set("/metadata/annotations", CONTAINER_ANNOTATION, json!(kafka_name));
     let operations = patch.operations;
     patched(removed, &operations)
 }
@@ -105,17 +107,17 @@ fn not_editable() -> InjectionRefusal {
 
 /// Changes the newly injected pod so that it has what was added to the `earlier` one, in which `kafka` was found.
 fn keep_additions(fresh: &mut Value, earlier: &Value, kafka: &KafkaContainer<'_>, keeps_image: bool) {
-    if annotation(earlier, annotations::CONTAINER_ANNOTATION).is_none()
+    if annotation(earlier, CONTAINER_ANNOTATION).is_none()
         && let Some(Value::Object(all)) = fresh.pointer_mut("/metadata/annotations")
     {
-        all.remove(annotations::CONTAINER_ANNOTATION);
+        all.remove(CONTAINER_ANNOTATION);
     }
     if let Some(container) = fresh.pointer_mut(&kafka.pointer) {
         user_additions::keep_in_kafka(container, kafka.container);
     }
     let Some((spec, earlier_spec)) = fresh.get_mut("spec").zip(earlier.get("spec")) else { return };
     for container in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
-        let name = annotations::AGENT_CONTAINERS.into_iter().find(|name| text(container, "name") == Some(name));
+        let name = AGENT_CONTAINERS.into_iter().find(|name| text(container, "name") == Some(name));
         let Some(found) = name.and_then(|name| agent(earlier, name)) else { continue };
         user_additions::keep_in_agent(container, found, kafka.container);
         if keeps_image && let Some((image, found)) = container.get_mut("image").zip(found.get("image")) {
@@ -144,14 +146,14 @@ fn keep_mounted_volumes(spec: &mut Value, earlier_spec: &Value) {
 }
 
 fn image_warning(earlier: &Value, wanted: &Value) -> Option<String> {
-    let old = text(agent(earlier, annotations::SIDECAR_CONTAINER)?, "image")?;
-    let new = text(agent(wanted, annotations::SIDECAR_CONTAINER)?, "image")?;
+    let old = text(agent(earlier, SIDECAR_CONTAINER)?, "image")?;
+    let new = text(agent(wanted, SIDECAR_CONTAINER)?, "image")?;
     (old != new).then(|| format!("the agent's image {} is replaced by {}", quoted(old), quoted(new)))
 }
 
 /// A variable that only `init` has may be an addition, or the copy of one that was removed from Kafka's container.
 fn kept_variables_warning(wanted: &Value, kafka: &KafkaContainer<'_>) -> Option<String> {
-    let init = annotations::INIT_CONTAINER;
+    let init = INIT_CONTAINER;
     let of_kafka: BTreeSet<&str> = kafka.list("env").iter().filter_map(|one| text(one, "name")).collect();
     let mut names = list(agent(wanted, init), "env").iter().filter_map(|one| text(one, "name"));
     let name = quoted(names.find(|name| name.starts_with("KAFKA_") && !of_kafka.contains(name))?);

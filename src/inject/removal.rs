@@ -8,19 +8,18 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::agent_api::routes::PRESTOP_PATH;
-use crate::cluster::ssl_engine;
+use crate::agent_api::PRESTOP_PATH;
+use crate::cluster;
 use crate::inject::kafka_changes::CLASS_PATH;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::{agent_containers, kafka_changes, pod_patch};
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation, list, text};
+use crate::kubernetes::{AGENT_CONTAINERS, INJECTED_ANNOTATION, RUN_VOLUME, SIDECAR_CONTAINER, annotation, list, text};
 
 #[derive(Debug, Default)]
-pub struct RemovalPlan {
+pub(crate) struct RemovalPlan {
     /// To apply first.
     pub operations: Vec<PatchOperation>,
     /// JSON pointers. The items of a list are in descending order, so that each is valid after the earlier removals.
@@ -28,24 +27,24 @@ pub struct RemovalPlan {
 }
 
 /// `None` if the pod was not injected.
-pub fn plan(pod: &Value) -> Result<Option<RemovalPlan>, InjectionRefusal> {
-    if annotation(pod, annotations::INJECTED_ANNOTATION).is_none() {
+pub(crate) fn plan(pod: &Value) -> Result<Option<RemovalPlan>, InjectionRefusal> {
+    if annotation(pod, INJECTED_ANNOTATION).is_none() {
         return Ok(None);
     }
     let mut plan = RemovalPlan::default();
-    plan.removed.push(format!("/metadata/annotations/{}", escaped(annotations::INJECTED_ANNOTATION)));
-    let is_agent = |name: &str| annotations::AGENT_CONTAINERS.contains(&name);
+    plan.removed.push(format!("/metadata/annotations/{}", escaped(INJECTED_ANNOTATION)));
+    let is_agent = |name: &str| AGENT_CONTAINERS.contains(&name);
     let (spec, kafka) = (pod.get("spec"), KafkaContainer::find(pod)?);
     plan.remove_items("/spec/initContainers", list(spec, "initContainers"), |one| is_agent(name(one)));
     plan.remove_items("/spec/volumes", list(spec, "volumes"), |one| agent_containers::is_own_volume(name(one)));
-    let sidecar = list(spec, "initContainers").iter().find(|one| name(one) == annotations::SIDECAR_CONTAINER);
+    let sidecar = list(spec, "initContainers").iter().find(|one| name(one) == SIDECAR_CONTAINER);
     plan.restore_kafka(&kafka, sidecar.unwrap_or(&Value::Null));
     Ok(Some(plan))
 }
 
 impl RemovalPlan {
     /// The pod after the removal; `None` if this is not the plan for it.
-    pub fn apply(&self, pod: &Value) -> Option<Value> {
+    pub(crate) fn apply(&self, pod: &Value) -> Option<Value> {
         let mut pod = pod.clone();
         pod_patch::apply_patch(&mut pod, "", &self.operations)?;
         self.removed.iter().try_for_each(|pointer| remove(&mut pod, pointer))?;
@@ -67,11 +66,11 @@ impl RemovalPlan {
         if container.pointer("/lifecycle/preStop").is_some_and(|hook| hook.to_string().contains(PRESTOP_PATH)) {
             self.removed.push(format!("{at}/lifecycle/preStop"));
         }
-        let run_mount = list(Some(sidecar), "volumeMounts").iter().find(|one| name(one) == annotations::RUN_VOLUME);
+        let run_mount = list(Some(sidecar), "volumeMounts").iter().find(|one| name(one) == RUN_VOLUME);
         let Some(run_folder) = run_mount.and_then(|mount| text(mount, "mountPath")) else { return };
         let is_injected = |mount: &Value| {
             let is_inside = text(mount, "mountPath").is_some_and(|path| Path::new(path).starts_with(run_folder));
-            is_inside && name(mount) == annotations::RUN_VOLUME
+            is_inside && name(mount) == RUN_VOLUME
         };
         self.remove_items(&format!("{at}/volumeMounts"), kafka.list("volumeMounts"), is_injected);
         let command =
@@ -84,7 +83,7 @@ impl RemovalPlan {
 
     /// Removes the jar from each `CLASSPATH`. Releases have added it with two paths, to the first or the last variable.
     fn restore_class_path(&mut self, kafka: &KafkaContainer<'_>, run_folder: &Path) {
-        let jars = [ssl_engine::jar_path(run_folder), ssl_engine::deprecated_jar_path(run_folder)];
+        let jars = [cluster::jar_path(run_folder), cluster::deprecated_jar_path(run_folder)];
         let is_jar = |part: &str| jars.iter().any(|jar| jar.as_os_str() == part);
         for (index, variable) in kafka.list("env").iter().enumerate().rev() {
             let value = text(variable, "value").unwrap_or_default();

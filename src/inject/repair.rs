@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::kubernetes::fields::text;
+use crate::kubernetes::text;
 
 /// The cluster may change these: registries are mirrored, and resources follow quotas and autoscalers.
 const CLUSTER_OWNED_KEYS: [&str; 2] = ["image", "resources"];
 
 /// Restores the keys of a container that differ, and returns them.
-pub fn restore_container(found: &mut Value, injected: &Value) -> Vec<String> {
+pub(crate) fn restore_container(found: &mut Value, injected: &Value) -> Vec<String> {
     let (Some(found), Some(injected)) = (found.as_object_mut(), injected.as_object()) else { return Vec::new() };
     let mut changed = Vec::new();
     for (key, wanted) in injected {
@@ -27,7 +27,7 @@ pub fn restore_container(found: &mut Value, injected: &Value) -> Vec<String> {
 }
 
 /// Whether `found` has everything in `injected`. The API server adds defaults, and others add variables and mounts.
-pub fn contains_injected(found: &Value, injected: &Value) -> bool {
+pub(crate) fn contains_injected(found: &Value, injected: &Value) -> bool {
     match (found, injected) {
         (Value::Object(found), Value::Object(injected)) => {
             injected.iter().all(|(key, value)| found.get(key).is_some_and(|found| contains_injected(found, value)))
@@ -68,7 +68,7 @@ fn indexes_by_identity(items: &[Value]) -> BTreeMap<Option<&str>, usize> {
 }
 
 /// Mounts are identified by their paths; containers, variables, ports and volumes by their names.
-pub fn identity(item: &Value) -> Option<&str> {
+pub(crate) fn identity(item: &Value) -> Option<&str> {
     text(item, "mountPath").or_else(|| text(item, "name"))
 }
 

@@ -6,15 +6,11 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::base::reason::Reason;
-use crate::cluster::model::{Cluster, QuorumVoters};
-use crate::cluster::pool::Pool;
-use crate::cluster::settings::MembershipMode;
+use crate::base::Reason;
+use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::{annotation_lists, lists, object_name};
-use crate::kubernetes::pod::name::is_dns_name;
+use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists, is_dns_name, lists, object_name};
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas.
 #[derive(Debug)]
@@ -119,7 +115,7 @@ impl ScaleDown {
         // A `Scale` omits the number 0, and a new StatefulSet has no old object.
         let replicas = |object: &Value| object.pointer("/spec/replicas").and_then(|one| u32::deserialize(one).ok());
         let [before, after] = [&request.old_object, &request.object].map(|object| replicas(object).unwrap_or(0));
-        let accepts = |reason: Reason| annotation_lists(&request.object, annotations::ACCEPT_ANNOTATION, reason.name());
+        let accepts = |reason: Reason| annotation_lists(&request.object, ACCEPT_ANNOTATION, reason.name());
         let name = object_name(&request.object);
         let is_scaled_down = request.resource.resource == "statefulsets" && after < before && is_dns_name(name);
         (is_scaled_down && !accepts(BELOW_SETTINGS)).then(|| Self {
@@ -194,12 +190,12 @@ impl ScaleDown {
     }
 
     fn accept_command(&self, reason: Reason) -> String {
-        format!("kubectl annotate statefulset {} {}={reason}", self.stateful_set, annotations::ACCEPT_ANNOTATION)
+        format!("kubectl annotate statefulset {} {}={reason}", self.stateful_set, ACCEPT_ANNOTATION)
     }
 }
 
 /// Refuses to move the ordinals of a StatefulSet away from those of its pool, which deletes pods as well.
-pub fn check_ordinals(request: &AdmissionRequest, pool: &Pool) -> Result<(), InjectionRefusal> {
+pub(crate) fn check_ordinals(request: &AdmissionRequest, pool: &Pool) -> Result<(), InjectionRefusal> {
     let start = |set: &Value| set.pointer("/spec/ordinals/start").and_then(Value::as_u64).unwrap_or(0);
     let (name, found, wanted) = (&pool.stateful_set, start(&request.object), pool.ordinals().start);
     if request.old_object.is_null() || found == start(&request.old_object) || found == u64::from(wanted) {
@@ -215,7 +211,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster::parse;
+    use crate::cluster;
 
     fn cluster(roles: &str, more: &str) -> Cluster {
         let settings = format!(
@@ -223,7 +219,7 @@ mod tests {
              kafkaVersion: 4.4.0\npools:\n- {{statefulSet: broker, roles: {roles}, replicas: 3}}\n\
              - {{statefulSet: other, roles: [controller], replicas: 1, nodeIds: {{first: 1000}}}}\n{more}"
         );
-        parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap()
+        cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap()
     }
 
     /// The agents to query if a StatefulSet with ordinals from 10 on is scaled from 5 replicas to 3.

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::{Map, Value};
 
-use crate::certificates::sources::signer;
+use crate::certificates::SIGNER_CA;
 use crate::inject::agent_containers;
 use crate::inject::repair::{contains_injected, identity};
-use crate::kubernetes::fields::{has_named, list, text};
+use crate::kubernetes::{has_named, list, text};
 
 /// Adds the additions in `earlier` to `fresh`. Both are the same container of the agent; `kafka` is Kafka's container.
-pub fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &Value) {
+pub(crate) fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &Value) {
     let added_variables = added_variables(fresh, earlier);
     let added_mounts = added_mounts(fresh, earlier, kafka);
     let Some(fresh) = fresh.as_object_mut() else { return };
@@ -31,7 +31,7 @@ pub fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &Value) {
 }
 
 /// Keeps the keys that were added to the readiness probe of Kafka's container, and the order of its lists.
-pub fn keep_in_kafka(fresh: &mut Value, earlier: &Value) {
+pub(crate) fn keep_in_kafka(fresh: &mut Value, earlier: &Value) {
     if let Some((injected, found)) = fresh.get_mut("readinessProbe").zip(earlier.get("readinessProbe"))
         && contains_injected(found, injected)
     {
@@ -44,7 +44,7 @@ pub fn keep_in_kafka(fresh: &mut Value, earlier: &Value) {
 
 /// Gives the list `key` of `fresh` the order of that of `earlier`; new items come last. The order of init containers
 /// is that of their start, and a variable can refer only to earlier ones.
-pub fn keep_order(fresh: &mut Value, earlier: &Value, key: &str) {
+pub(crate) fn keep_order(fresh: &mut Value, earlier: &Value, key: &str) {
     let Some(items) = fresh.get_mut(key).and_then(Value::as_array_mut) else { return };
     // An identity may be in a list several times. Each item takes the first place that is still free.
     let mut places: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
@@ -66,7 +66,7 @@ fn added_variables<'a>(fresh: &Value, earlier: &'a Value) -> Vec<&'a Value> {
     let needs_signer = mounts(fresh, agent_containers::SIGNER_VOLUME);
     let is_added = |name: &str| match name {
         // The earlier CA remains if the new injection has none.
-        signer::SIGNER_CA => needs_signer,
+        SIGNER_CA => needs_signer,
         _ if name.starts_with(agent_containers::LOGIN_VARIABLE_PREFIX) => !had_login,
         _ => !agent_containers::DERIVED_VARIABLES.contains(&name),
     };

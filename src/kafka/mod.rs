@@ -2,13 +2,59 @@
 //!
 //! Encoding and decoding match Kafka's own tools to the byte.
 
-pub mod uuid;
-pub mod node_id;
-pub mod version;
-pub mod wire;
-pub mod scram;
-pub mod formats;
-pub mod protocol;
+mod uuid;
+mod node_id;
+mod version;
+mod wire;
+mod scram;
+mod formats;
+mod protocol;
 
 #[cfg(test)]
 pub(crate) mod testing;
+
+pub use formats::checkpoint::{
+    BOOTSTRAP_CHECKPOINT, Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION, decode_checkpoint,
+    encode_bootstrap_checkpoint, encode_first_snapshot,
+};
+pub use formats::config_names::{ConfigLineEffect, config_line_effect, supported_keys};
+pub use formats::features::{default_levels, feature_levels};
+pub use formats::meta_properties::MetaProperties;
+pub use formats::metadata_records::{InitialVoter, MetadataRecord};
+pub use formats::properties::{parse_properties, render_property};
+pub use formats::record_batch::{BatchKind, PREFIX_BYTES, Record, RecordBatch, first_records};
+pub use node_id::NodeId;
+pub use protocol::access::is_denial;
+pub use protocol::config_batches::{
+    ConfigUpdate, ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, decode_describe,
+};
+pub use protocol::configs::{
+    ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs,
+    parse_min_insync_replicas,
+};
+pub use protocol::connection_error::ConnectionError;
+pub use protocol::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster};
+pub use protocol::describe_log_dirs::{BrokerLogDirs, LogDirSpace, PartitionSet, decode_describe_log_dirs};
+pub use protocol::describe_quorum::{QuorumInfo, ReplicaState, decode_describe_quorum};
+pub use protocol::endpoint::{Endpoint, EndpointTls};
+pub use protocol::io::{KafkaConnection, describe_log_dirs, describe_quorum, random_cluster_id, random_directory_id};
+pub use protocol::metadata_changes::{MetadataChange, PartitionChange, decode_fetch};
+pub use protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
+pub use protocol::raft_voters::decode_voter_change;
+pub use protocol::reassignments::{
+    OngoingReassignment, OngoingReassignments, ReplicaAssignment, decode_alter_reassignments, decode_list_reassignments,
+};
+pub use protocol::registrations::{UnlimitedRegistration, decode_registration_change};
+pub use protocol::requests::{
+    ApiVersions, ErrorCode, KafkaApi, NodeFeatures, ResponseError, check_error_code, decode_api_versions,
+};
+pub use protocol::sasl::{LoginMechanism, SaslLogin, decode_sasl_authenticate, decode_sasl_handshake};
+pub use protocol::topics::{
+    TopicDescription, TopicPage, TopicPartitionInfo, TopicReference, decode_describe_topic_partitions, decode_metadata,
+    decode_metadata_topics,
+};
+pub use protocol::update_features::decode_update_features;
+pub use scram::{ScramClientFirst, ScramCredential, ScramMechanism, deterministic_salt};
+pub use uuid::{ClusterId, DirectoryId, Uuid};
+pub use version::{KafkaVersion, MetadataVersion};
+pub use wire::{WireReader, WireWriter};

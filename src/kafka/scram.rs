@@ -14,9 +14,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use zeroize::Zeroizing;
 
-use crate::base::named_enum::{NamedEnum, named_enum};
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{NamedEnum, Reason, ReportedError, named_enum};
 use crate::kafka::uuid::ClusterId;
 use crate::kafka::wire::sanitize_peer_text;
 

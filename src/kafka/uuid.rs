@@ -9,9 +9,8 @@ use std::str::FromStr;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
 use crate::base::reporting::json_format::impl_serde_as_string;
+use crate::base::{Reason, ReportedError};
 
 /// Kafka's `Uuid`: any 16 bytes, the most significant byte first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -284,7 +284,7 @@ impl WireWriter {
 }
 
 /// Drops control characters and shortens the text: it comes from the peer.
-pub fn sanitize_peer_text(text: &str) -> String {
+pub(crate) fn sanitize_peer_text(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(200).collect()
 }
 

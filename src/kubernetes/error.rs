@@ -7,7 +7,7 @@ use std::time::Duration;
 use kube::core::Status;
 use serde::Deserialize;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {

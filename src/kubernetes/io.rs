@@ -37,13 +37,13 @@ use tower::BoxError;
 use zeroize::Zeroizing;
 
 use crate::base::disk;
-use crate::base::disk::io::SymlinkHandling;
+use crate::base::disk::SymlinkHandling;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::kubernetes::response::{
     MAX_BUFFER_BYTES, MemoryBudget, RequestPermit, WATCH_SECONDS, WatchStream, with_timeout,
 };
-use crate::pki::{io as pki_io, pem};
+use crate::pki;
 
 #[derive(Clone)]
 pub struct ApiClient {
@@ -302,11 +302,11 @@ fn port_forward_error(error: kube::Error) -> ApiError {
 fn connector(roots: &Path) -> Result<HttpsConnector<HttpConnector>, BoxError> {
     let pem = read_service_account_file(roots)?;
     let mut store = RootCertStore::empty();
-    for block in pem::pem_blocks(pem.as_bytes()).map_err(|error| format!("{}: {error}", roots.display()))? {
+    for block in pki::pem_blocks(pem.as_bytes()).map_err(|error| format!("{}: {error}", roots.display()))? {
         let unusable = |_| format!("{}: line {}: no CA certificate", roots.display(), block.line);
         store.add(CertificateDer::from(block.der.as_slice())).map_err(unusable)?;
     }
-    let config = ClientConfig::builder_with_provider(pki_io::crypto_provider())
+    let config = ClientConfig::builder_with_provider(pki::crypto_provider())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(store)
         .with_no_client_auth();
@@ -340,7 +340,7 @@ async fn send_through_socket(socket: Arc<PathBuf>, mut request: Request<Body>) -
 
 fn read_service_account_file(file: &Path) -> ApiResult<Zeroizing<String>> {
     let unreadable = |source| ApiError::Unreadable { file: file.to_owned(), source };
-    let bytes = disk::io::read(file, SymlinkHandling::Follow, MAX_FILE_BYTES).map_err(unreadable)?;
+    let bytes = disk::read(file, SymlinkHandling::Follow, MAX_FILE_BYTES).map_err(unreadable)?;
     let text = std::str::from_utf8(&bytes);
     let text = text.map_err(|error| unreadable(io::Error::new(io::ErrorKind::InvalidData, error)))?;
     Ok(Zeroizing::new(text.to_owned()))

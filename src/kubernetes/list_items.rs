@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 #[derive(Debug, Default)]
-pub struct ListSplitter {
+pub(crate) struct ListSplitter {
     max_object_bytes: usize,
     depth: usize,
     state: JsonStringState,
@@ -14,7 +14,7 @@ pub struct ListSplitter {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct ListMeta {
+pub(crate) struct ListMeta {
     /// The version from which a watch can continue.
     pub resource_version: String,
     /// The token of the next page; empty on the last one.
@@ -36,13 +36,13 @@ const LIST_DEPTH: usize = 2;
 const MAX_REST_BYTES: usize = 16 * 1024;
 
 impl ListSplitter {
-    pub fn new(max_object_bytes: usize) -> Self {
+    pub(crate) fn new(max_object_bytes: usize) -> Self {
         Self { max_object_bytes, ..Self::default() }
     }
 
     /// Adds the next bytes of the list, and passes each completed object to `take`. One that is too large is cut off
     /// after one byte more than allowed.
-    pub fn push<E>(&mut self, bytes: &[u8], mut take: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
+    pub(crate) fn push<E>(&mut self, bytes: &[u8], mut take: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
         for byte in bytes {
             let previous_depth = self.depth;
             self.step(*byte);
@@ -61,12 +61,12 @@ impl ListSplitter {
         Ok(())
     }
 
-    pub fn buffered_bytes(&self) -> usize {
+    pub(crate) fn buffered_bytes(&self) -> usize {
         self.object.len()
     }
 
     /// Returns the metadata of the list. Must be called after its last byte.
-    pub fn finish(&self) -> Result<ListMeta, serde_json::Error> {
+    pub(crate) fn finish(&self) -> Result<ListMeta, serde_json::Error> {
         #[derive(Deserialize)]
         struct ListEnvelope {
             #[serde(default)]
@@ -97,7 +97,7 @@ impl ListSplitter {
 }
 
 /// Finds namespace and name in the beginning of an object: `metadata` begins with them.
-pub fn object_name(beginning: &[u8]) -> String {
+pub(crate) fn object_name(beginning: &[u8]) -> String {
     let text = String::from_utf8_lossy(beginning.get(..1024).unwrap_or(beginning));
     let field = |name: &str| {
         let value = text.split_once(&format!("\"{name}\":\"")).and_then(|(_, rest)| rest.split_once('"'));

@@ -3,14 +3,34 @@
 //! Objects are deserialized into small types that have only the fields in use. The complete types of Kubernetes would
 //! double the size of the binary, and small types fit objects of older and newer Kubernetes releases.
 
-pub mod pod;
-pub mod annotations;
-pub mod error;
-pub mod object_meta;
-pub mod resource;
-pub mod fair_share;
-pub mod list_items;
-pub mod response;
-pub mod io;
-pub mod fields;
-pub mod container_exit;
+mod pod;
+mod annotations;
+mod error;
+mod object_meta;
+mod resource;
+mod fair_share;
+mod list_items;
+mod response;
+mod io;
+mod fields;
+mod container_exit;
+
+pub use annotations::{
+    ACCEPT_ANNOTATION, AGENT_CONTAINERS, CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, CONTAINER_ANNOTATION,
+    IMAGE_PROFILE_ANNOTATION, IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, INIT_CONTAINER, INJECT_ANNOTATION,
+    INJECTED_ANNOTATION, KAFKA_VERSION_ANNOTATION, LOGIN_MECHANISM_ANNOTATION, LOGIN_SECRET_ANNOTATION,
+    MODE_ANNOTATION, POD_ANNOTATIONS, RUN_FOLDER_VARIABLE, RUN_VOLUME, SECRETS_ANNOTATION,
+    SERVER_PROPERTIES_ANNOTATION, SERVING_CA_CONFIG_MAP, SETTINGS_FOLDER, SETTINGS_KEY, SIDECAR_CONTAINER,
+    SIGNER_LEASE, TRUST_CONFIG_MAP, policy_key, trust_bundle_name,
+};
+pub use container_exit::{ContainerExit, ExitSequel};
+pub use error::{ApiError, ApiResult};
+pub use fair_share::namespace_to_reduce;
+pub use fields::{annotation, annotation_lists, has_named, list, lists, object_name, text};
+pub use io::{ApiClient, SERVICE_ACCOUNT_DIR, TENANT_PAGE_SIZE};
+pub use object_meta::{ObjectMeta, OwnerReference};
+pub use pod::io::{read_downward_api, read_environment};
+pub use pod::metadata::{PodMetadata, parse_pod_metadata};
+pub use pod::name::{MAX_ORDINAL, PodName, is_dns_name};
+pub use resource::{ApiResource, ResourcePath};
+pub use response::{MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES, WatchStream, with_timeout};

@@ -15,20 +15,20 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::list_items::{ListMeta, ListSplitter, object_name};
 use crate::kubernetes::resource::ResourcePath;
 
 #[derive(Debug)]
-pub struct MemoryBudget {
+pub(crate) struct MemoryBudget {
     requests: Semaphore,
     large_responses: Semaphore,
 }
 
 /// The permit for one request and its response. It must be held until the response is parsed.
 #[derive(Debug)]
-pub struct RequestPermit<'a> {
+pub(crate) struct RequestPermit<'a> {
     budget: &'a MemoryBudget,
     _request: SemaphorePermit<'a>,
     large_response: Option<SemaphorePermit<'a>>,
@@ -57,10 +57,10 @@ const MAX_LARGE_RESPONSES: usize = 2;
 pub const MAX_OBJECT_BYTES: usize = 2 * 1024 * 1024;
 
 /// By default, hyper lets the read buffer of a connection grow to 400 KiB.
-pub const MAX_BUFFER_BYTES: usize = 64 * 1024;
+pub(crate) const MAX_BUFFER_BYTES: usize = 64 * 1024;
 
 /// The API server ends a watch after this time. So a broken connection is detected too.
-pub const WATCH_SECONDS: u32 = 240;
+pub(crate) const WATCH_SECONDS: u32 = 240;
 
 /// With a margin for the API server.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 30);
@@ -72,14 +72,14 @@ impl Default for MemoryBudget {
 }
 
 impl MemoryBudget {
-    pub async fn acquire(&self) -> ApiResult<RequestPermit<'_>> {
+    pub(crate) async fn acquire(&self) -> ApiResult<RequestPermit<'_>> {
         let permit = self.requests.acquire().await.map_err(ApiError::unreachable)?;
         Ok(RequestPermit { budget: self, _request: permit, large_response: None })
     }
 }
 
 impl RequestPermit<'_> {
-    pub async fn read_object(&mut self, path: &ResourcePath, mut body: Body) -> ApiResult<Zeroizing<Vec<u8>>> {
+    pub(crate) async fn read_object(&mut self, path: &ResourcePath, mut body: Body) -> ApiResult<Zeroizing<Vec<u8>>> {
         // It may be a Secret. With full capacity the buffer does not grow, which would leave copies in memory.
         let length = usize::try_from(body.size_hint().lower()).unwrap_or_default();
         let mut bytes = Zeroizing::new(Vec::with_capacity(length.min(SMALL_BYTES)));
@@ -95,7 +95,7 @@ impl RequestPermit<'_> {
     }
 
     /// Passes each object of a list to `take`. Skips objects that are too large, and logs the first of them.
-    pub async fn read_list<T: DeserializeOwned>(
+    pub(crate) async fn read_list<T: DeserializeOwned>(
         &mut self,
         mut body: Body,
         take: &mut (dyn FnMut(T) + Send),

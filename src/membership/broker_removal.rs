@@ -7,12 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::base::reporting::text::pluralize;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_log_dirs::PartitionSet;
-use crate::kafka::protocol::reassignments::{OngoingReassignment, OngoingReassignments, ReplicaAssignment};
-use crate::kafka::protocol::topics::{TopicPage, TopicPartitionInfo};
+use crate::base::reporting::pluralize;
+use crate::kafka::{
+    ListedBroker, NodeId, OngoingReassignment, OngoingReassignments, PartitionSet, ReplicaAssignment, TopicPage,
+    TopicPartitionInfo,
+};
 use crate::membership::disk_space::DiskSpace;
 use crate::membership::portion::{MAX_MOVES, MovePortion};
 
@@ -308,7 +307,7 @@ impl StoppedBrokers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::protocol::topics::TopicDescription;
+    use crate::kafka::TopicDescription;
     use crate::membership::disk_space::tests::space;
     use crate::quorum::testing::{listed, node, partition};
 

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_log_dirs::{BrokerLogDirs, LogDirSpace};
+use crate::kafka::{BrokerLogDirs, LogDirSpace, NodeId};
 
 /// The space of the brokers that have responded, and the sizes of the partitions that are to be moved.
 #[derive(Debug, Clone, Default)]

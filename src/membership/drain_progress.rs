@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::base::reporting::text::pluralize;
+use crate::base::reporting::pluralize;
 
 #[derive(Debug, Default)]
 pub struct DrainProgress {

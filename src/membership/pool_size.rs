@@ -5,10 +5,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::cluster::model::Cluster;
-use crate::cluster::pool::Pool;
-use crate::cluster::settings::MembershipMode;
-use crate::kafka::node_id::NodeId;
+use crate::cluster::{Cluster, MembershipMode, Pool};
+use crate::kafka::NodeId;
 
 /// The wish to scale the pool down, as the agents of the pods to remove receive it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,12 +5,12 @@
 
 /// The moves in progress, and those that start now.
 #[derive(Debug, Default)]
-pub struct MovePortion {
+pub(crate) struct MovePortion {
     moves: usize,
     bytes: u64,
 }
 
-pub const MAX_MOVES: usize = 200;
+pub(crate) const MAX_MOVES: usize = 200;
 
 /// For partitions of any size.
 const MIN_MOVES: usize = 20;
@@ -19,11 +19,11 @@ const MIN_MOVES: usize = 20;
 const MAX_BYTES: u64 = 1 << 30;
 
 impl MovePortion {
-    pub fn add(&mut self, bytes: u64) {
+    pub(crate) fn add(&mut self, bytes: u64) {
         (self.moves, self.bytes) = (self.moves + 1, self.bytes.saturating_add(bytes));
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.moves >= if self.bytes < MAX_BYTES { MAX_MOVES } else { MIN_MOVES }
     }
 }

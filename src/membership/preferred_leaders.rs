@@ -3,9 +3,7 @@
 //! Kafka elects them too, but only every five minutes (`leader.imbalance.check.interval.seconds`). Until then the other
 //! brokers have all the load.
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_log_dirs::PartitionSet;
-use crate::kafka::protocol::topics::TopicPage;
+use crate::kafka::{NodeId, PartitionSet, TopicPage};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct PreferredElections {
@@ -35,7 +33,7 @@ impl PreferredElections {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::protocol::topics::{TopicDescription, TopicPartitionInfo};
+    use crate::kafka::{TopicDescription, TopicPartitionInfo};
     use crate::quorum::testing::{node, partition};
 
     #[test]

@@ -7,11 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_log_dirs::PartitionSet;
-use crate::kafka::protocol::reassignments::ReplicaAssignment;
-use crate::kafka::protocol::topics::{TopicDescription, TopicPage, TopicPartitionInfo};
+use crate::kafka::{
+    ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicDescription, TopicPage, TopicPartitionInfo,
+};
 use crate::membership::disk_space::DiskSpace;
 use crate::membership::portion::{MAX_MOVES, MovePortion};
 

@@ -4,9 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_quorum::QuorumInfo;
+use crate::kafka::{ListedBroker, NodeId, QuorumInfo};
 
 /// Five times `controller.quorum.fetch.timeout.ms`. The leader lists an observer for five minutes after its last fetch.
 const SILENT_MS: i64 = 10_000;
@@ -42,7 +40,7 @@ pub fn is_released(controller: &ListedBroker) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::protocol::describe_quorum::ReplicaState;
+    use crate::kafka::ReplicaState;
     use crate::quorum::testing::{info, node, replica};
 
     #[test]

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::kafka::node_id::NodeId;
+use crate::kafka::NodeId;
 
 /// The list that replaces `present`; `None` if it needs no change. `moving` has the partitions that are being moved
 /// from or to the broker `own_id`, once with each of their replicas.

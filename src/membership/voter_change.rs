@@ -6,10 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
-use crate::kafka::uuid::Uuid;
-use crate::quorum::voters::majority;
+use crate::kafka::{NodeId, QuorumInfo, ReplicaState, Uuid};
+use crate::quorum::majority;
 
 /// A controller that should be a voter, from the present settings.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,9 +9,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::base::yaml::tree::{YamlEntry, YamlNode, YamlValue};
-use crate::base::yaml::write;
-use crate::pki::certificate::Fingerprint;
+use crate::base::yaml;
+use crate::base::yaml::{YamlEntry, YamlNode, YamlValue};
+use crate::pki::Fingerprint;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -67,7 +67,7 @@ impl AcceptedSettings {
 fn render(node: &YamlNode) -> String {
     match &node.kind {
         YamlValue::Scalar { text, .. } => match node.value() {
-            value @ Value::String(_) => write::render_json(&value),
+            value @ Value::String(_) => yaml::render_json(&value),
             _ if text.is_empty() => "null".to_owned(),
             _ => text.clone(),
         },
@@ -78,14 +78,14 @@ fn render(node: &YamlNode) -> String {
 
 fn render_mapping<'a>(entries: impl Iterator<Item = &'a YamlEntry>) -> String {
     let render_entry =
-        |entry: &YamlEntry| format!("{}: {}", write::render_inline(&entry.key.as_str().into()), render(&entry.value));
+        |entry: &YamlEntry| format!("{}: {}", yaml::render_inline(&entry.key.as_str().into()), render(&entry.value));
     format!("{{{}}}", entries.map(render_entry).collect::<Vec<_>>().join(", "))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{parse, settings_tree};
+    use crate::cluster;
 
     const PROPERTIES: &[u8] = b"node.id=0\n";
 
@@ -96,7 +96,7 @@ mod tests {
     fn accepted(settings: &str) -> AcceptedSettings {
         AcceptedSettings::new(
             "kafka-0".to_owned(),
-            &settings_tree::parse_settings_tree(settings.as_bytes()).unwrap(),
+            &cluster::parse_settings_tree(settings.as_bytes()).unwrap(),
             PROPERTIES,
         )
     }
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn settings_keep_their_meaning_and_lose_their_passwords() {
         let cluster =
-            |settings: &str| format!("{:?}", parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap());
+            |settings: &str| format!("{:?}", cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap());
         let accepted = accepted(&format!("{SETTINGS}properties:\n  all:\n    ssl.key.password: hunter2\n"));
         assert_eq!(cluster(&accepted.settings), cluster(SETTINGS));
         assert!(!accepted.encode().contains("hunter2"));

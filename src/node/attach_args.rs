@@ -5,10 +5,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::agent_api::address::AgentListenAddresses;
-use crate::cluster::settings::DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS;
-use crate::kafka::protocol::sasl::LoginMechanism;
-use crate::kafka::version::KafkaVersion;
+use crate::agent_api::AgentListenAddresses;
+use crate::cluster::DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS;
+use crate::kafka::{KafkaVersion, LoginMechanism};
 
 #[derive(Debug, Args)]
 pub struct AttachArgs {

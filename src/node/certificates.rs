@@ -4,33 +4,21 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use crate::base::disk::step::{DiskStep, FileContent};
-use crate::base::error_chain::error_chain;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::install::{InstalledStores, StoreFormat};
-use crate::certificates::leaf_spec::LeafSpec;
-use crate::certificates::renewal_task::StoreRole;
-use crate::certificates::requirements::{
-    CertificateRequirements, LeafAudience, PreflightFinding, PrincipalAuthorization,
+use crate::base::disk::{DiskStep, FileContent};
+use crate::base::{ReportedError, error_chain};
+use crate::certificates::{
+    BundleSource, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores, LeafAudience,
+    LeafSpec, LocalCa, MountedFolder, PreflightFinding, PrincipalAuthorization, RenewalSchedule, SignerClient,
+    SourceError, StoreFormat, StoreRole,
 };
-use crate::certificates::schedule::RenewalSchedule;
-use crate::certificates::sources::cert_manager::CertManagerClient;
-use crate::certificates::sources::local_ca::LocalCa;
-use crate::certificates::sources::mounted::MountedFolder;
-use crate::certificates::sources::signer::SignerClient;
-use crate::certificates::sources::{BundleSource, SourceError};
-use crate::certificates::{ca_rotation, install, preflight};
-use crate::cluster::certificate::CertificateConfig;
-use crate::cluster::listener::Listener;
-use crate::cluster::settings::{Authorizer, SecurityProtocol, StoreType};
-use crate::cluster::source::{ConfiguredSource, mounted_folder};
-use crate::cluster::{certificate_names, derived_properties, io as cluster_io, principal_mapping};
+use crate::cluster::{
+    Authorizer, BUILDER_KEY, CertificateConfig, ConfiguredSource, Listener, RULES_KEY, SecurityProtocol, StoreType,
+    mounted_folder,
+};
 use crate::node::inputs::NodeInputs;
-use crate::pki::certificate::Certificate as PkiCertificate;
-use crate::pki::handshake::TlsClient;
-use crate::pki::io as pki_io;
-use crate::program::command_error::{CommandError, Exit};
+use crate::pki::{Certificate as PkiCertificate, TlsClient};
+use crate::program::{CommandError, Exit};
+use crate::{certificates, cluster, pki};
 
 /// Fetches one certificate from its source, checks it against the settings, and plans its installation.
 pub struct CertificateProvisioner {
@@ -94,7 +82,7 @@ impl CertificateProvisioner {
         let invalid = CommandError::invalid_input;
         let mut request = LeafSpec::for_node(&inputs.cluster, &inputs.node, certificate).map_err(invalid)?;
         for file in &certificate.trust_anchor_files {
-            let pem = cluster_io::read_file(file).map_err(invalid)?;
+            let pem = cluster::read_file(file).map_err(invalid)?;
             request = request.with_further_anchors(&pem).map_err(invalid)?;
         }
         let store_kind = match (certificate.store_type, inputs.store_passwords.get(&certificate.name)) {
@@ -124,7 +112,7 @@ impl CertificateProvisioner {
     }
 
     fn read_stores(&self, name: impl Fn(StoreRole) -> String) -> InstalledStores {
-        let read = |store| cluster_io::read_no_follow(&self.folder.join(name(store))).ok().map(FileContent);
+        let read = |store| cluster::read_no_follow(&self.folder.join(name(store))).ok().map(FileContent);
         InstalledStores { keystore: read(StoreRole::Keystore), truststore: read(StoreRole::Truststore) }
     }
 
@@ -142,7 +130,7 @@ impl CertificateProvisioner {
     }
 
     pub fn preflight(&self, bundle: &CertificateBundle, now: SystemTime) -> Vec<PreflightFinding> {
-        preflight::preflight(bundle, &self.requirements, now)
+        certificates::preflight(bundle, &self.requirements, now)
     }
 
     pub fn install_steps(
@@ -150,7 +138,7 @@ impl CertificateProvisioner {
         bundle: &CertificateBundle,
         installed: &InstalledStores,
     ) -> Result<Vec<DiskStep>, ReportedError> {
-        install::install_steps(bundle, &self.folder, &self.store_kind, installed)
+        certificates::install_steps(bundle, &self.folder, &self.store_kind, installed)
     }
 
     /// Fetches the certificate or keeps the installed one, and checks it. All refusals are returned at once.
@@ -164,7 +152,7 @@ impl CertificateProvisioner {
                 let cause = error.message();
                 warnings.push(format!("certificate {name}: the installed one is kept, as the source failed: {cause}"));
                 // Even if it is due for renewal.
-                let bundle = install::read_installed(&installed, &self.store_kind);
+                let bundle = certificates::read_installed(&installed, &self.store_kind);
                 (bundle.filter(|bundle| self.is_usable(bundle, SystemTime::now())).ok_or(error)?, true)
             }
             chosen => chosen?,
@@ -189,10 +177,10 @@ impl CertificateProvisioner {
     pub fn kept_leaf(&self, now: SystemTime) -> Option<PkiCertificate> {
         let Self { source, request, requirements, store_kind: kind, schedule, .. } = self;
         let installed = self.installed();
-        let current = install::read_installed(&installed, kind)?;
+        let current = certificates::read_installed(&installed, kind)?;
         let chosen = if source.issues_new_leaves() {
             let keystore = installed.keystore.as_ref()?.bytes();
-            install::reusable_bundle(keystore, kind, current.anchors(), request, requirements, schedule, now)?
+            certificates::reusable_bundle(keystore, kind, current.anchors(), request, requirements, schedule, now)?
         } else {
             self.choose_bundle(&installed, now).ok()?.0
         };
@@ -215,13 +203,14 @@ impl CertificateProvisioner {
         now: SystemTime,
     ) -> Result<(CertificateBundle, bool), CommandError> {
         let Self { source, request, requirements, store_kind: kind, schedule, .. } = self;
-        let current = install::read_installed(installed, kind);
+        let current = certificates::read_installed(installed, kind);
         let anchors = current.iter().flat_map(CertificateBundle::anchors);
         let installed_anchors: Vec<_> = anchors.filter(|anchor| now <= anchor.not_after()).cloned().collect();
         let trusted = source.current_anchors(request).map_err(|error| CommandError::from_reported(&error))?;
         if let (Some(anchors), Some(keystore)) = (trusted, &installed.keystore) {
             let anchors = [anchors, installed_anchors.clone()].concat();
-            let kept = install::reusable_bundle(keystore.bytes(), kind, &anchors, request, requirements, schedule, now);
+            let kept =
+                certificates::reusable_bundle(keystore.bytes(), kind, &anchors, request, requirements, schedule, now);
             if let Some(bundle) = kept {
                 return Ok((bundle, true));
             }
@@ -245,13 +234,13 @@ impl CertificateProvisioner {
 /// Whether a peer that trusts only `known` would reject the fetched leaf.
 fn is_from_new_ca(fetched: &CertificateBundle, known: &[PkiCertificate]) -> bool {
     let at = fetched.leaf().not_before();
-    let issuers = |anchors| ca_rotation::verifying_anchors(fetched.leaf(), fetched.intermediates(), anchors, at);
+    let issuers = |anchors| certificates::verifying_anchors(fetched.leaf(), fetched.intermediates(), anchors, at);
     issuers(known).is_empty() && !issuers(fetched.anchors()).is_empty()
 }
 
 /// The TLS client for the agent's own connections.
 pub fn tls_client(bundle: &CertificateBundle) -> Result<TlsClient, CommandError> {
-    pki_io::tls_client(bundle.key(), bundle.chain(), bundle.anchors())
+    pki::tls_client(bundle.key(), bundle.chain(), bundle.anchors())
         .map_err(|error| CommandError::from_error(Exit::ActionRequired, error.reason(), &error))
 }
 
@@ -259,7 +248,7 @@ fn requirements(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<
     let listeners = inputs.cluster.listeners.iter().filter(|one| one.certificate.as_ref() == Some(&certificate.name));
     let peer_listeners: Vec<&Listener> = listeners.filter(|listener| listener.is_between_nodes()).collect();
     Ok(CertificateRequirements {
-        hosts: certificate_names::advertised_names(&inputs.cluster, &inputs.node, certificate)?,
+        hosts: cluster::advertised_names(&inputs.cluster, &inputs.node, certificate)?,
         audience: if peer_listeners.is_empty() { LeafAudience::Clients } else { LeafAudience::Peers },
         authorization: authorization(inputs, &peer_listeners),
         warn_within: WARN_WITHIN,
@@ -274,16 +263,15 @@ fn authorization(inputs: &NodeInputs, peer_listeners: &[&Listener]) -> Principal
     if cluster.authorizer == Authorizer::None || tls_only().next().is_none() {
         return PrincipalAuthorization::NotChecked;
     }
-    if tls_only().any(|listener| principal_mapping::has_own_builder(&server_properties.lines, listener)) {
-        return PrincipalAuthorization::MappedBy(principal_mapping::BUILDER_KEY.to_owned());
+    if tls_only().any(|listener| cluster::has_own_builder(&server_properties.lines, listener)) {
+        return PrincipalAuthorization::MappedBy(BUILDER_KEY.to_owned());
     }
-    let mut super_users: BTreeSet<String> = derived_properties::super_users(cluster).into_iter().collect();
-    let Some(mapped) = tls_only().find(|listener| principal_mapping::has_rules(&server_properties.lines, listener))
-    else {
+    let mut super_users: BTreeSet<String> = cluster::super_users(cluster).into_iter().collect();
+    let Some(mapped) = tls_only().find(|listener| cluster::has_rules(&server_properties.lines, listener)) else {
         return PrincipalAuthorization::SuperUsers(super_users);
     };
-    super_users.retain(|name| principal_mapping::is_node_subject(cluster, mapped, name.trim_start_matches("User:")));
-    PrincipalAuthorization::MappedExcept(principal_mapping::RULES_KEY.to_owned(), super_users)
+    super_users.retain(|name| cluster::is_node_subject(cluster, mapped, name.trim_start_matches("User:")));
+    PrincipalAuthorization::MappedExcept(RULES_KEY.to_owned(), super_users)
 }
 
 /// A day before the expiry, a source is late: cert-manager and KubeDB renew after two thirds of a lifetime of weeks.
@@ -294,10 +282,8 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::base::disk::io as disk_io;
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::validity::RenewPoint;
-    use crate::pki::{stores, testing};
+    use crate::base::disk;
+    use crate::pki::{KeyAlgorithm, RenewPoint, testing};
 
     /// The source is the folder `home`, and the stores are in `home/node`.
     fn provisioner(home: &Path) -> CertificateProvisioner {
@@ -323,11 +309,11 @@ mod tests {
         let provisioner = provisioner(home.path());
         let folder = DiskStep::CreateDir { path: provisioner.folder.clone(), mode: 0o750 };
         let token = DiskStep::replace(home.path().join("token"), "of the agent", 0o600);
-        disk_io::apply([&folder, &token]).unwrap();
+        disk::apply([&folder, &token]).unwrap();
         for name in ["keystore.pem", "last-good-keystore.pem"] {
             std::os::unix::fs::symlink("../token", provisioner.folder.join(name)).unwrap();
         }
-        // `install::copy_step` copies their bytes into files that Kafka can read.
+        // `crate::certificates::install::copy_step` copies their bytes into files that Kafka can read.
         for found in [provisioner.installed(), provisioner.last_good()] {
             assert_eq!(found, InstalledStores::default());
         }
@@ -349,7 +335,7 @@ mod tests {
         assert_eq!((failure.exit(), failure.reason().name()), (Exit::Retryable, "FileMissing"));
         let anchors = [ca.certificate.clone()];
         let bundle = CertificateBundle::new(leaf.private_key(), leaf.certificate, Vec::new(), anchors);
-        disk_io::apply(&provisioner.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
+        disk::apply(&provisioner.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
         let checked = provisioner.fetch_and_check().unwrap();
         assert!(checked.is_kept && checked.bundle.leaf() == bundle.leaf());
         assert!(checked.warnings.iter().any(|one| one.contains("tls.crt is missing")), "{:?}", checked.warnings);
@@ -364,7 +350,7 @@ mod tests {
             assert_eq!((failure.exit(), failure.reason().name()), want);
         };
         check((Exit::Retryable, "FileMissing"));
-        disk_io::apply([&DiskStep::replace(home.path().join("tls.crt"), "no certificate", 0o600)]).unwrap();
+        disk::apply([&DiskStep::replace(home.path().join("tls.crt"), "no certificate", 0o600)]).unwrap();
         check((Exit::ActionRequired, "CertificateMissing"));
     }
 
@@ -383,15 +369,15 @@ mod tests {
         let installed = issue(10);
         let anchors = [ca.certificate.clone()];
         let bundle = CertificateBundle::new(installed.private_key(), installed.certificate, Vec::new(), anchors);
-        disk_io::apply(&provisioner.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
+        disk::apply(&provisioner.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
         for (age, want) in [(5, false), (20, false), (80, true), (100, true)] {
             let leaf = issue(age);
             let files = [
-                ("tls.crt", stores::certificate_pem(&leaf.certificate)),
+                ("tls.crt", pki::certificate_pem(&leaf.certificate)),
                 ("tls.key", leaf.key_pair.serialize_pem()),
-                ("ca.crt", stores::certificate_pem(&ca.certificate)),
+                ("ca.crt", pki::certificate_pem(&ca.certificate)),
             ];
-            disk_io::apply(&files.map(|(name, pem)| DiskStep::replace(home.path().join(name), pem, 0o600))).unwrap();
+            disk::apply(&files.map(|(name, pem)| DiskStep::replace(home.path().join(name), pem, 0o600))).unwrap();
             let (chosen, is_kept) = provisioner.choose_bundle(&provisioner.installed(), testing::now()).unwrap();
             assert_eq!((is_kept, chosen.leaf() == bundle.leaf()), (want, want), "{age} days");
         }

@@ -4,24 +4,18 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::cluster::derived_properties::host_port;
-use crate::cluster::model::{Cluster, ClusterNode, QuorumVoters};
-use crate::cluster::pool::ProcessRoles;
-use crate::cluster::settings::{MembershipMode, MembershipSettings, QuorumKind, SecurityProtocol};
-use crate::cluster::template::TemplateError;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use crate::kafka::protocol::sasl::SaslLogin;
-use crate::membership::voter_change::WantedController;
+use crate::cluster::{
+    Cluster, ClusterNode, MembershipMode, MembershipSettings, ProcessRoles, QuorumKind, QuorumVoters, SecurityProtocol,
+    TemplateError, host_port,
+};
+use crate::kafka::{Endpoint, EndpointTls, NodeId, SaslLogin};
+use crate::membership::WantedController;
 use crate::node::inputs::NodeInputs;
-use crate::pki::handshake::TlsClient;
-use crate::program::command_error::CommandError;
-use crate::quorum::io::ControllerEndpoint;
-use crate::quorum::node_config;
-use crate::quorum::node_config::NodeConfig;
-use crate::reload::channel::NodeChannels;
-use crate::reload::listener;
-use crate::reload::node_properties::{ListenerName, NodeProperties};
+use crate::pki::TlsClient;
+use crate::program::CommandError;
+use crate::quorum::{ControllerEndpoint, FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
+use crate::reload;
+use crate::reload::{ListenerName, NodeChannels, NodeProperties};
 
 /// The node's configuration, as far as it concerns the quorum.
 #[derive(Clone, PartialEq, Eq)]
@@ -221,7 +215,7 @@ fn with_role(nodes: &[ClusterNode], has_role: fn(ProcessRoles) -> bool) -> BTree
 }
 
 fn parse_addresses(properties: &NodeProperties) -> Vec<NodeAddress> {
-    let address = |node_id, text| listener::host_and_port(text).map(|(host, port)| NodeAddress { node_id, host, port });
+    let address = |node_id, text| reload::host_and_port(text).map(|(host, port)| NodeAddress { node_id, host, port });
     let voters = properties.list("controller.quorum.voters").into_iter().filter_map(|voter| voter.split_once('@'));
     let voters = voters.filter_map(|(node_id, text)| address(node_id.parse().ok(), text));
     let servers = properties.list("controller.quorum.bootstrap.servers");
@@ -235,7 +229,7 @@ fn parse_node_config(properties: &NodeProperties, channels: &NodeChannels, contr
         value.map_or(default, Duration::from_millis)
     };
     let is_static = !properties.list("controller.quorum.voters").is_empty();
-    let no_op_interval = milliseconds("metadata.max.idle.interval.ms", node_config::NO_OP_INTERVAL);
+    let no_op_interval = milliseconds("metadata.max.idle.interval.ms", NO_OP_INTERVAL);
     NodeConfig {
         node_id: channels.node_id,
         roles: channels.roles,
@@ -247,9 +241,9 @@ fn parse_node_config(properties: &NodeProperties, channels: &NodeChannels, contr
         brokers: BTreeSet::new(),
         is_draining: false,
         is_optional: false,
-        fetch_timeout: milliseconds("controller.quorum.fetch.timeout.ms", node_config::FETCH_TIMEOUT),
+        fetch_timeout: milliseconds("controller.quorum.fetch.timeout.ms", FETCH_TIMEOUT),
         no_op_interval: Some(no_op_interval).filter(|interval| !interval.is_zero()),
-        session_timeout: milliseconds("broker.session.timeout.ms", node_config::SESSION_TIMEOUT),
+        session_timeout: milliseconds("broker.session.timeout.ms", SESSION_TIMEOUT),
     }
 }
 

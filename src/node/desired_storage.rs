@@ -2,21 +2,15 @@
 
 use std::path::PathBuf;
 
-use crate::base::reason::Reason;
-use crate::cluster::model::{ClusterNode, QuorumVoters};
-use crate::kafka::formats::features;
-use crate::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
-use crate::kafka::protocol::io as kafka_io;
-use crate::kafka::scram;
-use crate::kafka::scram::{ScramCredential, ScramMechanism};
-use crate::kafka::uuid::DirectoryId;
+use crate::base::Reason;
+use crate::cluster::{ClusterNode, QuorumVoters};
+use crate::kafka::{DirectoryId, InitialVoter, MetadataRecord, ScramCredential, ScramMechanism};
 use crate::node::inputs;
 use crate::node::inputs::NodeInputs;
 use crate::node::notes::{LEADER_SEEN_FILE, has_note};
-use crate::program::command_error::{CommandError, Exit};
-use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use crate::storage::io as storage_io;
-use crate::storage::observed::ObservedStorage;
+use crate::program::{CommandError, Exit};
+use crate::storage::{ClusterFormation, DesiredStorage, InitialVoters, ObservedStorage};
+use crate::{kafka, storage};
 
 pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandError> {
     let NodeInputs { cluster, node, .. } = inputs;
@@ -54,12 +48,12 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
 }
 
 pub fn observe_storage(wanted: &DesiredStorage) -> ObservedStorage {
-    storage_io::observe(wanted.directories())
+    storage::observe(wanted.directories())
 }
 
 /// An id for each directory. They are generated before the plan, so that planning is a pure function.
 pub fn random_ids(found: &ObservedStorage) -> Result<Vec<DirectoryId>, CommandError> {
-    let ids: Result<_, _> = found.dirs.iter().map(|_| kafka_io::random_directory_id()).collect();
+    let ids: Result<_, _> = found.dirs.iter().map(|_| kafka::random_directory_id()).collect();
     ids.map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))
 }
 
@@ -73,12 +67,12 @@ pub fn other_controllers(inputs: &NodeInputs) -> Vec<ClusterNode> {
 /// The first metadata records of a new cluster: feature levels, then SCRAM users.
 fn bootstrap_records(inputs: &NodeInputs) -> Result<Vec<MetadataRecord>, CommandError> {
     let cluster = &inputs.cluster;
-    let mut records = features::feature_levels(cluster.metadata_version);
+    let mut records = kafka::feature_levels(cluster.metadata_version);
     for user in &cluster.scram_users {
         let mechanism = user.mechanism.to_string().parse::<ScramMechanism>();
         let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))?;
         let password = inputs::read_password(user.password_file.as_ref())?;
-        let salt = scram::deterministic_salt(&cluster.cluster_id, mechanism, &user.name);
+        let salt = kafka::deterministic_salt(&cluster.cluster_id, mechanism, &user.name);
         let credential = ScramCredential::derive(mechanism, &user.name, password.as_bytes(), &salt, user.iterations)
             .map_err(CommandError::invalid_input)?;
         records.push(MetadataRecord::UserScramCredential(credential));

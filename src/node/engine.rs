@@ -3,13 +3,12 @@
 use std::io;
 use std::path::Path;
 
-use crate::base::disk::step::DiskStep;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::cluster::{io as cluster_io, ssl_engine};
+use crate::base::disk::DiskStep;
+use crate::base::{Reason, ReportedError, error_chain};
+use crate::cluster;
+use crate::cluster::BUILT_IN_JAR;
 use crate::node::inputs::NodeInputs;
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 /// A jar at this path is used instead of the built-in one. The help of `--engine-jar` has the path too.
 const DEFAULT_JAR_PATH: &str = "/usr/share/kraftlet/ssl-engine.jar";
@@ -27,13 +26,13 @@ const JAR_MODE: u32 = 0o644;
 
 /// The environment variable for Kafka's container; `None` if the node does not use the engine.
 pub fn kafka_environment(inputs: &NodeInputs) -> Option<String> {
-    let jar = ssl_engine::jar_path(&inputs.run_folder);
-    ssl_engine::is_engine_configured(&inputs.server_properties.lines).then(|| format!("CLASSPATH={}", jar.display()))
+    let jar = cluster::jar_path(&inputs.run_folder);
+    cluster::is_engine_configured(&inputs.server_properties.lines).then(|| format!("CLASSPATH={}", jar.display()))
 }
 
 /// The steps that install the jar; none if the node does not use the engine. `source` is `--engine-jar`.
 pub fn engine_steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<DiskStep>, CommandError> {
-    if !ssl_engine::is_engine_configured(&inputs.server_properties.lines) {
+    if !cluster::is_engine_configured(&inputs.server_properties.lines) {
         return Ok(Vec::new());
     }
     let jar = read_jar(source).map_err(|error| {
@@ -42,9 +41,9 @@ pub fn engine_steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<Di
         CommandError::new(Exit::ActionRequired, error.reason(), format!("{}; {advice}", error_chain(&error)))
     })?;
     Ok(vec![
-        DiskStep::CreateDir { path: ssl_engine::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },
-        DiskStep::replace(ssl_engine::jar_path(&inputs.run_folder), jar.clone(), JAR_MODE),
-        DiskStep::replace(ssl_engine::deprecated_jar_path(&inputs.run_folder), jar, JAR_MODE),
+        DiskStep::CreateDir { path: cluster::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },
+        DiskStep::replace(cluster::jar_path(&inputs.run_folder), jar.clone(), JAR_MODE),
+        DiskStep::replace(cluster::deprecated_jar_path(&inputs.run_folder), jar, JAR_MODE),
     ])
 }
 
@@ -60,14 +59,14 @@ pub fn read_jar(source: Option<&Path>) -> Result<Vec<u8>, ReportedError> {
 fn read_optional_jar(path: &Path) -> Result<Vec<u8>, ReportedError> {
     match path.symlink_metadata() {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-            Ok(ssl_engine::BUILT_IN_JAR.to_vec())
+            Ok(BUILT_IN_JAR.to_vec())
         }
         _ => read_jar_file(path),
     }
 }
 
 fn read_jar_file(path: &Path) -> Result<Vec<u8>, ReportedError> {
-    let bytes = cluster_io::read_file(path)
+    let bytes = cluster::read_file(path)
         .map_err(|error| ReportedError::new(Reason::EngineJarUnreadable, error_chain(&error)))?;
     if bytes.len() > MAX_JAR_BYTES || !bytes.starts_with(JAR_MAGIC) {
         let message = format!("{} is not the jar of kraftlet's engine", path.display());
@@ -87,7 +86,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("ssl-engine.jar");
         let read = || read_optional_jar(&path).map_err(|error| error.reason());
-        assert_eq!(read(), Ok(ssl_engine::BUILT_IN_JAR.to_vec()));
+        assert_eq!(read(), Ok(BUILT_IN_JAR.to_vec()));
         std::os::unix::fs::symlink("mounted.jar", &path).unwrap();
         assert_eq!(read(), Err(Reason::EngineJarUnreadable));
         fs::write(folder.path().join("mounted.jar"), "text").unwrap();

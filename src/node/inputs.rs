@@ -6,27 +6,16 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::yaml::tree::YamlNode;
-use crate::cluster::derived_properties::RenderContext;
-use crate::cluster::image::entry_point;
-use crate::cluster::image::profile::ImageProfile;
-use crate::cluster::model::{Cluster, ClusterNode};
-use crate::cluster::property_line::PropertyLine;
-use crate::cluster::server_properties::{SECRETS_FILE, ServerProperties};
-use crate::cluster::settings::StoreType;
+use crate::base::Reason;
+use crate::base::yaml::YamlNode;
 use crate::cluster::{
-    derived_properties, io as cluster_io, kafka_rules, parse, plugin_clients, principal_mapping, server_properties,
-    settings_tree,
+    Cluster, ClusterNode, ImageProfile, PropertyLine, RenderContext, SECRETS_FILE, ServerProperties, StoreType,
 };
-use crate::inject::manifests;
-use crate::kafka::protocol::sasl::SaslLogin;
-use crate::kafka::version::KafkaVersion;
-use crate::kubernetes::annotations;
-use crate::kubernetes::pod::metadata::PodMetadata;
-use crate::kubernetes::pod::{io as pod_io, metadata};
-use crate::pki::stores::StorePassword;
-use crate::program::command_error::{CommandError, Exit};
+use crate::kafka::{KafkaVersion, SaslLogin};
+use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, PodMetadata};
+use crate::pki::StorePassword;
+use crate::program::{CommandError, Exit};
+use crate::{cluster, inject, kubernetes};
 
 #[derive(Debug, Clone, Args)]
 pub struct InputArgs {
@@ -43,10 +32,10 @@ pub struct InputArgs {
     #[arg(short, long)]
     pub namespace: Option<String>,
     /// The naming scheme of the KAFKA_* variables in Kafka's image: apache (default), confluent, bitnami or kubedb
-    #[arg(long, env = annotations::IMAGE_PROFILE_VARIABLE, value_name = "PROFILE")]
+    #[arg(long, env = IMAGE_PROFILE_VARIABLE, value_name = "PROFILE")]
     pub image_profile: Option<ImageProfile>,
     /// The Kafka release of the image, if it is older than kafkaVersion in the settings
-    #[arg(long, env = annotations::IMAGE_RELEASE_VARIABLE, value_name = "RELEASE")]
+    #[arg(long, env = IMAGE_RELEASE_VARIABLE, value_name = "RELEASE")]
     pub image_release: Option<KafkaVersion>,
 }
 
@@ -81,16 +70,16 @@ pub fn read_inputs(args: &InputArgs) -> Result<NodeInputs, CommandError> {
 pub fn read_with_settings(args: &InputArgs) -> Result<(NodeInputs, YamlNode), CommandError> {
     let bytes = read_settings_file(&args.settings)?;
     let inputs = read_for_pod(parse_settings_file(&args.settings, &bytes)?, args)?;
-    let in_manifests = manifests::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
+    let in_manifests = inject::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
     let text = in_manifests.as_ref().map_or(bytes.as_slice(), |text| text.as_bytes());
-    let settings = settings_tree::parse_settings_tree(text)
+    let settings = cluster::parse_settings_tree(text)
         .map_err(|finding| CommandError::new(Exit::Usage, Reason::SettingsInvalid, finding.message))?;
     Ok((inputs, settings))
 }
 
 /// The inputs of a node whose properties `init` has written. The mounted property files and the variables are not read,
 /// because they may have changed since. Nor are the store passwords, if the properties have them.
-pub fn with_written_properties(
+pub(crate) fn with_written_properties(
     cluster: Cluster,
     facts: PodMetadata,
     server_properties: ServerProperties,
@@ -104,9 +93,9 @@ pub fn with_written_properties(
         store_passwords.insert(certificate.name.clone(), written.map_or_else(|| read_store_password(file), Ok)?);
     }
     let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
-    let client_lines = derived_properties::client_lines(&cluster, &context, &server_properties.lines)?;
+    let client_lines = cluster::client_lines(&cluster, &context, &server_properties.lines)?;
     Ok(NodeInputs {
-        client_properties: server_properties::merge_properties(&run_folder, client_lines, Vec::new()),
+        client_properties: cluster::merge_properties(&run_folder, client_lines, Vec::new()),
         ineffective_variables: None,
         image_release: None,
         login: login(&cluster)?,
@@ -125,7 +114,7 @@ pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandErr
     let bytes = read_settings_file(&args.settings)?;
     let (cluster, mut pod) = (parse_settings_file(&args.settings, &bytes)?, read_pod_inputs(args)?);
     let text = std::str::from_utf8(&bytes).unwrap_or_default();
-    if let Some((variables, profile)) = manifests::kafka_variables(text, pod.facts.name.stateful_set()) {
+    if let Some((variables, profile)) = inject::kafka_variables(text, pod.facts.name.stateful_set()) {
         pod.environment.extend(variables);
         pod.image_profile = args.image_profile.unwrap_or(profile);
     }
@@ -145,10 +134,10 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
     let folder = Path::new(&cluster.properties_folder);
     let server_properties = server_properties(&cluster, &node, &pod, &store_passwords, Some(folder))?;
     let context = RenderContext { node: &node, run_folder: &run_folder, store_passwords: &store_passwords };
-    let client_lines = derived_properties::client_lines(&cluster, &context, &server_properties.lines)?;
+    let client_lines = cluster::client_lines(&cluster, &context, &server_properties.lines)?;
     Ok(NodeInputs {
-        client_properties: server_properties::merge_properties(&run_folder, client_lines, Vec::new()),
-        ineffective_variables: entry_point::variables_without_effect(&pod.environment, pod.image_profile),
+        client_properties: cluster::merge_properties(&run_folder, client_lines, Vec::new()),
+        ineffective_variables: cluster::variables_without_effect(&pod.environment, pod.image_profile),
         image_release: args.image_release,
         facts: pod.facts,
         cluster,
@@ -183,21 +172,21 @@ pub fn server_properties(
 ) -> Result<ServerProperties, CommandError> {
     let run_folder = PathBuf::from(cluster.render(&cluster.templates.run_folder, node)?);
     let context = RenderContext { node, run_folder: &run_folder, store_passwords };
-    let mut lines = derived_properties::derived_lines(cluster, &context)?;
+    let mut lines = cluster::derived_lines(cluster, &context)?;
     let added = user_lines(cluster, node, pod, folder)?;
-    lines.extend(principal_mapping::mapping_lines(cluster, node, &derived_properties::super_users(cluster), &added));
-    lines.extend(plugin_clients::tiered_storage_lines(cluster, &context, &added));
-    let server = server_properties::merge_properties(&run_folder, lines, added);
+    lines.extend(cluster::mapping_lines(cluster, node, &cluster::super_users(cluster), &added));
+    lines.extend(cluster::tiered_storage_lines(cluster, &context, &added));
+    let server = cluster::merge_properties(&run_folder, lines, added);
     let (version, strict) = (cluster.kafka_version, cluster.strict_properties);
-    let mut violations = kafka_rules::rule_violations(&server.lines, node.pool.roles, version);
-    violations.extend(principal_mapping::mapping_violations(cluster, node, &server.lines));
-    violations.extend(kafka_rules::rejected_properties(&server.lines, version, strict));
+    let mut violations = cluster::rule_violations(&server.lines, node.pool.roles, version);
+    violations.extend(cluster::mapping_violations(cluster, node, &server.lines));
+    violations.extend(cluster::rejected_properties(&server.lines, version, strict));
     let violations = violations.into_iter().map(|message| (message, Reason::PropertiesInvalid)).collect();
     match CommandError::from_messages(Exit::Usage, violations) {
         None => Ok(server),
         Some(error) if strict => Err(error),
         // With the warnings, so that one edit can correct all lines.
-        Some(error) => Err(error.with_notes(kafka_rules::ignored_properties(&server.lines, version))),
+        Some(error) => Err(error.with_notes(cluster::ignored_properties(&server.lines, version))),
     }
 }
 
@@ -210,11 +199,11 @@ pub struct PodInputs {
 }
 
 pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
-    let (mut environment, unreadable) = pod_io::read_environment();
+    let (mut environment, unreadable) = kubernetes::read_environment();
     if let Some(variable) = unreadable.iter().find(|name| name.starts_with("KAFKA_") || name.starts_with("POD_")) {
         return Err(CommandError::new(Exit::Usage, Reason::EnvironmentInvalid, format!("{variable} is not UTF-8")));
     }
-    let mut files = pod_io::read_downward_api(&args.pod_info)
+    let mut files = kubernetes::read_downward_api(&args.pod_info)
         .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PodMetadataInvalid, &error))?;
     if let Some(name) = &args.pod_name {
         // The downward API describes the pod that the command runs in. The selected pod only has the same namespace.
@@ -226,7 +215,7 @@ pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
         files.remove("namespace");
         environment.insert("POD_NAMESPACE".to_owned(), namespace.clone());
     }
-    let facts = metadata::parse_pod_metadata(&environment, &args.pod_info.display().to_string(), &files)
+    let facts = kubernetes::parse_pod_metadata(&environment, &args.pod_info.display().to_string(), &files)
         .map_err(CommandError::invalid_input)?;
     Ok(PodInputs { environment, image_profile: args.image_profile.unwrap_or(ImageProfile::Apache), facts })
 }
@@ -237,15 +226,15 @@ pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
 }
 
 fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
-    let bytes = if path == Path::new("-") { cluster_io::read_standard_input() } else { cluster_io::read_file(path) };
+    let bytes = if path == Path::new("-") { cluster::read_standard_input() } else { cluster::read_file(path) };
     bytes.map_err(CommandError::invalid_input)
 }
 
 /// The file has the settings, or manifests with their ConfigMap.
 fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
     let file = path.display().to_string();
-    parse::parse_settings(&file, bytes).or_else(|problems| {
-        match manifests::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {
+    cluster::parse_settings(&file, bytes).or_else(|problems| {
+        match inject::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {
             [] => Err(CommandError::new(Exit::Usage, problems.reason(), problems)),
             [Ok(cluster)] => Ok(Cluster::clone(cluster)),
             [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), refusal)),
@@ -259,7 +248,7 @@ fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandErro
 
 /// Reads a password from a file, without trailing line breaks.
 pub fn read_password(path: &Path) -> Result<Zeroizing<String>, CommandError> {
-    let bytes = cluster_io::read_file(path).map_err(CommandError::invalid_input)?;
+    let bytes = cluster::read_file(path).map_err(CommandError::invalid_input)?;
     let failure = |message: &str| {
         CommandError::new(Exit::Usage, Reason::PasswordInvalid, format!("{}: {message}", path.display()))
     };
@@ -314,12 +303,12 @@ fn user_lines(
     pod: &PodInputs,
     folder: Option<&Path>,
 ) -> Result<Vec<PropertyLine>, CommandError> {
-    let mut lines = server_properties::properties_from_settings(&cluster.properties, node.pool.roles);
-    let files = folder.map_or(Ok(Vec::new()), cluster_io::read_folder).map_err(CommandError::invalid_input)?;
+    let mut lines = cluster::properties_from_settings(&cluster.properties, node.pool.roles);
+    let files = folder.map_or(Ok(Vec::new()), cluster::read_folder).map_err(CommandError::invalid_input)?;
     let files = files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice()));
-    let of_files = server_properties::properties_from_files(files, node.pool.roles);
+    let of_files = cluster::properties_from_files(files, node.pool.roles);
     let mut errors = Vec::new();
-    for result in [of_files, entry_point::properties_from_variables(&pod.environment, pod.image_profile, cluster)] {
+    for result in [of_files, cluster::properties_from_variables(&pod.environment, pod.image_profile, cluster)] {
         match result {
             Ok(more) => lines.extend(more),
             Err(problems) => errors.extend(problems),

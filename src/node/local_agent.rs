@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Command, FromArgMatches};
 
-use crate::agent_api::address::AgentListenAddresses;
-use crate::base::reason::Reason;
-use crate::kafka::version::KafkaVersion;
-use crate::kubernetes::annotations;
+use crate::agent_api::AgentListenAddresses;
+use crate::base::Reason;
+use crate::kafka::KafkaVersion;
+use crate::kubernetes::RUN_FOLDER_VARIABLE;
 use crate::node::attach_args::{AttachArgs, pod_name};
 use crate::node::inputs::{InputArgs, NodeInputs};
 use crate::node::start_inputs;
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 /// The sidecar of a Kafka that kraftlet did not configure.
 pub struct AttachedAgent {
@@ -67,6 +67,6 @@ pub fn accepted_inputs(args: &InputArgs) -> Option<NodeInputs> {
     if args.settings == Path::new("-") {
         return None;
     }
-    let run_folder = std::env::var_os(annotations::RUN_FOLDER_VARIABLE).map(PathBuf::from);
+    let run_folder = std::env::var_os(RUN_FOLDER_VARIABLE).map(PathBuf::from);
     start_inputs::read_recorded(args, run_folder.as_deref()).ok().flatten()
 }

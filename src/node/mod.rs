@@ -1,14 +1,32 @@
 //! This node as `init`, the sidecar and `doctor` all derive it: its inputs, its certificates, and its peers.
 
-pub mod accepted_settings;
-pub mod inputs;
-pub mod certificates;
-pub mod engine;
-pub mod notes;
-pub mod desired_storage;
-pub mod next_start;
-pub mod controllers;
-pub mod start_inputs;
-pub mod attach_args;
-pub mod local_agent;
-pub mod channels;
+mod accepted_settings;
+mod inputs;
+mod certificates;
+mod engine;
+mod notes;
+mod desired_storage;
+mod next_start;
+mod controllers;
+mod start_inputs;
+mod attach_args;
+mod local_agent;
+mod channels;
+
+pub use accepted_settings::{ACCEPTED_SETTINGS_FILE, AcceptedSettings};
+pub use attach_args::{AttachArgs, pod_name};
+pub use certificates::{
+    CertificateProvisioner, CheckedCertificate, certificate_source, renewal_schedule, stores_folder, tls_client,
+};
+pub use channels::{node_channels, peer_tls_client};
+pub use controllers::QuorumClientConfig;
+pub use desired_storage::{observe_storage, other_controllers, random_ids, required_storage};
+pub use engine::{engine_steps, kafka_environment, read_jar};
+pub use inputs::{
+    InputArgs, NodeInputs, PodInputs, read_cluster, read_for_pod, read_inputs, read_password, read_pod_inputs,
+    read_with_settings, read_with_stateful_set, server_properties,
+};
+pub use local_agent::{AttachedAgent, accepted_inputs};
+pub use next_start::{certificate_refusals, storage_refusals};
+pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
+pub use start_inputs::read_start_inputs;

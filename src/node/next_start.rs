@@ -5,17 +5,14 @@
 
 use std::time::SystemTime;
 
-use crate::base::error_chain::error_chain;
-use crate::cluster::certificate::CertificateConfig;
-use crate::cluster::model::Cluster;
-use crate::cluster::source::ConfiguredSource;
+use crate::base::error_chain;
+use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource};
 use crate::node::certificates::CertificateProvisioner;
 use crate::node::desired_storage;
 use crate::node::inputs::NodeInputs;
-use crate::program::command_error::CommandError;
-use crate::storage::observed::ObservedFile;
-use crate::storage::refusal::StorageRefusal;
-use crate::storage::{metadata_dir, plan};
+use crate::program::CommandError;
+use crate::storage;
+use crate::storage::{ObservedFile, StorageRefusal};
 
 /// Why a new pod could not install the certificates that are mounted now; empty if it could.
 ///
@@ -41,12 +38,12 @@ pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, Com
     let found = desired_storage::observe_storage(&wanted);
     let mut contents = found.dirs.iter().map(|dir| dir.contents());
     let is_formatted = contents.all(|dir| dir.is_some_and(|dir| dir.meta_properties != ObservedFile::Absent));
-    if !is_formatted || metadata_dir::needs_quorum_query(&found, &wanted) {
+    if !is_formatted || storage::needs_quorum_query(&found, &wanted) {
         return Ok(Vec::new());
     }
     let mut ids = desired_storage::random_ids(&found)?.into_iter();
     let fresh_id = || ids.next().expect("there is an id for each directory");
-    Ok(plan::plan_storage(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
+    Ok(storage::plan_storage(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
 }
 
 fn has_same_files(earlier: &CertificateConfig, present: &CertificateConfig) -> bool {

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use crate::base::disk::io::apply;
-use crate::base::disk::step::DiskStep;
-use crate::cluster::io::read_no_follow;
-use crate::kafka::uuid::ClusterId;
+use crate::base::disk::{DiskStep, apply};
+use crate::cluster::read_no_follow;
+use crate::kafka::ClusterId;
 
 /// A note that the cluster has formed. If the other controllers are all down at the next attempt, the cluster would
 /// look like a new one with `formed: false`, and this node would start with the empty disk that was refused before.

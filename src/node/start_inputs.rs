@@ -5,21 +5,16 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::base::yaml::tree;
-use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
-use crate::cluster::server_properties::{SECRETS_FILE, ServerProperties};
-use crate::cluster::settings::default_run_folder;
-use crate::cluster::template::{Template, TemplateVariable};
-use crate::cluster::{io as cluster_io, parse};
-use crate::kafka::formats::properties;
-use crate::kubernetes::pod::metadata::PodMetadata;
+use crate::base::{Reason, ReportedError, error_chain, yaml};
+use crate::cluster::{
+    PropertyLine, PropertyOrigin, SECRETS_FILE, ServerProperties, Template, TemplateVariable, default_run_folder,
+};
+use crate::kubernetes::PodMetadata;
 use crate::node::accepted_settings::AcceptedSettings;
 use crate::node::inputs::{InputArgs, NodeInputs};
 use crate::node::{accepted_settings, inputs};
-use crate::program::command_error::CommandError;
+use crate::program::CommandError;
+use crate::{cluster, kafka};
 
 const SERVER_PROPERTIES: &str = "server.properties";
 
@@ -38,7 +33,7 @@ pub fn read_start_inputs(args: &InputArgs, run_folder: Option<&Path>) -> Result<
 }
 
 /// The accepted inputs; `None` if `init` has recorded none for this pod, or if no pod is selected.
-pub fn read_recorded(args: &InputArgs, run_folder: Option<&Path>) -> Result<Option<NodeInputs>, ReportedError> {
+pub(crate) fn read_recorded(args: &InputArgs, run_folder: Option<&Path>) -> Result<Option<NodeInputs>, ReportedError> {
     let Ok(pod) = inputs::read_pod_inputs(args).map(|pod| pod.facts) else { return Ok(None) };
     let candidates =
         [run_folder.map(Path::to_owned), mounted_run_folder(args, &pod), Some(default_run_folder().into())];
@@ -54,19 +49,19 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
     if !path.exists() {
         return Ok(None);
     }
-    let server_properties = cluster_io::read_no_follow(&folder.join(SERVER_PROPERTIES))?;
-    let accepted = AcceptedSettings::decode(&cluster_io::read_no_follow(&path)?, &server_properties)
+    let server_properties = cluster::read_no_follow(&folder.join(SERVER_PROPERTIES))?;
+    let accepted = AcceptedSettings::decode(&cluster::read_no_follow(&path)?, &server_properties)
         .map_err(|error| ReportedError::new(Reason::FileUnreadable, error_chain(&error)))?;
     if accepted.pod != pod.name.to_string() {
         return Ok(None);
     }
-    let cluster = parse::parse_settings(accepted_settings::ACCEPTED_SETTINGS_FILE, accepted.settings.as_bytes())
+    let cluster = cluster::parse_settings(accepted_settings::ACCEPTED_SETTINGS_FILE, accepted.settings.as_bytes())
         .map_err(|error| ReportedError::new(Reason::SettingsInvalid, error.without_snippets()))?;
     let lines = property_lines(SERVER_PROPERTIES, &server_properties)?;
     let mut written = ServerProperties { lines, secrets: Vec::new() };
     // `init` writes this file only if there are passwords.
     if folder.join(SECRETS_FILE).exists() {
-        written.secrets = property_lines(SECRETS_FILE, &cluster_io::read_no_follow(&folder.join(SECRETS_FILE))?)?;
+        written.secrets = property_lines(SECRETS_FILE, &cluster::read_no_follow(&folder.join(SECRETS_FILE))?)?;
     }
     let inputs = inputs::with_written_properties(cluster, pod, written)
         .map_err(|error| ReportedError::new(error.reason(), error.message()))?;
@@ -77,7 +72,7 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
 
 fn property_lines(file: &str, bytes: &[u8]) -> Result<Vec<PropertyLine>, ReportedError> {
     let line = |(key, value): (String, String)| PropertyLine::new(key, value, PropertyOrigin::File(file.to_owned()));
-    Ok(properties::parse_properties(bytes)?.into_iter().map(line).collect())
+    Ok(kafka::parse_properties(bytes)?.into_iter().map(line).collect())
 }
 
 /// The run folder of this pod in the mounted settings, even if they are invalid.
@@ -87,7 +82,7 @@ fn mounted_run_folder(args: &InputArgs, pod: &PodMetadata) -> Option<PathBuf> {
     {
         return cluster.render(&cluster.templates.run_folder, &node).ok().map(PathBuf::from);
     }
-    let bytes = cluster_io::read_file(&args.settings).ok()?;
+    let bytes = cluster::read_file(&args.settings).ok()?;
     run_folder_in(&String::from_utf8_lossy(&bytes), pod)
 }
 
@@ -113,7 +108,7 @@ fn run_folder_in(settings: &str, pod: &PodMetadata) -> Option<PathBuf> {
 
 /// The text of a key in a YAML document. If the document cannot be parsed, the line with the key is parsed alone.
 fn top_level_text(document: &str, key: &str) -> Option<String> {
-    let parse = |text: &str| Some(tree::parse(text).ok()??.value().get(key)?.as_str()?.to_owned());
+    let parse = |text: &str| Some(yaml::parse(text).ok()??.value().get(key)?.as_str()?.to_owned());
     parse(document).or_else(|| document.lines().filter(|line| line.starts_with(key)).find_map(parse))
 }
 

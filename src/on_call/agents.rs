@@ -5,20 +5,15 @@ use std::net::SocketAddr;
 
 use clap::Args;
 
-use crate::agent_api::address;
-use crate::agent_api::agent_target::AgentTarget;
-use crate::base::reason::Reason;
-use crate::cluster::model::{Cluster, ClusterNode};
-use crate::cluster::template::TemplateError;
-use crate::kubernetes::pod::io as pod_io;
-use crate::node::inputs::InputArgs;
-use crate::node::local_agent::AttachedAgent;
-use crate::node::{inputs, local_agent};
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::print_note;
+use crate::agent_api::AgentTarget;
+use crate::base::Reason;
+use crate::cluster::{Cluster, ClusterNode, TemplateError};
+use crate::node::{AttachedAgent, InputArgs};
+use crate::program::{CommandError, Exit, print_note};
+use crate::{agent_api, kubernetes, node};
 
 #[derive(Debug, Args)]
-pub struct AgentArgs {
+pub(crate) struct AgentArgs {
     #[command(flatten)]
     inputs: InputArgs,
     /// All nodes in the settings, instead of this pod's node
@@ -36,17 +31,17 @@ pub struct SelectedAgent {
     pub address: AgentTarget,
 }
 
-pub fn select_status_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, CommandError> {
+pub(crate) fn select_status_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, CommandError> {
     let is_another_pod = args.all || args.inputs.pod_name.is_some();
-    let address = if is_another_pod { address::read_address } else { address::local_read_address };
+    let address = if is_another_pod { agent_api::read_address } else { agent_api::local_read_address };
     select_agents(args, address, AttachedAgent::read_address)
 }
 
 /// Selects agents, at the port that accepts orders. That port is on loopback, so several nodes need different
 /// addresses, as in the settings of `new-cluster --local`.
-pub fn select_orders_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, CommandError> {
+pub(crate) fn select_orders_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>, CommandError> {
     let orders_address = |cluster: &Cluster, node: &ClusterNode| {
-        address::listen_addresses(cluster, node).map(|addresses| addresses.orders.to_string())
+        agent_api::listen_addresses(cluster, node).map(|addresses| addresses.orders.to_string())
     };
     let agents = select_agents(args, orders_address, |attached| attached.addresses.orders)?;
     let mut by_address = BTreeMap::new();
@@ -80,16 +75,16 @@ fn select_agents(
         return Ok(vec![SelectedAgent { name: attached.pod, address }]);
     }
     // An agent runs on the settings that `init` has accepted. Only the mounted ones have the present nodes.
-    let accepted = local_agent::accepted_inputs(&args.inputs).map(|accepted| accepted.cluster);
+    let accepted = node::accepted_inputs(&args.inputs).map(|accepted| accepted.cluster);
     let cluster = match accepted {
-        Some(accepted) if args.all => inputs::read_cluster(&args.inputs.settings).unwrap_or(accepted),
+        Some(accepted) if args.all => node::read_cluster(&args.inputs.settings).unwrap_or(accepted),
         Some(accepted) => accepted,
-        None => inputs::read_cluster(&args.inputs.settings)?,
+        None => node::read_cluster(&args.inputs.settings)?,
     };
     let nodes = if args.all {
         cluster.nodes(namespace(args)?.as_deref())
     } else {
-        vec![cluster.node(&inputs::read_pod_inputs(&args.inputs)?.facts).map_err(CommandError::invalid_input)?]
+        vec![cluster.node(&node::read_pod_inputs(&args.inputs)?.facts).map_err(CommandError::invalid_input)?]
     };
     let agent = |node: &ClusterNode| {
         Ok(SelectedAgent { name: node.pod.to_string(), address: AgentTarget::Direct(address(&cluster, node)?) })
@@ -99,8 +94,8 @@ fn select_agents(
 
 /// The namespace of the pods, if it is known. The command may run outside a pod.
 fn namespace(args: &AgentArgs) -> Result<Option<String>, CommandError> {
-    let (mut environment, _) = pod_io::read_environment();
-    let mut files = pod_io::read_downward_api(&args.inputs.pod_info)
+    let (mut environment, _) = kubernetes::read_environment();
+    let mut files = kubernetes::read_downward_api(&args.inputs.pod_info)
         .map_err(|error| CommandError::from_error(Exit::Usage, Reason::PodMetadataInvalid, &error))?;
     let given = args.inputs.namespace.clone().or(environment.remove("POD_NAMESPACE"));
     Ok(given.or_else(|| Some(files.remove("namespace")?.trim().to_owned())))

@@ -1,7 +1,15 @@
 //! The status table and the orders, which `kraftlet` and `kubectl kraftlet` both have.
 
-pub mod table;
-pub mod quorum_table;
-pub mod agents;
-pub mod orders;
-pub mod status;
+mod table;
+mod quorum_table;
+mod agents;
+mod orders;
+mod status;
+
+pub use agents::SelectedAgent;
+pub use orders::{
+    ForgetOldTrustArgs, OldTrustArgs, RenewArgs, forget_old_trust, parse_timeout, print_line, progress_bar, renew,
+    send, send_to_each, wait_until_done,
+};
+pub use status::{AgentResponse, StatusArgs, StatusView, exit_for, fetch_statuses, run, show};
+pub use table::{Cell, date, render_table, section, span};

@@ -11,17 +11,15 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
-use crate::agent_api::client;
-use crate::agent_api::client::AgentError;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::certificate::parse_duration;
-use crate::health::order::{OrderKind, OrderState, OrderStatus};
+use crate::agent_api::AgentError;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::cluster::parse_duration;
+use crate::health::{OrderKind, OrderState, OrderStatus};
 use crate::on_call::agents;
 use crate::on_call::agents::{AgentArgs, SelectedAgent};
-use crate::program;
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
+use crate::{agent_api, program};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -146,7 +144,7 @@ async fn send_to_one(
 
 /// Returns the number of the order.
 pub async fn send(agent: &SelectedAgent, order: &OrderKind) -> Result<u64, CommandError> {
-    let accepted = client::send_order(&agent.address, order, Instant::now() + RESPONSE_TIMEOUT).await;
+    let accepted = agent_api::send_order(&agent.address, order, Instant::now() + RESPONSE_TIMEOUT).await;
     accepted.map_err(|error| agent_failure(&agent.name, &error))
 }
 
@@ -160,7 +158,7 @@ pub async fn wait_until_done(
     let deadline = Instant::now() + timeout;
     loop {
         // The last request gets its full time too, because the state of the order explains a timeout.
-        let status = client::fetch_order_status(address, number, Instant::now() + RESPONSE_TIMEOUT).await;
+        let status = agent_api::fetch_order_status(address, number, Instant::now() + RESPONSE_TIMEOUT).await;
         let is_last = Instant::now() + POLL_INTERVAL >= deadline;
         match status {
             Ok(status) => {

@@ -3,18 +3,16 @@
 use std::fmt::Write;
 use std::time::SystemTime;
 
-use crate::agent_api::cluster_health::{disagreements, reports};
-use crate::agent_api::page::node_status::{broker_label, controller_label};
-use crate::agent_api::page::quorum::{state_label, voter_label};
-use crate::base::reporting::text::pluralize;
-use crate::health::probe;
-use crate::health::snapshot::Snapshot;
+use crate::agent_api::{broker_label, controller_label, disagreements, reports, state_label, voter_label};
+use crate::base::reporting::pluralize;
+use crate::health;
+use crate::health::Snapshot;
 use crate::on_call::table;
 use crate::on_call::table::{Cell, NONE, date, span, style_of};
-use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
-use crate::quorum::status::{QuorumEvaluation, QuorumVoter};
+use crate::program::{BOLD, GREEN, RED, YELLOW};
+use crate::quorum::{QuorumEvaluation, QuorumVoter};
 
-pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
+pub(crate) fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
     let mut text = String::new();
     // The report to show: one with a leader if there is any, then the highest epoch, then the latest observation.
     let newest =
@@ -39,7 +37,7 @@ pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
     }
     let (mut nodes, mut not_ready) = (Vec::new(), String::new());
     for snapshot in snapshots.iter().filter(|one| reports_quorum(one)) {
-        let failures = probe::readyz(snapshot, now).failures();
+        let failures = health::readyz(snapshot, now).failures();
         nodes.push(node_row(snapshot, failures.is_empty()));
         for failure in failures {
             let _ = writeln!(not_ready, "{} is not ready: {failure}", snapshot.node.pod);
@@ -51,7 +49,7 @@ pub fn render(snapshots: &[&Snapshot], now: SystemTime) -> String {
 }
 
 /// Whether the agent has observed anything. Until then, the readiness is unknown.
-pub fn reports_quorum(snapshot: &Snapshot) -> bool {
+pub(crate) fn reports_quorum(snapshot: &Snapshot) -> bool {
     snapshot.quorum.is_some() || snapshot.broker.is_some() || snapshot.startup.is_some()
 }
 
@@ -84,9 +82,9 @@ fn node_row(snapshot: &Snapshot, is_ready: bool) -> [Cell; 4] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::reporting::text::BoundedText;
+    use crate::base::reporting::BoundedText;
     use crate::health::testing::{at, full_snapshot};
-    use crate::quorum::status::{ControllerStatus, QuorumState};
+    use crate::quorum::{ControllerStatus, QuorumState};
 
     fn named(pod: &str) -> Snapshot {
         let mut snapshot = full_snapshot();

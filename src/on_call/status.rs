@@ -7,23 +7,17 @@ use anstyle::Style;
 use clap::Args;
 use serde_json::{Value as Json, json};
 
-use crate::agent_api::client::AgentError;
-use crate::agent_api::cluster_health;
-use crate::agent_api::cluster_health::{MissingPods, missing_pods_unknown};
-use crate::agent_api::page::health_label;
-use crate::base::error_chain::error_chain;
-use crate::base::reporting::text::BoundedText;
-use crate::doctor::agents::{MAX_CONCURRENT, fetch_status};
-use crate::health::node_health::NodeHealth;
-use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, Snapshot};
-use crate::health::{probe, status_document};
+use crate::agent_api::{AgentError, MissingPods, health_label, missing_pods_unknown};
+use crate::base::error_chain;
+use crate::base::reporting::BoundedText;
+use crate::doctor::{MAX_CONCURRENT, fetch_status};
+use crate::health::{CertificateSnapshot, ChannelSnapshot, NodeHealth, Snapshot};
 use crate::on_call::agents::{AgentArgs, SelectedAgent};
 use crate::on_call::table::{Cell, NONE, date, span, style_of};
 use crate::on_call::{agents, quorum_table, table};
-use crate::program;
-use crate::program::command_error::{CommandError, CommandOutput, Exit};
-use crate::program::output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
-use crate::reload::channel_status::LeafStatus;
+use crate::program::{BOLD, CommandError, CommandOutput, Exit, GREEN, OutputFormat, RED, YELLOW};
+use crate::reload::LeafStatus;
+use crate::{agent_api, health, program};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -82,7 +76,7 @@ impl StatusView {
     /// The health of the cluster, and the error for the exit code.
     pub fn evaluate(&self) -> (NodeHealth, Option<CommandError>) {
         let nodes = self.responses.iter().map(|(agent, status)| (agent.name.as_str(), status));
-        let (health, messages) = cluster_health::evaluate_cluster(nodes, self.missing.as_ref(), self.now);
+        let (health, messages) = agent_api::evaluate_cluster(nodes, self.missing.as_ref(), self.now);
         (health, CommandError::from_messages(exit_for(health), messages))
     }
 
@@ -186,14 +180,14 @@ impl StatusView {
         let nodes = self.responses.iter().map(|(agent, status)| match status {
             Ok(snapshot) => {
                 let not_ready =
-                    quorum_table::reports_quorum(snapshot).then(|| probe::readyz(snapshot, self.now).failures());
+                    quorum_table::reports_quorum(snapshot).then(|| health::readyz(snapshot, self.now).failures());
                 json!({
                     "agent": agent.name,
                     "address": agent.address.to_string(),
                     "verdict": snapshot.health(self.now).name(),
                     "ready": not_ready.as_ref().map(Vec::is_empty),
                     "notReady": not_ready,
-                    "status": status_document::status_to_json(snapshot),
+                    "status": health::status_to_json(snapshot),
                 })
             }
             Err(error) => json!({
@@ -209,7 +203,7 @@ impl StatusView {
             "nodes": nodes.collect::<Json>(),
             "missing": missing.and_then(Result::ok),
             "missingError": error.map(|one| json!({"reason": one.reason(), "message": missing_pods_unknown(one)})),
-            "disagreements": cluster_health::disagreements(&self.snapshots()),
+            "disagreements": agent_api::disagreements(&self.snapshots()),
         })
     }
 }

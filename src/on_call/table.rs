@@ -5,11 +5,11 @@ use std::time::{Duration, SystemTime};
 
 use anstyle::Style;
 
-use crate::agent_api::page::html::{DisplayLevel, StatusLabel};
-use crate::base::reporting::text::rfc3339;
-use crate::program::output_format::{BOLD, GREEN, RED, YELLOW};
+use crate::agent_api::{DisplayLevel, StatusLabel};
+use crate::base::reporting::rfc3339;
+use crate::program::{BOLD, GREEN, RED, YELLOW};
 
-pub const NONE: &str = "-";
+pub(crate) const NONE: &str = "-";
 
 /// A longer cell does not widen its column. With one long name, the rows of all other nodes would be unreadable too.
 const MAX_COLUMN_CHARS: usize = 64;
@@ -79,7 +79,7 @@ pub fn date(at: SystemTime) -> String {
     format!("{:.0}", rfc3339(at))
 }
 
-pub fn style_of(level: DisplayLevel) -> Style {
+pub(crate) fn style_of(level: DisplayLevel) -> Style {
     match level {
         DisplayLevel::Good => GREEN,
         DisplayLevel::Neutral | DisplayLevel::Warn => YELLOW,

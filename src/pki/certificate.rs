@@ -10,10 +10,8 @@ use rustls_pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::base::named_enum::named_enum;
-use crate::base::reason::Reason;
-use crate::base::reported_error::{ReportedError, check_size};
 use crate::base::reporting::json_format::impl_serde_as_string;
+use crate::base::{Reason, ReportedError, check_size, named_enum};
 use crate::pki::key_kind::KeyKind;
 use crate::pki::subject;
 use crate::pki::validity::Validity;

@@ -6,8 +6,7 @@ use std::time::{Duration, SystemTime};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, ExtendedKeyUsageValidator, KeyPurposeIdIter, KeyUsage};
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::pem;
 use crate::pki::pem::{PemBlock, PemLabel};
@@ -57,14 +56,14 @@ impl ExtendedKeyUsageValidator for RequiredUsage {
 }
 
 /// A Secret holds at most 1 MiB, and a system's bundle of public CAs has about 220 KiB.
-pub const MAX_PEM_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_PEM_BYTES: usize = 1024 * 1024;
 
 /// How many intermediates are used to verify a chain. With the leaf they are eight certificates, the most that a Java
 /// server accepts from a client (`jdk.tls.server.maxInboundCertificateChainLength`).
 ///
 /// webpki tries all sequences of intermediates that have the same name, and parses all intermediates at each step.
 /// Seven take milliseconds, but a file of [`MAX_PEM_BYTES`] takes a minute.
-pub const MAX_INTERMEDIATES: usize = 7;
+pub(crate) const MAX_INTERMEDIATES: usize = 7;
 
 /// Parses all certificates of a PEM file, at least one, in the order of the file. Ignores a private key, which a
 /// keystore contains.
@@ -125,7 +124,7 @@ pub fn check_chain_order<'a>(chain: impl IntoIterator<Item = &'a Certificate>) -
 }
 
 /// The first [`MAX_INTERMEDIATES`]. Further ones are ignored.
-pub fn verified_intermediates<T>(intermediates: &[T]) -> &[T] {
+pub(crate) fn verified_intermediates<T>(intermediates: &[T]) -> &[T] {
     intermediates.get(..MAX_INTERMEDIATES).unwrap_or(intermediates)
 }
 

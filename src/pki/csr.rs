@@ -10,8 +10,7 @@ use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::error::X509Error;
 use x509_parser::prelude::FromDer;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::{ReportedError, check_size};
+use crate::base::{Reason, ReportedError, check_size};
 use crate::pki::hostname::Host;
 use crate::pki::key_kind::KeyKind;
 use crate::pki::pem::PemLabel;

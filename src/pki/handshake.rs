@@ -18,7 +18,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
-use crate::base::reported_error::ReportedError;
+use crate::base::ReportedError;
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::chain;
 

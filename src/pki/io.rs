@@ -13,8 +13,7 @@ use rustls::{ALL_VERSIONS, ClientConfig, RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::pki::certificate::{Certificate, Fingerprint};
 use crate::pki::handshake::{ShortChainVerifier, TlsClient};
 use crate::pki::key_kind::KeyAlgorithm;

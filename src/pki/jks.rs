@@ -7,8 +7,7 @@ use aws_lc_rs::digest::{Context, Digest, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_L
 use x509_parser::der_parser::parse_der;
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::pki::certificate::Certificate;
 use crate::pki::private_key::PrivateKey;
 

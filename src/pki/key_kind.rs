@@ -7,9 +7,7 @@ use x509_parser::asn1_rs::Tag;
 use x509_parser::public_key::PublicKey;
 use x509_parser::x509::{AlgorithmIdentifier, SubjectPublicKeyInfo};
 
-use crate::base::named_enum::{NamedEnum, named_enum};
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{NamedEnum, Reason, ReportedError, named_enum};
 
 /// The kind of an existing key, in a file or in a certificate. An unknown curve or algorithm has its OID as its name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +112,7 @@ impl KeyKind {
 }
 
 /// The number of bits of a big-endian number, without leading zeros.
-pub fn significant_bits(number: &[u8]) -> usize {
+pub(crate) fn significant_bits(number: &[u8]) -> usize {
     let digits = number.iter().skip_while(|byte| **byte == 0).count();
     let first = number.iter().find(|byte| **byte != 0).map_or(0, |byte| byte.leading_zeros() as usize);
     digits * 8 - first

@@ -4,19 +4,41 @@
 //! causes a panic. Key generation, and everything else that needs random numbers or a crypto provider, is in [`io`].
 //! Signing and PKCS12 encoding get their nonces and salts inside their crates, and no decision depends on them.
 
-pub mod pem;
-pub mod subject;
-pub mod validity;
-pub mod key_kind;
-pub mod certificate;
-pub mod private_key;
-pub mod hostname;
-pub mod chain;
-pub mod stores;
-pub mod jks;
-pub mod sign;
-pub mod csr;
-pub mod handshake;
-pub mod io;
+mod pem;
+mod subject;
+mod validity;
+mod key_kind;
+mod certificate;
+mod private_key;
+mod hostname;
+mod chain;
+mod stores;
+mod jks;
+mod sign;
+mod csr;
+mod handshake;
+mod io;
 #[cfg(test)]
 pub(crate) mod testing;
+
+pub use certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
+pub use chain::{
+    ChainVerifyError, check_chain_order, parse_optional_pem, parse_pem, parse_public_pem, sort_chain, verify_chain,
+};
+pub use csr::{KeyOnlyRequest, MAX_CSR_BYTES, create_csr_with_names, create_key_only_csr, malformed_csr};
+pub use handshake::{PresentedCertificates, TlsClient};
+pub use hostname::Host;
+pub use io::{PkiError, crypto_provider, generate_key, random_hex, random_serial, tls_client, tls_server};
+pub use jks::JksStore;
+pub use key_kind::{KeyAlgorithm, KeyKind};
+pub(crate) use pem::pem_blocks;
+pub use private_key::PrivateKey;
+pub use sign::{
+    CertificateAuthority, CertificateSerial, LeafRequest, MAX_BACKDATED_BY, MAX_COMMON_NAME, MAX_LIFETIME,
+    MIN_LIFETIME, SignError, public_key_info,
+};
+pub use stores::{
+    StorePassword, certificate_pem, keystore_pem, keystore_pkcs12, read_keystore_pem, read_keystore_pkcs12,
+    read_truststore_pkcs12, truststore_pem, truststore_pkcs12,
+};
+pub use validity::{RenewPoint, Validity, timestamp};

@@ -18,8 +18,7 @@ use x509_parser::oid_registry::OID_KEY_TYPE_EC_PUBLIC_KEY;
 use x509_parser::x509::AlgorithmIdentifier;
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::{ReportedError, check_size};
+use crate::base::{Reason, ReportedError, check_size};
 use crate::pki::certificate::Certificate;
 use crate::pki::key_kind::{KeyKind, significant_bits};
 use crate::pki::pem;

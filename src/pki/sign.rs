@@ -14,8 +14,7 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::chain;
 use crate::pki::hostname::Host;
@@ -250,7 +249,7 @@ fn parse_created(certificate: &rcgen::Certificate) -> Result<Certificate, SignEr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::error_chain::error_chain;
+    use crate::base::error_chain;
     use crate::pki::key_kind::KeyAlgorithm;
     use crate::pki::testing;
 

@@ -10,7 +10,7 @@ use x509_parser::asn1_rs::{Any, Tag, ToDer};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 /// The name as `X500Principal.getName()` prints it; empty for an empty name.
-pub fn render(name: &X509Name<'_>) -> String {
+pub(crate) fn render(name: &X509Name<'_>) -> String {
     let mut parts: Vec<String> =
         name.iter_rdn().map(|part| part.iter().map(render_attribute).collect::<Vec<_>>().join("+")).collect();
     parts.reverse();

@@ -4,16 +4,13 @@ use std::time::SystemTime;
 
 use serde_json::{Value as Json, json};
 
-use crate::agent_api::page::health_label;
-use crate::base::reason::Reason;
-use crate::health::node_health::NodeHealth;
-use crate::on_call::status::StatusView;
-use crate::on_call::table::{Cell, span};
-use crate::on_call::{status, table};
+use crate::agent_api::health_label;
+use crate::base::Reason;
+use crate::health::NodeHealth;
+use crate::on_call::{Cell, StatusView, span};
 use crate::plugin::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
-use crate::program;
-use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::output_format::{OutputFormat, RED};
+use crate::program::{CommandError, CommandOutput, OutputFormat, RED};
+use crate::{on_call, program};
 
 struct ClusterSummary {
     session: ClusterSession,
@@ -23,11 +20,11 @@ struct ClusterSummary {
     reason: Option<Reason>,
 }
 
-pub async fn show(sessions: Vec<ClusterSession>, output: OutputFormat) -> CommandOutput {
+pub(crate) async fn show(sessions: Vec<ClusterSession>, output: OutputFormat) -> CommandOutput {
     let queries = sessions.into_iter().map(ClusterSummary::fetch);
     let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, queries).await;
     let header = ["NAMESPACE", "CLUSTER", "STATUS", "PODS", "HEALTHY", "QUORUM", "FIRST EXPIRY", "REASON"];
-    let table = || table::render_table(header, &clusters.iter().map(ClusterSummary::row).collect::<Vec<_>>());
+    let table = || on_call::render_table(header, &clusters.iter().map(ClusterSummary::row).collect::<Vec<_>>());
     let json = || json!({"clusters": clusters.iter().map(ClusterSummary::json).collect::<Json>()});
     CommandOutput { text: output.render(table, json), exit_error: exit_error(&clusters) }
 }
@@ -37,7 +34,7 @@ fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {
     let ClusterSummary { session: first, health, .. } = failed.iter().rev().max_by_key(|one| one.health)?;
     let message = format!("{} of {} clusters are not known to be healthy", failed.len(), clusters.len());
     let command = format!("kubectl kraftlet doctor{} --cluster {}", first.flags, first.cluster);
-    Some(CommandError::new(status::exit_for(*health), health.error_reason(), message).with_advice(&command))
+    Some(CommandError::new(on_call::exit_for(*health), health.error_reason(), message).with_advice(&command))
 }
 
 impl ClusterSummary {

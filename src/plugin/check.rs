@@ -7,20 +7,15 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::base::reason::Reason;
-use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
-use crate::doctor::checks::installation;
-use crate::doctor::checks::next_command::DoctorLocation;
-use crate::doctor::checks::report::DoctorReport;
-use crate::doctor::output::DoctorView;
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::ApiResult;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::{ApiResource, ResourcePath};
+use crate::base::Reason;
+use crate::doctor;
+use crate::doctor::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity, DoctorView, SIGNER, WEBHOOK};
+use crate::kubernetes::{
+    ApiClient, ApiResource, ApiResult, ResourcePath, SERVING_CA_CONFIG_MAP, SETTINGS_KEY, SIGNER_LEASE,
+};
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
-use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::output_format::OutputFormat;
-use crate::signer::ca_secret::COMPONENT;
+use crate::program::{CommandError, CommandOutput, OutputFormat};
+use crate::signer::COMPONENT;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -33,7 +28,7 @@ Required permissions: get deployments, leases and configmaps in kraftlet-system;
 webhook configurations; create configmaps in the namespace; for more details, list pods in all namespaces.
 Exit codes: 0 no findings, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong usage.")]
-pub struct KubectlCheckArgs {
+pub(crate) struct KubectlCheckArgs {
     /// Check whether kraftlet can be installed: the version of Kubernetes, your permissions, and conflicts
     #[arg(long)]
     pre: bool,
@@ -62,7 +57,7 @@ const CREATED_RESOURCES: [(&str, &str); 6] = [
     ("admissionregistration.k8s.io", "validatingadmissionpolicies"),
 ];
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<CommandOutput, CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<CommandOutput, CommandError> {
     let begun = Instant::now();
     with_api(cluster, CommandAccess::ReadOnly, async |api| {
         let report = check(cluster, &api, args.pre).await;
@@ -80,17 +75,17 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<CommandOutp
 async fn check(cluster: &ClusterArgs, api: &ApiClient, is_before_installation: bool) -> ApiResult<DoctorReport> {
     let mut report = DoctorReport::default();
     let version = for_first_request(api).get(&ResourcePath::version()).await?;
-    report.add_check(installation::check_kubernetes_version(&version));
+    report.add_check(doctor::check_kubernetes_version(&version));
     let configuration = api.find::<Value>(&ApiResource::MUTATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await;
     if is_before_installation {
         for (group, resource) in CREATED_RESOURCES {
             report.add_check(may_create(api, group, resource).await?);
         }
-        report.add_check(configuration.ok().flatten().map(|_| installation::installation_exists()));
+        report.add_check(configuration.ok().flatten().map(|_| doctor::installation_exists()));
     } else if let Some(configuration) = configuration? {
         check_components(cluster, api, &configuration, &mut report).await?;
     } else {
-        report.add_check([installation::installation_missing(CONFIGURATION)]);
+        report.add_check([doctor::installation_missing(CONFIGURATION)]);
     }
     Ok(report)
 }
@@ -103,48 +98,49 @@ async fn check_components(
 ) -> ApiResult<()> {
     let now = api_server_time(api).await?;
     let find = async |resource: ApiResource, name| api.find::<Value>(&resource.named(NAMESPACE, name)?).await;
-    let webhook = find(ApiResource::DEPLOYMENTS, installation::WEBHOOK).await?;
-    let signer = find(ApiResource::DEPLOYMENTS, installation::SIGNER).await?;
+    let webhook = find(ApiResource::DEPLOYMENTS, WEBHOOK).await?;
+    let signer = find(ApiResource::DEPLOYMENTS, SIGNER).await?;
     let has_signer = signer.is_some();
     let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
     // They are only evidence, so they may be unreadable.
     let pods = api.list(&ApiResource::PODS.in_namespace(NAMESPACE)?, COMPONENT).await.unwrap_or_default();
-    let unavailable: Vec<_> = deployments.iter().filter_map(|one| installation::check_replicas(one, &pods)).collect();
+    let unavailable: Vec<_> = deployments.iter().filter_map(|one| doctor::check_replicas(one, &pods)).collect();
     let is_down = unavailable.iter().any(|one| one.severity == DoctorSeverity::Critical);
     report.add_checks(deployments.len(), unavailable);
     if is_down {
         report.add_unchecked("whether webhook and signer work, until this is repaired");
         return Ok(());
     }
-    report.add_check(installation::check_images(&deployments));
-    if let Some(image) = deployments.iter().find_map(installation::injected_image) {
+    report.add_check(doctor::check_images(&deployments));
+    if let Some(image) = deployments.iter().find_map(doctor::injected_image) {
         match ClusterSession::open_all(cluster, api).await {
-            Ok(all) => report
-                .add_check(installation::check_agent_versions(image, all.iter().flat_map(|session| &session.pods))),
+            Ok(all) => {
+                report.add_check(doctor::check_agent_versions(image, all.iter().flat_map(|session| &session.pods)))
+            }
             Err(error) if error.reason() == Reason::ClusterNotFound => {}
             Err(error) => report.add_unchecked(format_args!("the images of the agents: {}", error.message())),
         }
     }
     let validating = api.find(&ApiResource::VALIDATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
     for configuration in [mutating, &validating.unwrap_or_default()] {
-        report.add_check(installation::check_ca_bundles(configuration, now));
+        report.add_check(doctor::check_ca_bundles(configuration, now));
     }
     report.add_check(call_webhook(api).await?);
     if !has_signer {
         report.add_unchecked("the signer, which is not installed");
         return Ok(());
     }
-    let lease = find(ApiResource::LEASES, annotations::SIGNER_LEASE).await?;
-    report.add_check(installation::check_signer_leader(&lease.unwrap_or_default(), now));
-    let ca = find(ApiResource::CONFIG_MAPS, annotations::SERVING_CA_CONFIG_MAP).await?;
-    report.add_check(installation::check_signer_ca(&ca.unwrap_or_default(), now));
+    let lease = find(ApiResource::LEASES, SIGNER_LEASE).await?;
+    report.add_check(doctor::check_signer_leader(&lease.unwrap_or_default(), now));
+    let ca = find(ApiResource::CONFIG_MAPS, SERVING_CA_CONFIG_MAP).await?;
+    report.add_check(doctor::check_signer_ca(&ca.unwrap_or_default(), now));
     Ok(())
 }
 
 async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<Option<DoctorFinding>> {
     let review = json!({"spec": {"resourceAttributes": {"verb": "create", "group": group, "resource": resource}}});
     let review: Value = api.create(&ApiResource::SELF_ACCESS_REVIEWS.all(), &review).await?;
-    Ok(installation::check_permission(resource, &review))
+    Ok(doctor::check_permission(resource, &review))
 }
 
 /// Every user may create a SelfSubjectReview. It is not stored, but has a time of creation.
@@ -157,9 +153,9 @@ async fn api_server_time(api: &ApiClient) -> ApiResult<SystemTime> {
 /// Sends invalid settings, which only the webhook refuses. This tests the whole path from the API server.
 async fn call_webhook(api: &ApiClient) -> ApiResult<Option<DoctorFinding>> {
     let namespace = Some(api.namespace()).filter(|name| !WITHOUT_WEBHOOK.contains(name)).unwrap_or("default");
-    let data = json!({annotations::SETTINGS_KEY: "apiVersion: kraftlet.dev/v1\n"});
+    let data = json!({SETTINGS_KEY: "apiVersion: kraftlet.dev/v1\n"});
     let config_map = json!({"metadata": {"generateName": "kraftlet-check-"}, "data": data});
     let api = api.clone().with_response_timeout(ADMISSION_TIMEOUT);
     let response = api.create(&ApiResource::CONFIG_MAPS.in_namespace(namespace)?.dry_run(), &config_map).await;
-    Ok(installation::check_webhook(namespace, response))
+    Ok(doctor::check_webhook(namespace, response))
 }

@@ -10,21 +10,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::base::yaml::write;
-use crate::cluster::certificate::parse_lifetime;
-use crate::cluster::listener::Listener;
-use crate::doctor::checks::next_command::ShellQuoted;
-use crate::kafka::formats::properties;
-use crate::kubernetes::annotations::CLUSTER_ANNOTATION;
-use crate::on_call::table::date;
-use crate::pki::certificate::Certificate;
-use crate::pki::io::{generate_key, random_hex};
-use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::private_key::PrivateKey;
-use crate::pki::stores::StorePassword;
-use crate::pki::{chain, stores};
+use crate::base::{Reason, ReportedError, yaml};
+use crate::cluster::{Listener, parse_lifetime};
+use crate::doctor::ShellQuoted;
+use crate::kubernetes::CLUSTER_ANNOTATION;
+use crate::on_call::date;
+use crate::pki::{Certificate, KeyAlgorithm, PrivateKey, StorePassword, generate_key, random_hex};
 use crate::plugin::client_signing::{SignedCertificate, WantedCertificate, signing_failure};
 use crate::plugin::decisions::client_access::{
     CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
@@ -33,9 +24,9 @@ use crate::plugin::decisions::client_access::{
 use crate::plugin::kubectl_arguments;
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::plugin::settings::SettingsConfigMap;
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::print_note;
-use crate::signer::client_certificates::parse_client_name;
+use crate::program::{CommandError, Exit, print_note};
+use crate::signer::parse_client_name;
+use crate::{kafka, pki};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
@@ -53,7 +44,7 @@ which cert-manager renews. The two configurations are then in a ConfigMap with t
 Required permissions: list pods; get configmaps; with the signer, create and get certificatesigningrequests, \
 patch certificatesigningrequests/approval, approve signers clients.kraftlet.dev/<namespace>.<cluster>.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-pub struct KubectlClientArgs {
+pub(crate) struct KubectlClientArgs {
     /// The name of the client; with the name shop, its principal is User:CN=shop
     #[arg(value_parser = parse_client_name)]
     name: String,
@@ -68,7 +59,7 @@ pub struct KubectlClientArgs {
 /// A key of the Secret, and its value.
 type SecretFile = (&'static str, Zeroizing<Vec<u8>>);
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(), CommandError> {
     let (manifest, note) =
         with_cluster(cluster, CommandAccess::Change, async |session| manifests(&session, args).await)?;
     let mut stdout = std::io::stdout().lock();
@@ -119,7 +110,7 @@ async fn manifests(
     let object_name = &format!("{cluster}-client-{}", args.name);
     if let Some(issuer) = cert_manager_issuer(&settings, listener).filter(|_| args.ca_secret.is_none()) {
         let client = CertManagerClient { name: &args.name, namespace, object_name, lifetime: args.lifetime, issuer };
-        let manifests = write::render_documents(&client.objects(listener, &servers));
+        let manifests = yaml::render_documents(&client.objects(listener, &servers));
         return Ok((manifests.into(), format!("cert-manager issues and renews the certificate. {access}")));
     }
     if std::io::stdout().is_terminal() {
@@ -146,7 +137,7 @@ async fn issue_secret(
     };
     let stores = pkcs12_files(&key, &signed).map_err(|error| CommandError::from_reported(&error))?;
     let (key, trust) = (key.to_pem(), signed.trust_pem);
-    let chain: String = signed.chain.iter().map(stores::certificate_pem).collect();
+    let chain: String = signed.chain.iter().map(pki::certificate_pem).collect();
     let mut client = Zeroizing::new(connection_lines(listener, servers));
     // With the certificates inline (KIP-651), the file does not depend on where it is mounted.
     for (property, value) in [
@@ -156,7 +147,7 @@ async fn issue_secret(
         ("ssl.truststore.type", "PEM"),
         ("ssl.truststore.certificates", trust.as_str()),
     ] {
-        client.push_str(&Zeroizing::new(properties::render_property(property, value)));
+        client.push_str(&Zeroizing::new(kafka::render_property(property, value)));
         client.push('\n');
     }
     // The names have quotes, because YAML would read 123 as a number.
@@ -184,8 +175,8 @@ async fn issue_secret(
 fn pkcs12_files(key: &PrivateKey, signed: &SignedCertificate) -> Result<[SecretFile; 3], ReportedError> {
     let random = random_hex().map_err(|error| ReportedError::new(error.reason(), error.to_string()))?;
     let password = StorePassword::new(Zeroizing::new(random))?;
-    let keystore = stores::keystore_pkcs12(key, &signed.chain, &password)?;
-    let truststore = stores::truststore_pkcs12(&chain::parse_pem(signed.trust_pem.as_bytes())?, &password)?;
+    let keystore = pki::keystore_pkcs12(key, &signed.chain, &password)?;
+    let truststore = pki::truststore_pkcs12(&pki::parse_pem(signed.trust_pem.as_bytes())?, &password)?;
     let files =
         [("keystore.p12", keystore), ("truststore.p12", truststore), ("store.password", password.expose().into())];
     Ok(files.map(|(name, content)| (name, Zeroizing::new(content))))

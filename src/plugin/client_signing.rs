@@ -4,32 +4,27 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::resource::ApiResource;
-use crate::pki::certificate::Certificate;
-use crate::pki::io::random_serial;
-use crate::pki::private_key::PrivateKey;
-use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY, public_key_info};
-use crate::pki::{chain, csr};
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::kubernetes::{ApiError, ApiResource};
+use crate::pki;
+use crate::pki::{Certificate, LeafRequest, MAX_BACKDATED_BY, PrivateKey, public_key_info, random_serial};
 use crate::plugin::session::{ClusterSession, CommandAccess};
 use crate::plugin::signer;
-use crate::program::command_error::{CommandError, Exit};
-use crate::signer::ca_secret;
-use crate::signer::client_certificates::{ClientRequest, new_client_request};
-use crate::signer::objects::CaSecret;
-use crate::signer::refusal::SignerRefusal;
+use crate::program::{CommandError, Exit};
+use crate::signer::{
+    COMPONENT, COMPONENT_CA, CaSecret, ClientRequest, SignerRefusal, new_client_request, parse_ca_secret,
+};
 
 #[derive(Debug)]
-pub struct WantedCertificate<'a> {
+pub(crate) struct WantedCertificate<'a> {
     pub key: &'a PrivateKey,
     pub name: &'a str,
     pub lifetime: Duration,
 }
 
 #[derive(Debug)]
-pub struct SignedCertificate {
+pub(crate) struct SignedCertificate {
     /// The leaf and the intermediate CAs.
     pub chain: Vec<Certificate>,
     pub trust_pem: String,
@@ -43,14 +38,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 impl WantedCertificate<'_> {
     /// Creates and approves a CertificateSigningRequest, and waits for the signer. Kubernetes deletes the request an
     /// hour later.
-    pub async fn request_from_signer(&self, session: &ClusterSession) -> Result<SignedCertificate, CommandError> {
+    pub(crate) async fn request_from_signer(
+        &self,
+        session: &ClusterSession,
+    ) -> Result<SignedCertificate, CommandError> {
         let (api, cluster, requests) = (&session.api, &session.cluster, ApiResource::CERTIFICATE_SIGNING_REQUESTS);
         let trust_pem = published_trust(session).await?.ok_or_else(|| {
             let want = "want certificates from the signer, or the Secret of their CA with --ca-secret";
             let message = format!("the signer has published no CA of cluster {cluster}; {want}");
             CommandError::new(Exit::ActionRequired, Reason::CaSecretMissing, message)
         })?;
-        let csr_pem = csr::create_csr_with_names(self.key, self.name, &[]).map_err(signing_failure)?;
+        let csr_pem = pki::create_csr_with_names(self.key, self.name, &[]).map_err(signing_failure)?;
         let failure = |verb: &'static str| {
             move |error: ApiError| {
                 session.access.api_failure(&format!("cannot {verb} a CertificateSigningRequest"), &error)
@@ -81,12 +79,12 @@ impl WantedCertificate<'_> {
         }
         // The signer may have replaced an expired CA for this request.
         let trust_pem = published_trust(session).await?.unwrap_or(trust_pem);
-        let chain = chain::parse_pem(request.status.certificate.expose());
+        let chain = pki::parse_pem(request.status.certificate.expose());
         Ok(SignedCertificate { chain: chain.map_err(|error| CommandError::from_reported(&error))?, trust_pem })
     }
 
     /// Reads the CA from the Secret with this namespace and name, and signs in this process.
-    pub async fn sign_with_secret(
+    pub(crate) async fn sign_with_secret(
         &self,
         session: &ClusterSession,
         (namespace, name): &(String, String),
@@ -96,8 +94,8 @@ impl WantedCertificate<'_> {
         let path = ApiResource::SECRETS.named(namespace, name).map_err(failure)?;
         let mut secret: CaSecret = session.api.get(&path).await.map_err(failure)?;
         // The label marks the Secrets that the signer may use. Here the person has chosen the Secret.
-        secret.metadata.labels.insert(ca_secret::COMPONENT.to_owned(), ca_secret::COMPONENT_CA.to_owned());
-        let issuer = ca_secret::parse_ca_secret(&secret).map_err(|error| CommandError::from_reported(&error))?;
+        secret.metadata.labels.insert(COMPONENT.to_owned(), COMPONENT_CA.to_owned());
+        let issuer = parse_ca_secret(&secret).map_err(|error| CommandError::from_reported(&error))?;
         let request = LeafRequest {
             public_key_info: &public_key_info(self.key).map_err(signing_failure)?,
             common_name: self.name,
@@ -116,7 +114,7 @@ async fn published_trust(session: &ClusterSession) -> Result<Option<String>, Com
     Ok(signer::published_data(session).await?.remove(&format!("{}.crt", session.cluster)))
 }
 
-pub fn signing_failure(error: impl Into<SignerRefusal>) -> CommandError {
+pub(crate) fn signing_failure(error: impl Into<SignerRefusal>) -> CommandError {
     let refusal = error.into();
     CommandError::from_error(Exit::ActionRequired, refusal.reason(), &refusal)
 }

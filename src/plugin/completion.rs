@@ -3,7 +3,7 @@
 
 use clap::{Arg, Command, FromArgMatches};
 
-use crate::cluster::pods;
+use crate::cluster;
 use crate::plugin::session::{ClusterArgs, CommandAccess, list_labelled_pods, with_api};
 
 /// Cobra's `ShellCompDirectiveDefault`: the shell completes the names of files.
@@ -13,7 +13,7 @@ const FILE_NAMES: &str = ":0\n";
 const NO_FILE_NAMES: &str = ":4\n";
 
 /// The text to print. `root` is the command line of the plugin. If the API server fails, there are no candidates.
-pub fn complete(root: &Command, words: &[String]) -> String {
+pub(crate) fn complete(root: &Command, words: &[String]) -> String {
     let (last, before) = words.split_last().map_or(("", words), |(last, before)| (last.as_str(), before));
     // This copies the global flags to the subcommands.
     let mut built = root.clone();
@@ -65,7 +65,7 @@ fn names_in_namespace(root: &Command, words: &[String]) -> Vec<(String, Vec<Stri
     let Ok(args) = matches.and_then(|matches| ClusterArgs::from_arg_matches(&matches)) else { return Vec::new() };
     let list = async |api| Ok(list_labelled_pods(&api).await.unwrap_or_default());
     let clusters =
-        pods::pods_by_cluster(with_api(&args, CommandAccess::ReadOnly, list).unwrap_or_default()).into_iter();
+        cluster::pods_by_cluster(with_api(&args, CommandAccess::ReadOnly, list).unwrap_or_default()).into_iter();
     let selected = clusters.filter(|((_, cluster), _)| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
     selected.map(|((_, cluster), pods)| (cluster, pods.iter().map(|pod| pod.name().to_owned()).collect())).collect()
 }

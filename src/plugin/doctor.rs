@@ -9,23 +9,16 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use crate::doctor::agents::{MAX_CONCURRENT, query_agent};
-use crate::doctor::checks::changed_node::DownNode;
-use crate::doctor::checks::containers::{ContainerFault, ContainerLog};
-use crate::doctor::checks::next_command::DoctorLocation;
-use crate::doctor::checks::report::DoctorReport;
-use crate::doctor::checks::{agents, changed_node, containers, pods, recovery};
-use crate::doctor::output::DoctorView;
-use crate::health::snapshot::Snapshot;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::ApiResource;
+use crate::doctor::{
+    ContainerFault, ContainerLog, DoctorLocation, DoctorReport, DoctorView, DownNode, MAX_CONCURRENT, query_agent,
+};
+use crate::health::Snapshot;
+use crate::kubernetes::{ApiClient, ApiError, ApiResource};
 use crate::plugin::session::{
     ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, RESPONSE_TIMEOUT, with_api,
 };
-use crate::program;
-use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::output_format::{BOLD, OutputFormat};
+use crate::program::{BOLD, CommandError, CommandOutput, OutputFormat};
+use crate::{doctor, program};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -41,7 +34,7 @@ Required permissions: list pods; get and create pods/portforward; get statefulse
 ended also get pods/log.
 Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong usage.")]
-pub struct KubectlDoctorArgs {
+pub(crate) struct KubectlDoctorArgs {
     /// Check each cluster in all namespaces
     #[arg(short = 'A', long)]
     all_namespaces: bool,
@@ -59,7 +52,7 @@ const FEW_LOG_LINES: u32 = 100;
 /// Half of the requests that the client sends at a time, so that none times out while it waits for its turn.
 const MAX_CONCURRENT_LOGS: usize = 8;
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlDoctorArgs) -> Result<CommandOutput, CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlDoctorArgs) -> Result<CommandOutput, CommandError> {
     with_api(cluster, CommandAccess::ReadOnly, async |api| {
         if !args.all_namespaces {
             let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
@@ -112,7 +105,7 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
     for owner in owners.iter().flatten() {
         match owner.outdated_pods(&session.pods) {
             Ok(pods) => outdated.extend(pods),
-            Err(message) => report.add_check([pods::template_unknown(&message)]),
+            Err(message) => report.add_check([doctor::template_unknown(&message)]),
         }
     }
     let missing = owners.map(|owners| owners.iter().filter_map(|owner| owner.missing_pods(&session.pods)).collect());
@@ -120,16 +113,16 @@ async fn check_cluster(session: &ClusterSession) -> DoctorReport {
     let agents = session.pods.iter().map(|pod| session.status_port(pod));
     let queries = agents.map(|agent| query_agent(agent.name, None, agent.address, RESPONSE_TIMEOUT));
     let responses = program::run_concurrently(MAX_CONCURRENT, queries).await;
-    let snapshots = agents::snapshots(&responses);
+    let snapshots = doctor::snapshots(&responses);
     let down = check_containers(session, &snapshots, &mut report).await;
     let now = SystemTime::now();
-    report.add_checks(session.pods.len(), pods::check_pods(&session.pods, &snapshots, &missing, now));
-    report.add_check(pods::outdated_template(&outdated));
-    report.add_check(pods::different_reports(&snapshots));
-    report.add_checks(2 * responses.len(), agents::check_agents(&responses, &report.all, now));
-    recovery::check_recovery(&snapshots, &mut report.all);
-    changed_node::check_changed_nodes(&down, &snapshots, &outdated, &mut report.all);
-    report.all.extend(agents::unexplained_health(&responses, &report.all, now));
+    report.add_checks(session.pods.len(), doctor::check_pods(&session.pods, &snapshots, &missing, now));
+    report.add_check(doctor::outdated_template(&outdated));
+    report.add_check(doctor::different_reports(&snapshots));
+    report.add_checks(2 * responses.len(), doctor::check_agents(&responses, &report.all, now));
+    doctor::check_recovery(&snapshots, &mut report.all);
+    doctor::check_changed_nodes(&down, &snapshots, &outdated, &mut report.all);
+    report.all.extend(doctor::unexplained_health(&responses, &report.all, now));
     report
 }
 
@@ -142,7 +135,7 @@ async fn check_containers(
     let now = SystemTime::now();
     let mut faults = Vec::new();
     for pod in &session.pods {
-        faults.extend(containers::container_faults(pod, now).into_iter().map(|fault| (pod.name(), fault)));
+        faults.extend(doctor::container_faults(pod, now).into_iter().map(|fault| (pod.name(), fault)));
     }
     let reads = faults.iter().map(|(pod, fault)| read_log(session.api.clone(), (*pod).to_owned(), fault.clone()));
     let logs = program::run_concurrently(MAX_CONCURRENT_LOGS, reads).await;

@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::base::reason::Reason;
-use crate::cluster::pool::Pool;
-use crate::kubernetes::pod::name::PodName;
-use crate::membership::pool_size::REQUEST_LIFETIME;
-use crate::on_call::orders::parse_timeout;
-use crate::on_call::table::span;
+use crate::base::Reason;
+use crate::cluster::Pool;
+use crate::kubernetes::PodName;
+use crate::membership::REQUEST_LIFETIME;
+use crate::on_call::{parse_timeout, span};
 use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::scale::{PoolScaling, read_settings};
 use crate::plugin::session::{ClusterArgs, CommandAccess, with_cluster};
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -31,7 +30,7 @@ To keep the nodes, run kubectl kraftlet scale with the present number of pods. O
 Required permissions: list pods; get and create pods/portforward; get and patch configmaps; get \
 statefulsets/scale.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-pub struct KubectlDrainArgs {
+pub(crate) struct KubectlDrainArgs {
     /// The last pods of one StatefulSet
     #[arg(value_name = "POD", required = true)]
     pods: Vec<ObjectName>,
@@ -40,7 +39,7 @@ pub struct KubectlDrainArgs {
     timeout: Duration,
 }
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlDrainArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlDrainArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let named = session.pods_named(&args.pods)?;
         let pods: BTreeSet<PodName> = named.iter().filter_map(|pod| pod.name().parse().ok()).collect();

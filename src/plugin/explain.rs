@@ -8,23 +8,17 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde_json::{Value as Json, json};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::image::profile::ImageProfile;
-use crate::cluster::kafka_rules;
-use crate::cluster::model::{Cluster, ClusterNode};
-use crate::cluster::property_line::PropertyLine;
-use crate::cluster::settings::StoreType;
-use crate::deprecated::flags::PodFlag;
-use crate::init::explain;
-use crate::kubernetes::annotations;
-use crate::kubernetes::pod::metadata;
-use crate::node::inputs;
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::cluster::{Cluster, ClusterNode, ImageProfile, PropertyLine, StoreType};
+use crate::deprecated::PodFlag;
+use crate::kubernetes::IMAGE_PROFILE_VARIABLE;
+use crate::node::PodInputs;
 use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::plugin::settings::SettingsConfigMap;
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::output_format::{BOLD, OutputFormat};
+use crate::program::{BOLD, CommandError, Exit, OutputFormat};
+use crate::{cluster, init, kubernetes, node};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -37,7 +31,7 @@ To see the plan for the log directories, run the command in the pod:
 Required permissions: list pods; get configmaps; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; \
 64 wrong settings or usage.")]
-pub struct KubectlExplainArgs {
+pub(crate) struct KubectlExplainArgs {
     /// The pod, as NAME or pod/NAME
     #[arg(value_name = "POD", required = true, value_parser = ObjectName::parse_pod)]
     pod: Option<String>,
@@ -57,7 +51,7 @@ struct PodPropertiesView {
     unknown: Vec<String>,
 }
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlExplainArgs) -> Result<String, CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlExplainArgs) -> Result<String, CommandError> {
     // clap requires one of the two.
     let pod = args.pod.as_deref().or(args.pod_flag.pod.as_deref()).unwrap_or_default();
     let view = with_cluster(cluster, CommandAccess::Change, async |session| read_view(&session, pod).await)?;
@@ -69,16 +63,16 @@ async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesV
     let cluster = SettingsConfigMap::read(session, pod).await?.cluster;
     let (environment, mut unknown) = pod.environment(session.api.namespace());
     let facts =
-        metadata::parse_pod_metadata(&environment, "", &BTreeMap::new()).map_err(CommandError::invalid_input)?;
+        kubernetes::parse_pod_metadata(&environment, "", &BTreeMap::new()).map_err(CommandError::invalid_input)?;
     let node = cluster.node(&facts).map_err(CommandError::invalid_input)?;
-    let variable = annotations::IMAGE_PROFILE_VARIABLE;
+    let variable = IMAGE_PROFILE_VARIABLE;
     let image_profile = environment.get(variable).map_or(Ok(ImageProfile::Apache), |name| {
         let unknown = |want: String| format!("{variable} of the pod is {name:?}; want {want}");
         name.parse::<ImageProfile>()
             .map_err(|want| CommandError::new(Exit::Usage, Reason::EnvironmentInvalid, unknown(want)))
     })?;
-    let pod_inputs = inputs::PodInputs { environment, image_profile, facts };
-    let server = inputs::server_properties(&cluster, &node, &pod_inputs, &BTreeMap::new(), None)?;
+    let pod_inputs = PodInputs { environment, image_profile, facts };
+    let server = node::server_properties(&cluster, &node, &pod_inputs, &BTreeMap::new(), None)?;
     unknown.push(format!("the files in {} of the pod", BoundedText::new(&cluster.properties_folder)));
     if cluster.certificates.values().any(|one| one.store_type == StoreType::Pkcs12) {
         unknown.push("the passwords of PKCS12 stores".to_owned());
@@ -91,8 +85,8 @@ impl PodPropertiesView {
     fn table(&self) -> String {
         let (ClusterNode { pod, node_id, pool, .. }, version) = (&self.node, self.cluster.kafka_version);
         let mut text = format!("{BOLD}{pod}{BOLD:#}: node {node_id}, {}, Kafka {version}\n", pool.roles);
-        text.push_str(&format!("\n{BOLD}server.properties{BOLD:#}\n{}", explain::render_lines(&self.lines)));
-        text.push_str(&explain::render_ignored_lines(&self.lines, version));
+        text.push_str(&format!("\n{BOLD}server.properties{BOLD:#}\n{}", init::render_lines(&self.lines)));
+        text.push_str(&init::render_ignored_lines(&self.lines, version));
         let pending = match &self.changed {
             Ok(Some(keys)) if keys.is_empty() => "Kafka was started with these lines.".to_owned(),
             Ok(Some(keys)) => {
@@ -112,8 +106,8 @@ impl PodPropertiesView {
             "pod": self.node.pod.to_string(),
             "nodeId": self.node.node_id.get(),
             "roles": self.node.pool.roles.to_string(),
-            "lines": explain::lines_to_json(&self.lines),
-            "ignored": kafka_rules::ignored_properties(&self.lines, self.cluster.kafka_version),
+            "lines": init::lines_to_json(&self.lines),
+            "ignored": cluster::ignored_properties(&self.lines, self.cluster.kafka_version),
             "changes": self.changed.as_ref().ok(),
             "notRead": self.unknown,
         })

@@ -13,7 +13,7 @@ use std::sync::mpsc;
 use std::sync::mpsc::{Receiver, SyncSender};
 use std::time::{Duration, Instant};
 
-pub struct KubectlProcess {
+pub(crate) struct KubectlProcess {
     /// The shell that ends kubectl. It is dropped first, while no other process can have the id of kubectl.
     guard: Option<OwnedChild>,
     kubectl: OwnedChild,
@@ -72,7 +72,7 @@ const KLOG_DIGITS: usize = 4;
 
 impl KubectlProcess {
     /// Starts kubectl in the background. Standard error may have instructions for a login, so they are shown.
-    pub fn start(arguments: &[OsString]) -> io::Result<Self> {
+    pub(crate) fn start(arguments: &[OsString]) -> io::Result<Self> {
         let mut guard = start_guard()?;
         let kubectl = Command::new("kubectl").args(arguments).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
         let mut kubectl = OwnedChild(kubectl);
@@ -87,7 +87,7 @@ impl KubectlProcess {
     }
 
     /// Why kubectl has ended; `None` if it still runs. Only the first message has the lines of kubectl.
-    pub fn exit_message(&mut self) -> Option<String> {
+    pub(crate) fn exit_message(&mut self) -> Option<String> {
         let status = self.kubectl.0.try_wait().ok()??;
         // From now on, another process may get the id of kubectl.
         drop(self.guard.take());

@@ -2,12 +2,11 @@
 
 use clap::Args;
 
-use crate::health::log_level::LogLevel;
-use crate::health::order::OrderKind;
-use crate::on_call::orders;
+use crate::health::{LogLevel, OrderKind};
+use crate::on_call;
 use crate::plugin::pod_selection::PodSelectionArgs;
 use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster};
-use crate::program::command_error::CommandError;
+use crate::program::CommandError;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -17,7 +16,7 @@ use crate::program::command_error::CommandError;
 Without a pod, all agents of the cluster get the level. It applies until the agent restarts.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-pub struct KubectlLogLevelArgs {
+pub(crate) struct KubectlLogLevelArgs {
     /// The least important messages in the log
     #[arg(value_enum)]
     level: LogLevel,
@@ -27,9 +26,9 @@ pub struct KubectlLogLevelArgs {
     orders: OrdersPortArgs,
 }
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlLogLevelArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlLogLevelArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let agents = args.selection.orders_ports(&session, &args.orders).await?;
-        orders::send_to_each(&agents, &OrderKind::SetLogLevel(args.level), Some(RESPONSE_TIMEOUT), true).await
+        on_call::send_to_each(&agents, &OrderKind::SetLogLevel(args.level), Some(RESPONSE_TIMEOUT), true).await
     })
 }

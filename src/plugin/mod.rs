@@ -3,31 +3,34 @@
 //! They use the person's own permissions and need no others: to list pods and forward their ports for status and
 //! orders, to evict pods for restarts, and to change settings and StatefulSets for scaling.
 
-pub mod kubectl_process;
-pub mod proxy;
-pub mod decisions;
-pub mod session;
-pub mod pod_selection;
-pub mod settings;
-pub mod progress;
-pub mod all_clusters;
-pub mod status;
-pub mod page;
-pub mod doctor;
-pub mod check;
-pub mod explain;
-pub mod signer;
-pub mod client_signing;
-pub mod client;
-pub mod renew;
-pub mod forget_old_trust;
-pub mod log_level;
-pub mod upgrade;
-pub mod rebalance;
-pub mod restart;
-pub mod scale;
-pub mod drain;
-pub mod completion;
+mod kubectl_process;
+mod proxy;
+mod decisions;
+mod session;
+mod pod_selection;
+mod settings;
+mod progress;
+mod all_clusters;
+mod status;
+mod page;
+mod doctor;
+mod check;
+mod explain;
+mod signer;
+mod client_signing;
+mod client;
+mod renew;
+mod forget_old_trust;
+mod log_level;
+mod upgrade;
+mod rebalance;
+mod restart;
+mod scale;
+mod drain;
+mod completion;
+
+pub use decisions::restart_order::{ObservedPod, check_restarted};
+pub use decisions::scaling::check_member;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -49,7 +52,7 @@ use crate::plugin::session::ClusterArgs;
 use crate::plugin::signer::KubectlSignerCommand;
 use crate::plugin::status::KubectlStatusArgs;
 use crate::plugin::upgrade::KubectlUpgradeArgs;
-use crate::program::command_error::{CommandError, CommandOutput};
+use crate::program::{CommandError, CommandOutput};
 
 /// Inspect, renew, restart and scale the pods of a Kafka cluster that run kraftlet
 #[derive(Debug, Parser)]

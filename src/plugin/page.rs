@@ -19,17 +19,13 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use crate::agent_api::page;
-use crate::agent_api::page::cluster_page;
-use crate::base::error_chain::error_chain;
-use crate::base::network::http_server::io as http_server;
-use crate::base::network::http_server::io::{HttpPort, HttpResponse};
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::pki;
+use crate::agent_api::{CONTENT_SECURITY_POLICY, PAGE_CONTENT_TYPE};
+use crate::base::network::{HttpPort, HttpResponse};
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain, network};
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::{https_server, print_note};
+use crate::program::{CommandError, Exit, print_note};
+use crate::{agent_api, pki, program};
 
 /// How long a page is cached, so that several browsers cause no more requests to the agents than one.
 const CACHE_TIME: Duration = Duration::from_secs(2);
@@ -58,7 +54,7 @@ enum PageTokenLocation {
 }
 
 /// Serves the page until a signal ends the command.
-pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
     // A signal is the normal end of this command.
     until_signal(cluster, CommandAccess::ReadOnly, async |api| {
         let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
@@ -67,9 +63,8 @@ pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
         };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(unusable)?;
         let port = listener.local_addr().map_err(unusable)?.port();
-        let random = || {
-            pki::io::random_hex().map_err(|error| CommandError::from_error(Exit::Undetermined, error.reason(), &error))
-        };
+        let random =
+            || pki::random_hex().map_err(|error| CommandError::from_error(Exit::Undetermined, error.reason(), &error));
         let token = PageToken { token: random()?, path: format!("/{}", random()?), port };
         print_note(format_args!("serving cluster {} at {} until Ctrl-C", session.cluster, token.address()));
         let server = Arc::new(PageServer { session, token, cached_page: Mutex::default() });
@@ -78,7 +73,7 @@ pub fn run(cluster: &ClusterArgs, port: u16) -> Result<(), CommandError> {
             let server = Arc::clone(&server);
             async move { server.answer(request).await }
         };
-        http_server::serve(HttpPort::plain(listener, 2 * RESPONSE_TIMEOUT), handler, stopped).await;
+        network::serve(HttpPort::plain(listener, 2 * RESPONSE_TIMEOUT), handler, stopped).await;
         Ok(())
     })
     .map(drop)
@@ -88,11 +83,11 @@ impl PageServer {
     async fn answer(&self, request: Request<Bytes>) -> HttpResponse {
         let location = self.token.locate(request.uri().query(), request.headers());
         let advice = "open the address that `kubectl kraftlet page` printed";
-        let reject = |status, cause: &str| https_server::text_response(status, format!("{cause}; {advice}\n"));
+        let reject = |status, cause: &str| program::text_response(status, format!("{cause}; {advice}\n"));
         match (location, request.method(), request.uri().path()) {
             (PageTokenLocation::Missing, ..) => reject(StatusCode::FORBIDDEN, "no valid token"),
             (PageTokenLocation::Query, &Method::GET, "/") => {
-                let mut response = https_server::text_response(StatusCode::SEE_OTHER, "");
+                let mut response = program::text_response(StatusCode::SEE_OTHER, "");
                 let (path, cookie) = (self.token.path.clone(), self.token.set_cookie());
                 let values = [(header::LOCATION, path), (header::SET_COOKIE, cookie)].into_iter();
                 // They have only printable characters, so all of them are valid.
@@ -101,8 +96,8 @@ impl PageServer {
                 response
             }
             (PageTokenLocation::Cookie, &Method::GET, path) if path == self.token.path => {
-                let mut response = https_server::response(StatusCode::OK, page::PAGE_CONTENT_TYPE, self.page().await);
-                let policy = HeaderValue::from_static(page::CONTENT_SECURITY_POLICY);
+                let mut response = program::response(StatusCode::OK, PAGE_CONTENT_TYPE, self.page().await);
+                let policy = HeaderValue::from_static(CONTENT_SECURITY_POLICY);
                 response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
                 response
             }
@@ -129,7 +124,7 @@ impl PageServer {
             Err(error) => (vec![(BoundedText::new("the API server"), Err(message(&error)))], Ok(Vec::new())),
         };
         let cluster = BoundedText::new(&self.session.cluster);
-        let page = Bytes::from(cluster_page::render_cluster_page(&cluster, &statuses, &missing, SystemTime::now()));
+        let page = Bytes::from(agent_api::render_cluster_page(&cluster, &statuses, &missing, SystemTime::now()));
         *last = Some((Instant::now(), page.clone()));
         page
     }

@@ -2,18 +2,18 @@
 
 use clap::Args;
 
-use crate::base::reason::Reason;
-use crate::cluster::pods::ClusterPod;
-use crate::deprecated::flags::PodsFlag;
-use crate::kubernetes::resource::ApiResource;
-use crate::on_call::agents::SelectedAgent;
+use crate::base::Reason;
+use crate::cluster::ClusterPod;
+use crate::deprecated::PodsFlag;
+use crate::kubernetes::ApiResource;
+use crate::on_call::SelectedAgent;
 use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::session::{ClusterSession, OrdersPortArgs};
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 #[derive(Debug, Clone, Args)]
 #[group(multiple = false)]
-pub struct PodSelectionArgs {
+pub(crate) struct PodSelectionArgs {
     /// The pods, each as NAME or pod/NAME; statefulset/NAME selects all its pods
     #[arg(value_name = "POD")]
     names: Vec<ObjectName>,
@@ -24,19 +24,19 @@ pub struct PodSelectionArgs {
 
 impl PodSelectionArgs {
     /// This selection and the pods of the deprecated flag.
-    pub fn with(&self, flag: &PodsFlag) -> Self {
+    pub(crate) fn with(&self, flag: &PodsFlag) -> Self {
         let mut selection = self.clone();
         selection.names.extend(flag.pods.iter().cloned().map(ObjectName::Pod));
         selection
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.names.is_empty() && self.selector.is_none()
     }
 
     /// The selected pods in the order of the cluster, or all pods if no argument selects any. It is an error if a name
     /// or the selector matches no pod of the cluster.
-    pub async fn select<'a>(&self, session: &'a ClusterSession) -> Result<Vec<&'a ClusterPod>, CommandError> {
+    pub(crate) async fn select<'a>(&self, session: &'a ClusterSession) -> Result<Vec<&'a ClusterPod>, CommandError> {
         let Some(selector) = &self.selector else { return session.pods_named(&self.names) };
         let failure = |error| session.access.api_failure(&format!("cannot list pods with {selector:?}"), &error);
         let path = ApiResource::PODS.in_namespace(session.api.namespace()).map_err(failure)?;
@@ -51,7 +51,7 @@ impl PodSelectionArgs {
     }
 
     /// The agents of the selected pods, at the port that accepts orders.
-    pub async fn orders_ports(
+    pub(crate) async fn orders_ports(
         &self,
         session: &ClusterSession,
         orders: &OrdersPortArgs,

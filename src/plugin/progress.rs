@@ -5,15 +5,13 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::kubernetes::error::ApiError;
-use crate::on_call::orders::{print_line, progress_bar};
-use crate::on_call::table::span;
+use crate::base::{Reason, error_chain};
+use crate::kubernetes::ApiError;
+use crate::on_call::{print_line, progress_bar, span};
 use crate::plugin::session::CommandAccess;
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
-pub struct CommandProgress {
+pub(crate) struct CommandProgress {
     pub bar: ProgressBar,
     /// The beginning of a message about an error of the API server, such as `cannot restart the pods of events`.
     operation: String,
@@ -22,7 +20,7 @@ pub struct CommandProgress {
 }
 
 /// Why the check of a step did not succeed.
-pub enum StepError {
+pub(crate) enum StepError {
     /// What the step waits for. The check is repeated.
     NotYet(String),
     /// The check is repeated if the error is transient.
@@ -47,17 +45,17 @@ impl From<ApiError> for StepError {
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl CommandProgress {
-    pub fn new(operation: String, timeout: Duration, timeout_reason: Reason) -> Self {
+    pub(crate) fn new(operation: String, timeout: Duration, timeout_reason: Reason) -> Self {
         Self { bar: progress_bar(0), operation, timeout: (timeout, timeout_reason) }
     }
 
-    pub fn print(&self, line: &str) {
+    pub(crate) fn print(&self, line: &str) {
         print_line(&self.bar, line);
     }
 
     /// Repeats `check` until it succeeds. `state` and the error describe what the step waits for. They are shown on
     /// the bar and after a timeout. Without a terminal, a line is printed whenever they change.
-    pub async fn retry_until<T>(
+    pub(crate) async fn retry_until<T>(
         &self,
         state: &str,
         check: impl AsyncFn() -> Result<T, StepError>,
@@ -89,7 +87,7 @@ impl CommandProgress {
         }
     }
 
-    pub fn api_failure(&self, error: &ApiError) -> CommandError {
+    pub(crate) fn api_failure(&self, error: &ApiError) -> CommandError {
         CommandAccess::Change.api_failure(&self.operation, error)
     }
 }

@@ -23,15 +23,15 @@ use nix::unistd::mkdtemp;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
-use crate::base::reason::Reason;
-use crate::doctor::checks::next_command::ShellQuoted;
-use crate::kubernetes::io::ApiClient;
+use crate::base::Reason;
+use crate::doctor::ShellQuoted;
+use crate::kubernetes::ApiClient;
 use crate::plugin::kubectl_process::KubectlProcess;
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 /// The flags that are passed to kubectl, with the same names.
 #[derive(Debug, Clone, Default, Args)]
-pub struct KubeconfigArgs {
+pub(crate) struct KubeconfigArgs {
     /// The namespace, instead of the one in the context
     #[arg(short, long, global = true, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
@@ -46,7 +46,7 @@ pub struct KubeconfigArgs {
     pub impersonated_user: Option<String>,
 }
 
-pub struct KubectlProxy {
+pub(crate) struct KubectlProxy {
     kubectl: KubectlProcess,
     folder: SocketFolder,
 }
@@ -64,7 +64,7 @@ const SOCKET: &str = "api";
 
 impl KubectlProxy {
     /// Starts `kubectl` from the `PATH`.
-    pub fn start(args: &KubeconfigArgs) -> Result<Self, CommandError> {
+    pub(crate) fn start(args: &KubeconfigArgs) -> Result<Self, CommandError> {
         let folder = mkdtemp(&std::env::temp_dir().join("kraftlet-XXXXXX"))
             .map(SocketFolder)
             .map_err(|error| failure(format!("cannot create a folder for its socket: {error}")))?;
@@ -75,7 +75,7 @@ impl KubectlProxy {
     }
 
     /// Waits until the proxy accepts connections, and returns a client for the API server.
-    pub async fn api(&mut self, namespace: &str) -> Result<ApiClient, CommandError> {
+    pub(crate) async fn api(&mut self, namespace: &str) -> Result<ApiClient, CommandError> {
         let (socket, deadline) = (self.folder.0.join(SOCKET), Instant::now() + START_TIMEOUT);
         loop {
             if UnixStream::connect(&socket).await.is_ok() {
@@ -92,14 +92,14 @@ impl KubectlProxy {
     }
 
     /// Why the proxy has ended; `None` if it still runs.
-    pub fn exit_failure(&mut self) -> Option<CommandError> {
+    pub(crate) fn exit_failure(&mut self) -> Option<CommandError> {
         self.kubectl.exit_message().map(failure)
     }
 }
 
 impl KubeconfigArgs {
     /// Returns the namespace that kubectl would use.
-    pub fn chosen_namespace(&self) -> Result<String, CommandError> {
+    pub(crate) fn chosen_namespace(&self) -> Result<String, CommandError> {
         if let Some(namespace) = &self.namespace {
             return Ok(namespace.clone());
         }
@@ -118,7 +118,7 @@ impl KubeconfigArgs {
     }
 
     /// The kubectl flags to run another command with the same context and namespace in a shell.
-    pub fn flags(&self, namespace: &str) -> String {
+    pub(crate) fn flags(&self, namespace: &str) -> String {
         let mut flags = format!(" --namespace {namespace}");
         flags.extend(self.context.iter().map(|context| format!(" --context {}", ShellQuoted(context))));
         let file = self.kubeconfig.as_ref().map(|file| file.to_string_lossy());

@@ -9,15 +9,15 @@ use clap::Args;
 use indicatif::ProgressBar;
 use tokio::time::Instant;
 
-use crate::base::reason::Reason;
-use crate::cluster::pods::ClusterPod;
-use crate::health::order::{OrderKind, OrderStatus, RebalanceStep};
-use crate::on_call::agents::SelectedAgent;
-use crate::on_call::orders;
+use crate::base::Reason;
+use crate::cluster::ClusterPod;
+use crate::health::{OrderKind, OrderStatus, RebalanceStep};
+use crate::on_call;
+use crate::on_call::SelectedAgent;
 use crate::plugin::pod_selection::PodSelectionArgs;
 use crate::plugin::progress::{CommandProgress, StepError};
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -32,14 +32,14 @@ After Ctrl-C, only the moves in progress are completed. Run the command again to
 
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-pub struct KubectlRebalanceArgs {
+pub(crate) struct KubectlRebalanceArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
     /// Only print how many replicas each broker would get
     #[arg(long)]
     dry_run: bool,
     /// How long to wait for each broker
-    #[arg(long, value_name = "TIME", default_value = "6h", value_parser = orders::parse_timeout)]
+    #[arg(long, value_name = "TIME", default_value = "6h", value_parser = on_call::parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
     orders: OrdersPortArgs,
@@ -51,7 +51,7 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long an election waits for replicas that are not in sync.
 const ELECTION_TIME: Duration = Duration::from_secs(60);
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let operation = format!("cannot rebalance the brokers of {}", session.cluster);
         let progress = CommandProgress::new(operation, args.timeout, Reason::RebalanceTimedOut);
@@ -78,7 +78,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<(), Com
 }
 
 /// Gives the broker its share of the replicas, and then of the leaders. `agent` has the port for orders.
-pub async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress) -> Result<(), CommandError> {
+pub(crate) async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress) -> Result<(), CommandError> {
     let step = async || match execute(agent, RebalanceStep::Move).await {
         Ok(order) if order.reason == Reason::BrokerRebalanced => Ok(order.message),
         Ok(order) => Err(StepError::NotYet(order.message.to_string())),
@@ -93,7 +93,7 @@ pub async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress) -> Res
 
 /// Makes the broker the leader of the partitions whose preferred leader it is. A failure is only printed, because
 /// by default Kafka does the same within five minutes.
-pub async fn elect_leaders(agent: &SelectedAgent, progress: &CommandProgress) {
+pub(crate) async fn elect_leaders(agent: &SelectedAgent, progress: &CommandProgress) {
     let deadline = Instant::now() + ELECTION_TIME;
     let check = async || match execute(agent, RebalanceStep::ElectLeaders).await {
         Ok(order) if order.reason == Reason::LeadersPending && Instant::now() < deadline => {
@@ -109,8 +109,8 @@ pub async fn elect_leaders(agent: &SelectedAgent, progress: &CommandProgress) {
 }
 
 async fn execute(agent: &SelectedAgent, step: RebalanceStep) -> Result<OrderStatus, CommandError> {
-    let number = orders::send(agent, &OrderKind::Rebalance(step)).await?;
-    orders::wait_until_done(agent, number, ORDER_TIMEOUT, &ProgressBar::hidden()).await
+    let number = on_call::send(agent, &OrderKind::Rebalance(step)).await?;
+    on_call::wait_until_done(agent, number, ORDER_TIMEOUT, &ProgressBar::hidden()).await
 }
 
 async fn is_broker(session: &ClusterSession, pod: &ClusterPod) -> Result<bool, CommandError> {

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 
-use crate::base::reporting::text::BoundedText;
-use crate::deprecated::flags::PodsFlag;
-use crate::health::order::OrderKind;
-use crate::on_call::orders;
-use crate::on_call::orders::parse_timeout;
+use crate::base::reporting::BoundedText;
+use crate::deprecated::PodsFlag;
+use crate::health::OrderKind;
+use crate::on_call;
+use crate::on_call::parse_timeout;
 use crate::plugin::pod_selection::PodSelectionArgs;
 use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
-use crate::program::command_error::CommandError;
+use crate::program::CommandError;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -24,7 +24,7 @@ the remaining pods are skipped, unless --keep-going is set.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 #[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod_flag"]))]
-pub struct KubectlRenewArgs {
+pub(crate) struct KubectlRenewArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
     /// All pods of the cluster
@@ -48,11 +48,11 @@ pub struct KubectlRenewArgs {
     pods_flag: PodsFlag,
 }
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
     let order = OrderKind::Renew { certificate: args.certificate.as_ref().map(BoundedText::new) };
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let agents = args.selection.with(&args.pods_flag).orders_ports(&session, &args.orders).await?;
         let waits = args.wait || args.all || agents.len() > 1;
-        orders::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
+        on_call::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
     })
 }

@@ -13,19 +13,15 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
-use crate::agent_api::client;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::pluralize;
-use crate::cluster::pods::ClusterPod;
-use crate::deprecated::flags::PodsFlag;
-use crate::doctor::checks::finding::NextCommand;
-use crate::health::snapshot::{AgentMode, Snapshot};
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::resource::ApiResource;
-use crate::on_call::orders::parse_timeout;
-use crate::on_call::table::span;
+use crate::agent_api;
+use crate::base::reporting::pluralize;
+use crate::base::{Reason, error_chain};
+use crate::cluster::ClusterPod;
+use crate::deprecated::PodsFlag;
+use crate::doctor::NextCommand;
+use crate::health::{AgentMode, Snapshot};
+use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, CLUSTER_ANNOTATION};
+use crate::on_call::{parse_timeout, span};
 use crate::plugin::decisions::restart_order;
 use crate::plugin::decisions::restart_order::ObservedPod;
 use crate::plugin::pod_selection::PodSelectionArgs;
@@ -34,8 +30,8 @@ use crate::plugin::rebalance::elect_leaders;
 use crate::plugin::session::{
     ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
 };
-use crate::program::command_error::{CommandError, Exit};
-use crate::quorum::status::StopDecision;
+use crate::program::{CommandError, Exit};
+use crate::quorum::StopDecision;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -53,7 +49,7 @@ A changed ConfigMap reaches the pods within about two minutes. --only-pending wa
 Required permissions: list pods; get and create pods/portforward; create pods/eviction; for --only-pending also get \
 statefulsets and configmaps.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-pub struct KubectlRestartArgs {
+pub(crate) struct KubectlRestartArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
     /// Restart only pods that need it for new settings, a new certificate, or a changed StatefulSet with OnDelete
@@ -86,7 +82,7 @@ pub struct KubectlRestartArgs {
 /// After a pod becomes ready, the controller of PodDisruptionBudgets needs a moment to update its counts.
 const EVICTION_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlRestartArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRestartArgs) -> Result<(), CommandError> {
     // The command to print if an error or a signal interrupts the restart.
     let mut command = None;
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
@@ -217,7 +213,7 @@ impl RollingRestart<'_> {
 
     /// `None` in attach mode, and without the permission to read it.
     async fn settings_object(&self, pod: &ClusterPod) -> Result<Option<Json>, ApiError> {
-        let (api, name) = (&self.session.api, pod.metadata.annotations.get(annotations::CLUSTER_ANNOTATION));
+        let (api, name) = (&self.session.api, pod.metadata.annotations.get(CLUSTER_ANNOTATION));
         let Some(name) = name else { return Ok(None) };
         let found = api.find(&ApiResource::CONFIG_MAPS.named(api.namespace(), name)?).await;
         found.or_else(|error| if error.is_forbidden() { Ok(None) } else { Err(error) })
@@ -281,7 +277,7 @@ impl RollingRestart<'_> {
         let name = pod.name();
         // The uid protects a new pod of the same name. This command queries the agent itself, so it also works where
         // the webhook cannot do that.
-        let accepted = json!({annotations::ACCEPT_ANNOTATION: Reason::DisruptionUnchecked});
+        let accepted = json!({ACCEPT_ANNOTATION: Reason::DisruptionUnchecked});
         let eviction = json!({
             "apiVersion": "policy/v1",
             "kind": "Eviction",
@@ -344,7 +340,7 @@ impl RollingRestart<'_> {
     /// Queries the pod's agent, which observes the quorum, the partitions and the other agents.
     async fn check_may_stop(&self, pod: &ClusterPod) -> Result<(), StopRefusal> {
         let address = self.session.status_port(pod).address;
-        let answer = client::check_safe_to_stop(&address, Instant::now() + RESPONSE_TIMEOUT).await;
+        let answer = agent_api::check_safe_to_stop(&address, Instant::now() + RESPONSE_TIMEOUT).await;
         let Err(message) = answer.map_err(|error| StopRefusal::NotYet(error_chain(&error)))? else { return Ok(()) };
         let snapshot = self.session.fetch_status(pod).await.map_err(StopRefusal::NotYet)?;
         if !snapshot.stop.as_ref().is_some_and(StopDecision::is_unobservable) {

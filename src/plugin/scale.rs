@@ -10,17 +10,11 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::agent_api::client;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::cluster::pods::ClusterPod;
-use crate::cluster::pool::Pool;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::object_meta::ObjectMeta;
-use crate::kubernetes::pod::name::PodName;
-use crate::kubernetes::resource::{ApiResource, ResourcePath};
-use crate::on_call::orders::parse_timeout;
-use crate::on_call::table::span;
+use crate::agent_api;
+use crate::base::{Reason, error_chain};
+use crate::cluster::{ClusterPod, Pool};
+use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, PodName, ResourcePath};
+use crate::on_call::{parse_timeout, span};
 use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::decisions::scaling;
 use crate::plugin::decisions::scaling::{ScalePlan, ScaleRefusal};
@@ -28,7 +22,7 @@ use crate::plugin::progress::{CommandProgress, StepError};
 use crate::plugin::rebalance::rebalance;
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
 use crate::plugin::settings::SettingsConfigMap;
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -44,7 +38,7 @@ that were to be removed, run it with the former number.
 Required permissions: list pods; get and create pods/portforward; get and patch configmaps and \
 statefulsets/scale.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-pub struct KubectlScaleArgs {
+pub(crate) struct KubectlScaleArgs {
     /// The StatefulSet; needed if the cluster has several
     #[arg(value_name = "STATEFULSET", value_parser = ObjectName::parse_stateful_set)]
     stateful_set: Option<String>,
@@ -77,7 +71,7 @@ struct StatefulSetScaleSpec {
 }
 
 /// The steps of a change, which `kubectl kraftlet drain` shares.
-pub struct PoolScaling {
+pub(crate) struct PoolScaling {
     session: ClusterSession,
     pub progress: CommandProgress,
     settings: SettingsConfigMap,
@@ -91,7 +85,7 @@ pub struct PoolScaling {
 const IF_NEVER_RUN: &str =
     "if it has never run, annotate the StatefulSet with kraftlet.dev/accept=NodeNotDrained, and use kubectl scale";
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlScaleArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlScaleArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let settings = read_settings(&session).await?;
         let name = args.stateful_set.as_deref();
@@ -99,7 +93,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlScaleArgs) -> Result<(), Command
     })
 }
 
-pub async fn read_settings(session: &ClusterSession) -> Result<SettingsConfigMap, CommandError> {
+pub(crate) async fn read_settings(session: &ClusterSession) -> Result<SettingsConfigMap, CommandError> {
     let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pod");
     SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_pod)?).await
 }
@@ -111,7 +105,7 @@ fn refusal_error(ScaleRefusal(reason, message): ScaleRefusal) -> CommandError {
 
 impl PoolScaling {
     /// `timeout` is for each step.
-    pub fn plan(
+    pub(crate) fn plan(
         session: ClusterSession,
         settings: SettingsConfigMap,
         stateful_set: Option<&str>,
@@ -150,11 +144,11 @@ impl PoolScaling {
     }
 
     /// Those of the StatefulSet.
-    pub async fn present_replicas(&self) -> Result<u32, CommandError> {
+    pub(crate) async fn present_replicas(&self) -> Result<u32, CommandError> {
         Ok(self.read_scale().await.map_err(|error| self.progress.api_failure(&error))?.spec.replicas)
     }
 
-    pub async fn change_settings(&self, is_dry_run: bool) -> Result<(), CommandError> {
+    pub(crate) async fn change_settings(&self, is_dry_run: bool) -> Result<(), CommandError> {
         let Self { session, progress, settings, pool, replicas, new_settings } = self;
         let Some(text) = new_settings else { return Ok(()) };
         if !is_dry_run {
@@ -166,7 +160,7 @@ impl PoolScaling {
     }
 
     /// Checks that every pod is safe to remove that a StatefulSet with `present` replicas would lose.
-    pub async fn check_drained(&self, present: u32) -> Result<(), StepError> {
+    pub(crate) async fn check_drained(&self, present: u32) -> Result<(), StepError> {
         let (pods, kept, mut result) = (self.session.list_pods().await?, self.pool.ordinals(), Ok(()));
         for ordinal in kept.end..kept.start.saturating_add(present) {
             let name = PodName::new(&self.pool.stateful_set, ordinal).to_string();
@@ -202,7 +196,7 @@ impl PoolScaling {
             (self.session.status_port(pod), None)
         };
         let answer =
-            client::check_safe_to_remove(&agent.address, scale_down_to, Instant::now() + RESPONSE_TIMEOUT).await;
+            agent_api::check_safe_to_remove(&agent.address, scale_down_to, Instant::now() + RESPONSE_TIMEOUT).await;
         answer.map_err(|error| error_chain(&error))?.map_err(|cause| cause.to_string())
     }
 

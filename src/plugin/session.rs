@@ -9,32 +9,22 @@ use serde::Deserialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
-use crate::agent_api::agent_target::AgentTarget;
-use crate::agent_api::client;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::pods;
-use crate::cluster::pods::ClusterPod;
-use crate::cluster::settings::DEFAULT_ORDERS_PORT;
-use crate::doctor::checks::next_command::DoctorLocation;
-use crate::health::snapshot::Snapshot;
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::object_meta::ObjectMeta;
-use crate::kubernetes::resource::ApiResource;
-use crate::on_call::agents::SelectedAgent;
-use crate::on_call::status;
-use crate::on_call::status::AgentResponse;
+use crate::agent_api::AgentTarget;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::cluster::{ClusterPod, DEFAULT_ORDERS_PORT};
+use crate::doctor::DoctorLocation;
+use crate::health::Snapshot;
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ObjectMeta};
+use crate::on_call::{AgentResponse, SelectedAgent};
 use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::decisions::pod_owner::PodOwner;
 use crate::plugin::proxy::{KubeconfigArgs, KubectlProxy};
-use crate::program;
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
+use crate::{agent_api, cluster, on_call, program};
 
 #[derive(Debug, Clone, Args)]
-pub struct ClusterArgs {
+pub(crate) struct ClusterArgs {
     #[command(flatten)]
     pub kubeconfig: KubeconfigArgs,
     /// The Kafka cluster; needed if the namespace has several
@@ -43,7 +33,7 @@ pub struct ClusterArgs {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct OrdersPortArgs {
+pub(crate) struct OrdersPortArgs {
     /// The port on which the agents accept orders (agent.ordersPort in the settings)
     #[arg(long = "orders-port", id = "orders_port", value_name = "PORT", default_value_t = DEFAULT_ORDERS_PORT)]
     pub port: u16,
@@ -51,13 +41,13 @@ pub struct OrdersPortArgs {
 
 impl OrdersPortArgs {
     /// The flag with a leading space; empty for the default.
-    pub fn flag(&self) -> String {
+    pub(crate) fn flag(&self) -> String {
         if self.port == DEFAULT_ORDERS_PORT { String::new() } else { format!(" --orders-port {}", self.port) }
     }
 }
 
 #[derive(Debug, Clone)]
-pub struct ClusterSession {
+pub(crate) struct ClusterSession {
     pub api: ApiClient,
     pub cluster: String,
     /// The cluster's pods when the command started, sorted by StatefulSet and ordinal.
@@ -69,23 +59,23 @@ pub struct ClusterSession {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub struct ConfigMap {
+pub(crate) struct ConfigMap {
     pub metadata: ObjectMeta,
     pub data: BTreeMap<String, String>,
 }
 
 /// Agents respond from memory. This time is for the API server and the kubelet in between, which may be far away.
-pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Each cluster has a connection for each of its pods.
-pub const MAX_CONCURRENT_CLUSTERS: usize = 8;
+pub(crate) const MAX_CONCURRENT_CLUSTERS: usize = 8;
 
 /// The first request may wait for minutes for a login, perhaps on another device (RFC 8628). Ctrl-C ends it.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Whether a command only reads. The exit code after an error of the API server depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommandAccess {
+pub(crate) enum CommandAccess {
     /// The status remains unknown.
     ReadOnly,
     /// Either a retry may succeed, or a person must change something.
@@ -93,7 +83,7 @@ pub enum CommandAccess {
 }
 
 /// Runs `work` with the selected cluster. `kubectl proxy` ends together with this process.
-pub fn with_cluster<T>(
+pub(crate) fn with_cluster<T>(
     args: &ClusterArgs,
     access: CommandAccess,
     work: impl AsyncFnOnce(ClusterSession) -> Result<T, CommandError>,
@@ -102,7 +92,7 @@ pub fn with_cluster<T>(
 }
 
 /// Like [`with_cluster`], for a command that needs only the API server.
-pub fn with_api<T>(
+pub(crate) fn with_api<T>(
     args: &ClusterArgs,
     access: CommandAccess,
     work: impl AsyncFnOnce(ApiClient) -> Result<T, CommandError>,
@@ -113,7 +103,7 @@ pub fn with_api<T>(
 }
 
 /// Like [`with_api`]. The inner error is the name of the signal that ended the work.
-pub fn until_signal<T>(
+pub(crate) fn until_signal<T>(
     args: &ClusterArgs,
     access: CommandAccess,
     work: impl AsyncFnOnce(ApiClient) -> Result<T, CommandError>,
@@ -141,28 +131,28 @@ pub fn until_signal<T>(
 
 impl ClusterSession {
     /// The selected cluster.
-    pub async fn open(args: &ClusterArgs, api: ApiClient, access: CommandAccess) -> Result<Self, CommandError> {
+    pub(crate) async fn open(args: &ClusterArgs, api: ApiClient, access: CommandAccess) -> Result<Self, CommandError> {
         let namespace = api.namespace().to_owned();
         let pods = list_labelled_pods(&for_first_request(&api)).await;
         let pods = pods.map_err(|error| access.api_failure("cannot list pods", &error))?;
         // All pods may be missing. For a command that only reads, that is not wrong usage.
         let is_unknown = access == CommandAccess::ReadOnly && pods.is_empty();
         let exit = if is_unknown { Exit::Undetermined } else { Exit::Usage };
-        let (cluster, pods) = pods::choose_cluster(pods, args.cluster.as_deref(), &namespace)
+        let (cluster, pods) = cluster::choose_cluster(pods, args.cluster.as_deref(), &namespace)
             .map_err(|message| CommandError::new(exit, Reason::ClusterNotFound, message))?;
         Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace), access })
     }
 
     /// The clusters of all namespaces, sorted by namespace and name. `--cluster` selects those with one name. It is an
     /// error if there is none.
-    pub async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
-        let pods = for_first_request(api).list(&ApiResource::PODS.all(), annotations::CLUSTER_ANNOTATION).await;
+    pub(crate) async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
+        let pods = for_first_request(api).list(&ApiResource::PODS.all(), CLUSTER_ANNOTATION).await;
         let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
-        let mut clusters = pods::pods_by_cluster(pods);
+        let mut clusters = cluster::pods_by_cluster(pods);
         clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
         if clusters.is_empty() {
             let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
-            let message = format!("no namespace has a pod with the label {}{name}", annotations::CLUSTER_ANNOTATION);
+            let message = format!("no namespace has a pod with the label {}{name}", CLUSTER_ANNOTATION);
             return Err(CommandError::new(Exit::Undetermined, Reason::ClusterNotFound, message));
         }
         let open = |((namespace, cluster), pods): ((String, String), _)| Self {
@@ -175,19 +165,19 @@ impl ClusterSession {
         Ok(clusters.into_iter().map(open).collect())
     }
 
-    pub async fn list_pods(&self) -> Result<Vec<ClusterPod>, ApiError> {
+    pub(crate) async fn list_pods(&self) -> Result<Vec<ClusterPod>, ApiError> {
         let pods = list_labelled_pods(&self.api).await?;
         // The error means that the cluster has no pods any more.
-        let chosen = pods::choose_cluster(pods, Some(&self.cluster), self.api.namespace());
+        let chosen = cluster::choose_cluster(pods, Some(&self.cluster), self.api.namespace());
         Ok(chosen.map(|(_, pods)| pods).unwrap_or_default())
     }
 
-    pub async fn config_map(&self, name: &str) -> Result<ConfigMap, ApiError> {
+    pub(crate) async fn config_map(&self, name: &str) -> Result<ConfigMap, ApiError> {
         self.api.get(&ApiResource::CONFIG_MAPS.named(self.api.namespace(), name)?).await
     }
 
     /// The pod with this name, or the first one of this StatefulSet.
-    pub fn pod_named(&self, name: &ObjectName) -> Result<&ClusterPod, CommandError> {
+    pub(crate) fn pod_named(&self, name: &ObjectName) -> Result<&ClusterPod, CommandError> {
         self.pods.iter().find(|pod| name.includes(pod.name())).ok_or_else(|| {
             let existing = Vec::from_iter(self.pods.iter().map(ClusterPod::name)).join(", ");
             let message = format!("cluster {} has no {name}; it has the pods {existing}", self.cluster);
@@ -196,7 +186,7 @@ impl ClusterSession {
     }
 
     /// The pods with these names, and those of these StatefulSets; without names, all pods.
-    pub fn pods_named(&self, names: &[ObjectName]) -> Result<Vec<&ClusterPod>, CommandError> {
+    pub(crate) fn pods_named(&self, names: &[ObjectName]) -> Result<Vec<&ClusterPod>, CommandError> {
         for name in names {
             self.pod_named(name)?;
         }
@@ -205,7 +195,7 @@ impl ClusterSession {
     }
 
     /// The owners (StatefulSets) of the pods that the cluster had when the command started. Deleted ones are omitted.
-    pub async fn owners(&self) -> Result<Vec<PodOwner>, ApiError> {
+    pub(crate) async fn owners(&self) -> Result<Vec<PodOwner>, ApiError> {
         let references = self.pods.iter().filter_map(|pod| pod.metadata.controlling_owner());
         let references: BTreeMap<_, _> = references.map(|owner| (owner.uid.as_str(), owner)).collect();
         let mut owners = Vec::new();
@@ -217,33 +207,33 @@ impl ClusterSession {
     }
 
     /// A message for each owner with fewer pods than replicas, also if they were missing before.
-    pub async fn missing_pods(&self, pods: &[ClusterPod]) -> Result<Vec<String>, ApiError> {
+    pub(crate) async fn missing_pods(&self, pods: &[ClusterPod]) -> Result<Vec<String>, ApiError> {
         Ok(self.owners().await?.iter().filter_map(|owner| owner.missing_pods(pods)).collect())
     }
 
     /// For the commands that messages suggest.
-    pub fn location(&self) -> DoctorLocation {
+    pub(crate) fn location(&self) -> DoctorLocation {
         DoctorLocation::Cluster { flags: self.flags.clone(), cluster: self.cluster.clone() }
     }
 
     /// The status that the pod's agent reports, or why there is none.
-    pub async fn fetch_status(&self, pod: &ClusterPod) -> Result<Snapshot, String> {
-        let status = client::fetch_status(&self.status_port(pod).address, Instant::now() + RESPONSE_TIMEOUT).await;
+    pub(crate) async fn fetch_status(&self, pod: &ClusterPod) -> Result<Snapshot, String> {
+        let status = agent_api::fetch_status(&self.status_port(pod).address, Instant::now() + RESPONSE_TIMEOUT).await;
         status.map_err(|error| error_chain(&error))
     }
 
-    pub fn status_port(&self, pod: &ClusterPod) -> SelectedAgent {
+    pub(crate) fn status_port(&self, pod: &ClusterPod) -> SelectedAgent {
         self.agent_at(pod, pod.read_port())
     }
 
     /// The pod's agent, at the port that accepts orders. The pod's manifest does not have that port.
-    pub fn orders_port(&self, pod: &ClusterPod, port: u16) -> SelectedAgent {
+    pub(crate) fn orders_port(&self, pod: &ClusterPod, port: u16) -> SelectedAgent {
         self.agent_at(pod, pod.read_port().map(|_| port))
     }
 
     /// The status that the agents of these pods report, in their order.
-    pub async fn fetch_statuses(&self, pods: &[ClusterPod]) -> Vec<AgentResponse> {
-        status::fetch_statuses(pods.iter().map(|pod| self.status_port(pod)).collect(), RESPONSE_TIMEOUT).await
+    pub(crate) async fn fetch_statuses(&self, pods: &[ClusterPod]) -> Vec<AgentResponse> {
+        on_call::fetch_statuses(pods.iter().map(|pod| self.status_port(pod)).collect(), RESPONSE_TIMEOUT).await
     }
 
     fn agent_at(&self, pod: &ClusterPod, port: Result<u16, String>) -> SelectedAgent {
@@ -257,7 +247,7 @@ impl ClusterSession {
 }
 
 impl CommandAccess {
-    pub fn exit_code(self, is_transient: bool) -> Exit {
+    pub(crate) fn exit_code(self, is_transient: bool) -> Exit {
         match (self, is_transient) {
             (Self::ReadOnly, _) => Exit::Undetermined,
             (Self::Change, true) => Exit::Retryable,
@@ -266,7 +256,7 @@ impl CommandAccess {
     }
 
     /// Converts an error of the API server. `what` is the operation that did not work.
-    pub fn api_failure(self, what: &str, error: &ApiError) -> CommandError {
+    pub(crate) fn api_failure(self, what: &str, error: &ApiError) -> CommandError {
         // `ApiError` treats a missing permission as transient, which is right only for a pod that was just created.
         let exit = self.exit_code(error.is_retryable() && !error.is_forbidden());
         CommandError::new(exit, error.reason(), format!("{what}: {}", error_chain(error)))
@@ -274,13 +264,13 @@ impl CommandAccess {
 }
 
 /// A client that leaves a person the time to log in.
-pub fn for_first_request(api: &ApiClient) -> ApiClient {
+pub(crate) fn for_first_request(api: &ApiClient) -> ApiClient {
     let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
     if is_person { api.clone().with_response_timeout(LOGIN_TIMEOUT) } else { api.clone() }
 }
 
-pub async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {
-    api.list(&ApiResource::PODS.in_namespace(api.namespace())?, annotations::CLUSTER_ANNOTATION).await
+pub(crate) async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {
+    api.list(&ApiResource::PODS.in_namespace(api.namespace())?, CLUSTER_ANNOTATION).await
 }
 
 /// Waits for a signal that ends the command, and returns its name.

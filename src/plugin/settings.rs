@@ -2,17 +2,14 @@
 
 use serde_json::json;
 
-use crate::base::reason::Reason;
-use crate::cluster::model::Cluster;
-use crate::cluster::parse;
-use crate::cluster::pods::ClusterPod;
-use crate::kubernetes::annotations::{CLUSTER_ANNOTATION, SETTINGS_KEY};
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::resource::ApiResource;
+use crate::base::Reason;
+use crate::cluster;
+use crate::cluster::{Cluster, ClusterPod};
+use crate::kubernetes::{ApiError, ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
 use crate::plugin::session::{ClusterSession, CommandAccess, ConfigMap};
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
-pub struct SettingsConfigMap {
+pub(crate) struct SettingsConfigMap {
     pub name: String,
     resource_version: String,
     pub text: String,
@@ -21,7 +18,7 @@ pub struct SettingsConfigMap {
 
 impl SettingsConfigMap {
     /// From the ConfigMap that the pod names.
-    pub async fn read(session: &ClusterSession, pod: &ClusterPod) -> Result<Self, CommandError> {
+    pub(crate) async fn read(session: &ClusterSession, pod: &ClusterPod) -> Result<Self, CommandError> {
         let name = pod.metadata.annotations.get(CLUSTER_ANNOTATION).ok_or_else(|| {
             let message =
                 format!("{} has no annotation {CLUSTER_ANNOTATION}; want the name of its ConfigMap", pod.name());
@@ -35,13 +32,13 @@ impl SettingsConfigMap {
             let message = format!("{object} has the keys {keys:?}; want {SETTINGS_KEY}");
             CommandError::new(Exit::Usage, Reason::SettingsMissing, message)
         })?;
-        let cluster = parse::parse_settings(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
+        let cluster = cluster::parse_settings(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
             .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
         Ok(Self { name: name.clone(), resource_version: metadata.resource_version, text, cluster })
     }
 
     /// It is a conflict if the ConfigMap has changed since it was read.
-    pub async fn replace(&self, session: &ClusterSession, text: &str) -> Result<(), ApiError> {
+    pub(crate) async fn replace(&self, session: &ClusterSession, text: &str) -> Result<(), ApiError> {
         let path = ApiResource::CONFIG_MAPS.named(session.api.namespace(), &self.name)?;
         let patch = json!({"metadata": {"resourceVersion": self.resource_version}, "data": {SETTINGS_KEY: text}});
         session.api.patch(&path, &patch).await

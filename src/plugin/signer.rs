@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::kubernetes::annotations;
-use crate::on_call::table::span;
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::kubernetes;
+use crate::kubernetes::TRUST_CONFIG_MAP;
+use crate::on_call::span;
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::output_format::OutputFormat;
-use crate::signer::policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
+use crate::program::{CommandError, Exit, OutputFormat};
+use crate::signer::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
 
 #[derive(Debug, Subcommand)]
-pub enum KubectlSignerCommand {
+pub(crate) enum KubectlSignerCommand {
     /// Print which certificates the signer issues to the pods of a cluster
     #[command(after_help = "Example:
   kubectl kraftlet signer policy --namespace prod --cluster events
@@ -29,7 +29,7 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
     },
 }
 
-pub fn run(cluster: &ClusterArgs, command: &KubectlSignerCommand) -> Result<String, CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, command: &KubectlSignerCommand) -> Result<String, CommandError> {
     let KubectlSignerCommand::Policy { output } = command;
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let policy = published_policy(&session).await?;
@@ -38,8 +38,8 @@ pub fn run(cluster: &ClusterArgs, command: &KubectlSignerCommand) -> Result<Stri
 }
 
 /// The trust anchors and policies that the signer has published in the namespace; empty before its first certificate.
-pub async fn published_data(session: &ClusterSession) -> Result<BTreeMap<String, String>, CommandError> {
-    let name = annotations::TRUST_CONFIG_MAP;
+pub(crate) async fn published_data(session: &ClusterSession) -> Result<BTreeMap<String, String>, CommandError> {
+    let name = TRUST_CONFIG_MAP;
     match session.config_map(name).await.map(|found| found.data) {
         Err(error) if error.is_not_found() => Ok(BTreeMap::new()),
         Err(error) => Err(CommandAccess::Change.api_failure(&format!("cannot read ConfigMap {name}"), &error)),
@@ -48,8 +48,8 @@ pub async fn published_data(session: &ClusterSession) -> Result<BTreeMap<String,
 }
 
 async fn published_policy(session: &ClusterSession) -> Result<ClusterSigningPolicy, CommandError> {
-    let (name, data) = (annotations::TRUST_CONFIG_MAP, published_data(session).await?);
-    let key = annotations::policy_key(&session.cluster);
+    let (name, data) = (TRUST_CONFIG_MAP, published_data(session).await?);
+    let key = kubernetes::policy_key(&session.cluster);
     let failure = |reason, message: String| CommandError::new(Exit::ActionRequired, reason, message);
     let text = data.get(&key).ok_or_else(|| {
         let creation = "the signer creates it with the first certificate of cluster";

@@ -2,15 +2,14 @@
 
 use clap::{Args, ValueEnum};
 
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::pods::ClusterPod;
-use crate::on_call::table::Cell;
-use crate::on_call::{status, table};
+use crate::base::reporting::BoundedText;
+use crate::cluster::ClusterPod;
+use crate::on_call;
+use crate::on_call::Cell;
 use crate::plugin::all_clusters;
 use crate::plugin::pod_selection::PodSelectionArgs;
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
-use crate::program::command_error::{CommandError, CommandOutput};
-use crate::program::output_format::OutputFormat;
+use crate::program::{CommandError, CommandOutput, OutputFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -23,7 +22,7 @@ Required permissions: list pods; get and create pods/portforward; to detect miss
 statefulsets.
 Exit codes: 0 healthy, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
 node is unknown; 64 wrong usage.")]
-pub struct KubectlStatusArgs {
+pub(crate) struct KubectlStatusArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
     /// Show one row for each cluster in all namespaces
@@ -48,7 +47,7 @@ enum StatusFormat {
     Name,
 }
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<CommandOutput, CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<CommandOutput, CommandError> {
     with_api(cluster, CommandAccess::ReadOnly, async |api| {
         if args.all_namespaces {
             let sessions = ClusterSession::open_all(cluster, &api).await?;
@@ -60,7 +59,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<CommandOut
         let show = async |format| {
             // The exit code is for the selected pods, so missing ones do not count then.
             let missing = if args.selection.is_empty() { Some(session.missing_pods(&pods).await) } else { None };
-            status::show(session.fetch_statuses(&pods).await, missing, format)
+            on_call::show(session.fetch_statuses(&pods).await, missing, format)
         };
         Ok(args.output.render(&pods, show).await)
     })
@@ -78,7 +77,10 @@ impl StatusFormat {
         let mut output = show(format).await;
         if self == Self::Wide {
             let header = ["NAMESPACE", "POD", "IP", "MACHINE", "AGENT IMAGE"];
-            table::section(&mut output.text, &table::render_table(header, &Vec::from_iter(pods.iter().map(wide_row))));
+            on_call::section(
+                &mut output.text,
+                &on_call::render_table(header, &Vec::from_iter(pods.iter().map(wide_row))),
+            );
         }
         output
     }

@@ -7,14 +7,13 @@ use std::time::Duration;
 use clap::Args;
 use tokio::task::spawn_blocking;
 
-use crate::agent_api::cluster_health::healthy_for;
-use crate::base::reason::Reason;
-use crate::health::order::{FeatureUpgrade, OrderKind};
-use crate::on_call::agents::SelectedAgent;
-use crate::on_call::orders;
-use crate::on_call::table::span;
+use crate::agent_api::healthy_for;
+use crate::base::Reason;
+use crate::health::{FeatureUpgrade, OrderKind};
+use crate::on_call;
+use crate::on_call::{SelectedAgent, span};
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
-use crate::program::command_error::{CommandError, Exit};
+use crate::program::{CommandError, Exit};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -27,7 +26,7 @@ Kafka uses new features only after --finalize. It can never return to an older r
 The voters of a dynamic quorum follow the settings. It needs Kafka 4.1, and can never be static again.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-pub struct KubectlUpgradeArgs {
+pub(crate) struct KubectlUpgradeArgs {
     /// Finalize the features of the release that all nodes run
     #[arg(long, group = "change")]
     finalize: bool,
@@ -38,7 +37,7 @@ pub struct KubectlUpgradeArgs {
     #[arg(long, group = "change")]
     dynamic_quorum: bool,
     /// For how long every node must have been healthy before --finalize
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = orders::parse_timeout)]
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = on_call::parse_timeout)]
     healthy_for: Duration,
     /// Do not ask for a confirmation
     #[arg(long, requires = "change")]
@@ -50,7 +49,7 @@ pub struct KubectlUpgradeArgs {
 /// More than an agent needs.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), CommandError> {
+pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), CommandError> {
     let (upgrade, permanent_effect) = match args {
         KubectlUpgradeArgs { finalize: true, .. } => (FeatureUpgrade::Finalize, Some("run an older Kafka")),
         KubectlUpgradeArgs { dynamic_quorum: true, .. } => {
@@ -81,7 +80,7 @@ pub fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<(), Comma
         let broker = brokers.find_map(|(agent, _)| session.pods.iter().find(|pod| pod.name() == agent.name));
         let agent = broker.or(session.pods.first()).map(|pod| session.orders_port(pod, args.orders.port));
         let order = OrderKind::UpgradeFeatures(upgrade);
-        orders::send_to_each(agent.as_slice(), &order, Some(TIMEOUT), false).await
+        on_call::send_to_each(agent.as_slice(), &order, Some(TIMEOUT), false).await
     })
 }
 

@@ -2,10 +2,8 @@
 
 use std::fmt;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::cluster::template::TemplateError;
+use crate::base::{Reason, ReportedError, error_chain};
+use crate::cluster::TemplateError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {

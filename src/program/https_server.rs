@@ -12,17 +12,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::base::network::http_server::io as http_server;
-pub use crate::base::network::http_server::io::response;
-use crate::base::network::http_server::io::{HttpPort, HttpResponse, PortTls};
-use crate::base::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
-use crate::base::network::http_server::table::ConnectionLimits;
-use crate::base::reason::Reason;
-use crate::pki::certificate::Certificate;
-use crate::pki::hostname::Host;
-use crate::pki::io::{PkiError, generate_key, random_serial, tls_server};
-use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::sign::{CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, SignError, public_key_info};
+pub use crate::base::network::response;
+use crate::base::network::{ConnectionLimits, HandshakeLimiter, HttpPort, HttpResponse, PortTls, SERVICE_RATES};
+use crate::base::{Reason, network};
+use crate::pki::{
+    Certificate, CertificateAuthority, Host, KeyAlgorithm, LeafRequest, MAX_BACKDATED_BY, PkiError, SignError,
+    generate_key, public_key_info, random_serial, tls_server,
+};
 use crate::program::command_error::{CommandError, Exit};
 
 #[derive(Debug, Clone)]
@@ -92,7 +88,7 @@ pub fn termination_signal() -> Result<impl Future<Output = ()> + Unpin, CommandE
 }
 
 pub async fn listen_https(port: u16) -> Result<TcpListener, CommandError> {
-    http_server::bind_all(port).map_err(|error| {
+    network::bind_all(port).map_err(|error| {
         CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on port {port}: {error}"))
     })
 }
@@ -113,7 +109,7 @@ where
     let encryption = PortTls::Required(certificate, HandshakeLimiter::new(SERVICE_RATES));
     let port = HttpPort { listener, response_timeout, limits, encryption };
     let (running, stopped) = watch::channel(());
-    let mut server = tokio::spawn(http_server::serve(port, answer, stopped));
+    let mut server = tokio::spawn(network::serve(port, answer, stopped));
     tokio::select! {
         () = end => {}
         _ = &mut server => return Err(CommandError::new(Exit::Retryable, Reason::LoopEnded, "the HTTP server has ended")),

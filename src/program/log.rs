@@ -12,10 +12,8 @@ use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::base::error_chain::error_chain;
-use crate::base::lock::lock;
-use crate::base::reason::Reason;
-use crate::health::log_level::LogLevel;
+use crate::base::{Reason, error_chain, lock};
+use crate::health::LogLevel;
 
 #[derive(Debug, Args)]
 pub struct LogLevelArgs {

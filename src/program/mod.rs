@@ -1,11 +1,21 @@
 //! What the commands share: errors with exit codes, the inputs of a node, the log, and an HTTPS server.
 
-pub mod command_error;
-pub mod log;
-pub mod crash;
-pub mod https_server;
-pub mod output_format;
-pub mod events;
+mod command_error;
+mod log;
+mod crash;
+mod https_server;
+mod output_format;
+mod events;
+
+pub use command_error::{CommandError, CommandOutput, Exit};
+pub use crash::print_backtraces;
+pub use events::event::{EventReporter, InvolvedObject, NewEvent, whole_time};
+pub use events::io::{MAX_QUEUED_EVENTS, write_events};
+pub use https_server::{
+    ServingCertificate, listen_https, response, serve_https, service_names, termination_signal, text_response,
+};
+pub use log::{LogFormat, LogLevelArgs, LoggedReasons, install_log, set_log_level};
+pub use output_format::{BOLD, GREEN, OutputFormat, RED, YELLOW};
 
 use std::fmt::Display;
 use std::io::Write;
@@ -15,8 +25,7 @@ use tokio::runtime::Builder;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::base::reason::Reason;
-use crate::program::command_error::{CommandError, Exit};
+use crate::base::Reason;
 
 /// Prints a line on standard error. Unlike `eprintln!`, it does not panic if that is a closed pipe.
 pub fn print_note(line: impl Display) {

@@ -4,7 +4,7 @@ use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
 use serde_json::Value as Json;
 
-use crate::base::yaml::write;
+use crate::base::yaml;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
@@ -27,7 +27,7 @@ impl OutputFormat {
         match self {
             Self::Table => table(),
             Self::Json => json_text(&json()),
-            Self::Yaml => write::render_documents(&[json()]),
+            Self::Yaml => yaml::render_documents(&[json()]),
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::quorum::status::{BrokerEvaluation, BrokerStatus};
 use crate::quorum::timeline::{Timeline, TimelineMark, ValueSince, format_seconds, update_since};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct BrokerStatusEvaluator {
+pub(crate) struct BrokerStatusEvaluator {
     timeline: Timeline,
     held: Option<ValueSince<BrokerStatus>>,
     unresponsive_since: Option<TimelineMark>,
@@ -43,7 +43,7 @@ enum BrokerEvidence {
 
 impl BrokerStatusEvaluator {
     /// Evaluates the status after an observation of the brokers, with the history of the controllers.
-    pub fn evaluate(
+    pub(crate) fn evaluate(
         &mut self,
         observation: &BrokerObservation,
         history: &QuorumHistory,

@@ -5,9 +5,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
+use crate::base::Reason;
+use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::partitions::BrokerPartitions;
@@ -234,8 +233,8 @@ pub fn condition_with_remedy(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::settings::QuorumKind;
-    use crate::kafka::protocol::describe_quorum::QuorumInfo;
+    use crate::cluster::QuorumKind;
+    use crate::kafka::QuorumInfo;
     use crate::quorum::node_config::NodeConfig;
     use crate::quorum::observation::{
         BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::kafka::node_id::NodeId;
+use crate::kafka::NodeId;
 use crate::quorum::observation::{ListenerState, QueriedController};
 use crate::quorum::status::QuorumState;
 use crate::quorum::voters::majority;

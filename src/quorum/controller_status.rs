@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::settings::QuorumKind;
+use crate::cluster::QuorumKind;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::node_config::{DAMPING, NodeConfig};
 use crate::quorum::quorum_state::describe_lag;
@@ -15,7 +15,7 @@ use crate::quorum::timeline::{TimelineMark, ValueSince, format_seconds, update_s
 use crate::quorum::voters::LeaderReport;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ControllerStatusEvaluator {
+pub(crate) struct ControllerStatusEvaluator {
     held: Option<ValueSince<ControllerStatus>>,
     /// The last status that a leader reported, if it was good. It also counts after a long outage: a new leader has
     /// not received a fetch from every node yet, and that is no reason to make a broker unready.
@@ -31,7 +31,7 @@ type NewControllerStatus = (ControllerStatus, TimelineMark, String);
 
 impl ControllerStatusEvaluator {
     /// Evaluates the status after an observation; `None` before the first.
-    pub fn evaluate(&mut self, history: &QuorumHistory, config: &NodeConfig) -> Option<ControllerEvaluation> {
+    pub(crate) fn evaluate(&mut self, history: &QuorumHistory, config: &NodeConfig) -> Option<ControllerEvaluation> {
         history.timeline.observed_at?;
         let (status, from, message) = match (check_own_port(history, config), history.current_report()) {
             (Some(wedged), _) => wedged,
@@ -178,8 +178,8 @@ fn min_duration(status: ControllerStatus, before: ControllerStatus, config: &Nod
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::pool::ProcessRoles;
-    use crate::kafka::protocol::describe_quorum::QuorumInfo;
+    use crate::cluster::ProcessRoles;
+    use crate::kafka::QuorumInfo;
     use crate::quorum::observation::{ControllerResponse, QueriedController, QuorumObservation};
     use crate::quorum::testing::{at, directory, info, node, node_config, observed_controllers, replica};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use crate::kafka::node_id::NodeId;
+use crate::kafka::NodeId;
 use crate::quorum::broker_status::BrokerStatusEvaluator;
 use crate::quorum::controller_status::ControllerStatusEvaluator;
 use crate::quorum::history::QuorumHistory;

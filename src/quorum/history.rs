@@ -8,7 +8,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};
 
-use crate::kafka::node_id::NodeId;
+use crate::kafka::NodeId;
 use crate::quorum::controller_reachability::ControllerReachability;
 use crate::quorum::high_watermark::HighWatermarkHistory;
 use crate::quorum::node_config::NodeConfig;

@@ -9,16 +9,9 @@ use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::base::error_chain::error_chain;
-use crate::base::network::dial_error::DialError;
-use crate::base::network::io::connect_tcp;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_quorum::QuorumInfo;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::requests::ApiVersions;
+use crate::base::error_chain;
+use crate::base::network::{DialError, connect_tcp};
+use crate::kafka::{ApiVersions, ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, QuorumInfo};
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
@@ -304,9 +297,8 @@ fn classify_controller(result: Result<QuorumInfo, ConnectionError>, is_own: bool
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::network::dial_error::classify_lookup_error;
-    use crate::kafka::protocol::requests::{check_error_code, decode_api_versions};
-    use crate::kafka::wire::WireReader;
+    use crate::base::network::classify_lookup_error;
+    use crate::kafka::{WireReader, check_error_code, decode_api_versions};
 
     #[test]
     fn controllers_that_rejected_the_agent_are_queried_again() {

@@ -1,28 +1,49 @@
 //! The controller quorum: how it is observed, what its state is, and whether this node may stop now.
 
-pub mod status;
-pub mod observation;
-pub mod node_config;
-pub mod timeline;
-pub mod voters;
-pub mod controller_reachability;
-pub mod high_watermark;
-pub mod history;
-pub mod visibility;
-pub mod quorum_state;
-pub mod controller_status;
-pub mod broker_status;
-pub mod partitions;
-pub mod own_topics;
-pub mod startup;
-pub mod shutdown;
-pub mod evaluator;
-pub mod removal;
-pub mod stop;
-pub mod conditions;
-pub mod replication;
-pub mod io;
+mod status;
+mod observation;
+mod node_config;
+mod timeline;
+mod voters;
+mod controller_reachability;
+mod high_watermark;
+mod history;
+mod visibility;
+mod quorum_state;
+mod controller_status;
+mod broker_status;
+mod partitions;
+mod own_topics;
+mod startup;
+mod shutdown;
+mod evaluator;
+mod removal;
+mod stop;
+mod conditions;
+mod replication;
+mod io;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod scenarios;
+
+pub use conditions::{REMEDIES, STATUS, condition_with_remedy, quorum_conditions};
+pub use evaluator::{QuorumEvaluator, describe_disagreement};
+pub use history::{QuorumHistory, RejectingController};
+pub use io::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controllers};
+pub use node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
+pub use observation::{BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation};
+pub use own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
+pub use partitions::BrokerPartitions;
+pub use quorum_state::describe_voter;
+pub use replication::{ReplicationHistory, ReplicationObservation, may_serve};
+pub use shutdown::{DualClockTime, ShutdownPhase, ShutdownTimeouts};
+pub use startup::io::{RecoveryScanner, observe_log_dirs};
+pub use startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};
+pub use status::{
+    BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, ListenerPort, LogRecovery,
+    QuorumEvaluation, QuorumState, QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,
+};
+pub use stop::{MAX_OBSERVATION_AGE, PeerShutdown, PeerShutdownPhase, StopInputs};
+pub use visibility::{AccessObstacles, UnknownPeer};
+pub use voters::{join_ids, majority};

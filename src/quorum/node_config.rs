@@ -5,10 +5,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::cluster::pool::ProcessRoles;
-use crate::cluster::settings::QuorumKind;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::uuid::Uuid;
+use crate::cluster::{ProcessRoles, QuorumKind};
+use crate::kafka::{NodeId, Uuid};
 
 /// This node, and the cluster as the settings describe it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +50,7 @@ const TWO_ELECTION_ROUNDS: Duration = Duration::from_secs(8);
 
 /// A worse status is reported only after it has lasted this long. A garbage collection pause, a slow disk or a lost
 /// packet is over by then, and a kubelet probes less often.
-pub const DAMPING: Duration = Duration::from_secs(3);
+pub(crate) const DAMPING: Duration = Duration::from_secs(3);
 
 /// The high watermark may stand still for this many no-op intervals, 10 s with the default of 500 ms. Kafka itself
 /// ends a stall by a slow disk or fsync sooner: the raft thread waits for the disk and neither fetches nor responds,

@@ -2,8 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_quorum::QuorumInfo;
+use crate::kafka::{NodeId, QuorumInfo};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumObservation {

@@ -6,14 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::config_batches::THROTTLE_RATE_KEYS;
-use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_log_dirs::PartitionSet;
-use crate::kafka::protocol::metadata_changes::{MetadataChange, PartitionChange};
-use crate::kafka::protocol::topics::{TopicDescription, TopicPartitionInfo};
-use crate::kafka::uuid::Uuid;
+use crate::kafka::{
+    ListedBroker, MIN_INSYNC_REPLICAS, MetadataChange, NodeId, PartitionChange, PartitionSet, THROTTLE_RATE_KEYS,
+    TopicDescription, TopicPartitionInfo, Uuid,
+};
 use crate::quorum::partitions::BrokerPartitions;
 
 #[derive(Debug)]

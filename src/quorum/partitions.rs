@@ -10,10 +10,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::topics::{TopicDescription, TopicPartitionInfo};
+use crate::base::Reason;
+use crate::kafka::{ListedBroker, NodeId, TopicDescription, TopicPartitionInfo};
 use crate::quorum::status::StopFinding;
 
 /// The partitions with a replica on one broker, by how a stop would affect them.

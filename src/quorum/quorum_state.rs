@@ -23,7 +23,7 @@ const PARALLEL_START_TIME: Duration = Duration::from_secs(45);
 
 /// Evaluates the state after an observation; `None` before the first. `held` is the last state, and `obstacle` is why the
 /// agent cannot observe the quorum.
-pub fn evaluate_quorum(
+pub(crate) fn evaluate_quorum(
     held: &mut Option<ValueSince<QuorumState>>,
     history: &QuorumHistory,
     config: &NodeConfig,
@@ -144,12 +144,12 @@ fn describe_leader(report: &LeaderReport) -> String {
     format!("node {} leads in epoch {}", report.leader, report.epoch)
 }
 
-pub fn format_voter_count(count: usize) -> String {
+pub(crate) fn format_voter_count(count: usize) -> String {
     if count == 1 { "1 voter".to_owned() } else { format!("{count} voters") }
 }
 
 /// Each voter that is not caught up, after a colon.
-pub fn describe_lagging_voters(voters: &[QuorumVoter]) -> String {
+pub(crate) fn describe_lagging_voters(voters: &[QuorumVoter]) -> String {
     let lagging: Vec<_> = voters.iter().filter(|voter| !is_caught_up(voter.status)).map(describe_voter).collect();
     if lagging.is_empty() { String::new() } else { format!(": {}", lagging.join(", ")) }
 }
@@ -167,6 +167,6 @@ pub fn describe_voter(voter: &QuorumVoter) -> String {
     }
 }
 
-pub fn describe_lag(voter: &QuorumVoter) -> String {
+pub(crate) fn describe_lag(voter: &QuorumVoter) -> String {
     voter.lag.map_or("an unknown number of".to_owned(), |lag| lag.to_string())
 }

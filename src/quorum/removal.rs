@@ -5,8 +5,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::pluralize;
+use crate::base::Reason;
+use crate::base::reporting::pluralize;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::status::StopFinding;
@@ -15,7 +15,7 @@ use crate::quorum::status::StopFinding;
 const MOVE_START_TIME: Duration = Duration::from_secs(5);
 
 /// Why the node must not be removed. `is_fresh` accepts the time of an observation that is recent enough.
-pub fn blockers(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Vec<StopFinding> {
+pub(crate) fn blockers(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> Vec<StopFinding> {
     let roles = evaluator.config.roles;
     let replicas = roles.is_broker().then(|| replicas(evaluator, &is_fresh)).flatten();
     let vote = roles.is_controller().then(|| vote(evaluator, &is_fresh)).flatten();
@@ -72,7 +72,7 @@ fn vote(evaluator: &QuorumEvaluator, is_fresh: impl Fn(SystemTime) -> bool) -> O
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::pool::ProcessRoles;
+    use crate::cluster::ProcessRoles;
     use crate::quorum::observation::{ControllerResponse, QuorumObservation};
     use crate::quorum::testing::{at, broker_partitions, info, node_config, observed_controllers, partition};
 

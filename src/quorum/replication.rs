@@ -6,11 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::pluralize;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_log_dirs::PartitionSet;
+use crate::base::Reason;
+use crate::base::reporting::{HealthCondition, pluralize};
+use crate::kafka::{NodeId, PartitionSet};
 use crate::quorum::conditions::{STATUS, condition_with_remedy};
 use crate::quorum::partitions::PartitionSample;
 use crate::quorum::status::BrokerStatus;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use crate::cluster::settings::QuorumKind;
-use crate::kafka::protocol::describe_quorum::QuorumInfo;
+use crate::cluster::QuorumKind;
+use crate::kafka::QuorumInfo;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::node_config::{NO_OP_INTERVAL, NodeConfig};
 use crate::quorum::observation::{
@@ -391,9 +391,9 @@ fn spare_voters_are_counted_for_every_quorum_size() {
 fn any_info() -> impl Strategy<Value = QuorumInfo> {
     let replica = (0i32..7, any::<Option<i64>>(), any::<Option<i64>>(), any::<Option<i64>>(), 0u8..3);
     let replicas = prop::collection::vec(replica, 0..7).prop_map(|rows| {
-        let row = |(id, end, fetched, caught_up, directory)| crate::kafka::protocol::describe_quorum::ReplicaState {
+        let row = |(id, end, fetched, caught_up, directory)| crate::kafka::ReplicaState {
             replica_id: node(id),
-            directory_id: (directory > 0).then_some(crate::kafka::uuid::Uuid([directory; 16])),
+            directory_id: (directory > 0).then_some(crate::kafka::Uuid([directory; 16])),
             log_end_offset: end,
             last_fetch_timestamp_ms: fetched,
             last_caught_up_timestamp_ms: caught_up,

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::quorum::observation::ListenerState;
 use crate::quorum::status::StopFinding;
 

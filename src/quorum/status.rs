@@ -7,13 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::named_enum::named_enum;
-use crate::base::reason::Reason;
 use crate::base::reporting::open_enum::OpenEnum;
-use crate::base::reporting::text::{BoundedText, ReasonText};
-use crate::base::reporting::{json_format, open_enum};
-use crate::kafka::node_id::NodeId;
-use crate::kafka::uuid::Uuid;
+use crate::base::reporting::{BoundedText, ReasonText, json_format, open_enum};
+use crate::base::{Reason, named_enum};
+use crate::kafka::{NodeId, Uuid};
 
 /// The quorum as this node observes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,10 +24,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::cluster::pool::ProcessRoles;
-use crate::cluster::settings::QuorumKind;
-use crate::kafka::node_id::NodeId;
+use crate::base::Reason;
+use crate::cluster::{ProcessRoles, QuorumKind};
+use crate::kafka::NodeId;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
 use crate::quorum::removal;

@@ -2,13 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::cluster::pool::ProcessRoles;
-use crate::cluster::settings::QuorumKind;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
-use crate::kafka::protocol::topics::{TopicDescription, TopicPartitionInfo};
-use crate::kafka::uuid::Uuid;
+use crate::cluster::{ProcessRoles, QuorumKind};
+use crate::kafka::{ListedBroker, NodeId, QuorumInfo, ReplicaState, TopicDescription, TopicPartitionInfo, Uuid};
 use crate::quorum::node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
 use crate::quorum::observation::{ControllerResponse, QueriedController};
 use crate::quorum::partitions::BrokerPartitions;

@@ -21,7 +21,7 @@ pub struct Timeline {
 
 /// A value, and since when it has been the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ValueSince<T> {
+pub(crate) struct ValueSince<T> {
     pub value: T,
     pub since: TimelineMark,
 }
@@ -51,14 +51,18 @@ impl Timeline {
 }
 
 /// Stores `value` in `held` and returns since when it has been the same: since `from` if it is new.
-pub fn update_since<T: PartialEq>(held: &mut Option<ValueSince<T>>, value: T, from: TimelineMark) -> TimelineMark {
+pub(crate) fn update_since<T: PartialEq>(
+    held: &mut Option<ValueSince<T>>,
+    value: T,
+    from: TimelineMark,
+) -> TimelineMark {
     let since = held.as_ref().filter(|held| held.value == value).map_or(from, |held| held.since);
     *held = Some(ValueSince { value, since });
     since
 }
 
 /// Formats a duration for people, to a tenth of a second.
-pub fn format_seconds(duration: Duration) -> String {
+pub(crate) fn format_seconds(duration: Duration) -> String {
     format!("{:.1} s", duration.as_secs_f64())
 }
 

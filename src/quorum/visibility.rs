@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use crate::cluster::pool::ProcessRoles;
-use crate::kafka::node_id::NodeId;
+use crate::cluster::ProcessRoles;
+use crate::kafka::NodeId;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::observation::ListenerState;
@@ -27,7 +27,7 @@ pub struct UnknownPeer {
 }
 
 /// A quorum that has elected no leader within a minute, in about ten elections, does not elect one by waiting.
-pub const MAX_ELECTION_TIME: Duration = Duration::from_secs(60);
+pub(crate) const MAX_ELECTION_TIME: Duration = Duration::from_secs(60);
 
 impl AccessObstacles {
     /// Why the agent cannot observe the quorum, by its configuration or by the responses that it gets.

@@ -6,8 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
+use crate::kafka::{NodeId, QuorumInfo, ReplicaState};
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::status::{QuorumVoter, VoterStatus};
 
@@ -116,21 +115,21 @@ pub fn majority(voters: usize) -> usize {
 }
 
 /// Counts the voters that have all records. Only they can commit another record at once.
-pub fn count_caught_up(voters: &[QuorumVoter]) -> usize {
+pub(crate) fn count_caught_up(voters: &[QuorumVoter]) -> usize {
     voters.iter().filter(|voter| is_caught_up(voter.status)).count()
 }
 
 /// Counts the voters that fetched recently, caught up or not. While they are a majority, the leader does not resign.
-pub fn count_fetching(voters: &[QuorumVoter]) -> usize {
+pub(crate) fn count_fetching(voters: &[QuorumVoter]) -> usize {
     voters.iter().filter(|voter| voter.status != VoterStatus::Silent).count()
 }
 
 /// How many more voters may fail: the caught-up voters less the majority.
-pub fn count_spare(voters: &[QuorumVoter]) -> u32 {
+pub(crate) fn count_spare(voters: &[QuorumVoter]) -> u32 {
     u32::try_from(count_caught_up(voters).saturating_sub(majority(voters.len()))).unwrap_or(u32::MAX)
 }
 
-pub fn is_caught_up(status: VoterStatus) -> bool {
+pub(crate) fn is_caught_up(status: VoterStatus) -> bool {
     matches!(status, VoterStatus::Leader | VoterStatus::CaughtUp)
 }
 

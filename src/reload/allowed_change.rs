@@ -8,12 +8,10 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::preflight::host_names;
-use crate::pki::certificate::Certificate;
-use crate::pki::chain;
+use crate::base::{Reason, ReportedError};
+use crate::certificates::{CertificateBundle, host_names};
+use crate::pki;
+use crate::pki::Certificate;
 use crate::reload::listener::{ListenerPurpose, NodeListener};
 use crate::reload::node_properties::NodeProperties;
 
@@ -34,7 +32,7 @@ pub fn change_refusals<'a>(
     // Additional names are allowed.
     let missing: Vec<String> = names(old).difference(&names(new)).cloned().collect();
     let is_trusted = |pair: &CertificateBundle, anchors: &[Certificate]| {
-        chain::verify_chain(pair.leaf(), pair.intermediates(), anchors, pair.valid_time(now), None).is_ok()
+        pki::verify_chain(pair.leaf(), pair.intermediates(), anchors, pair.valid_time(now), None).is_ok()
     };
     for listener in listeners {
         let mut refuse = |reason, cause: String| {

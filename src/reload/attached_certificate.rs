@@ -9,16 +9,10 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::sources::small_file::{ReadFile, SmallFileError};
-use crate::pki::certificate::Certificate;
-use crate::pki::jks::JksStore;
-use crate::pki::private_key::PrivateKey;
-use crate::pki::stores::StorePassword;
-use crate::pki::{chain, stores};
+use crate::base::{Reason, ReportedError, error_chain};
+use crate::certificates::{CertificateBundle, ReadFile, SmallFileError};
+use crate::pki;
+use crate::pki::{Certificate, JksStore, PrivateKey, StorePassword};
 use crate::reload::channel::{ChannelStore, ChannelStoreFormat, ChannelStores, FileStore};
 use crate::reload::node_properties::{ListenerName, PropertySecret};
 
@@ -51,7 +45,7 @@ impl AttachedCertificate {
 /// The chain has the leaf first.
 type KeyAndChain = (Option<PrivateKey>, Vec<Certificate>);
 
-pub fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut ReadFile<'_>) -> AttachedCertificate {
+pub(crate) fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut ReadFile<'_>) -> AttachedCertificate {
     let mut reader = StoreReader { files: Vec::new(), findings: Vec::new(), read };
     let (key, chain) = match &stores.keystore {
         Some(ChannelStore::File(store)) => reader.read_keystore(store),
@@ -70,7 +64,7 @@ pub fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut ReadFile
         Some(ChannelStore::File(store)) => reader.read_truststore(store),
         Some(ChannelStore::Inline(text)) => {
             let location = listener.key("ssl.truststore.certificates");
-            inline_pem(text).and_then(|pem| reader.value_at(&location, chain::parse_pem(pem)))
+            inline_pem(text).and_then(|pem| reader.value_at(&location, pki::parse_pem(pem)))
         }
         None => None,
     };
@@ -103,7 +97,7 @@ impl StoreReader<'_, '_> {
         match self.read_store(store) {
             Some(StoreContent::Pem(pem)) => self.parse_keystore(&store.location.display(), &pem),
             Some(StoreContent::Pkcs12(bytes)) => {
-                match self.value_or_finding(open_pkcs12(store, &bytes, stores::read_keystore_pkcs12)) {
+                match self.value_or_finding(open_pkcs12(store, &bytes, pki::read_keystore_pkcs12)) {
                     Some((key, chain)) => (Some(key), chain),
                     None => self.read_adjacent_keystore(&store.location, None, "the store cannot be opened"),
                 }
@@ -122,7 +116,7 @@ impl StoreReader<'_, '_> {
     }
 
     fn parse_keystore(&mut self, location: &dyn fmt::Display, pem: &[u8]) -> KeyAndChain {
-        let chain = self.value_at(location, chain::parse_pem(pem)).unwrap_or_default();
+        let chain = self.value_at(location, pki::parse_pem(pem)).unwrap_or_default();
         (self.value_at(location, PrivateKey::from_pem(pem)), chain)
     }
 
@@ -138,7 +132,7 @@ impl StoreReader<'_, '_> {
             self.add_finding(ReportedError::new(Reason::StoreKeyUnreadable, message));
             return (None, in_store.unwrap_or_default());
         };
-        let pem_chain = self.value_at(&crt_path, chain::parse_pem(&crt)).unwrap_or_default();
+        let pem_chain = self.value_at(&crt_path, pki::parse_pem(&crt)).unwrap_or_default();
         let chain = match in_store {
             Some(in_store) if in_store.first() != pem_chain.first() => {
                 let [beside, leaf] = [&pem_chain, &in_store]
@@ -160,10 +154,8 @@ impl StoreReader<'_, '_> {
 
     fn read_truststore(&mut self, store: &FileStore) -> Option<Vec<Certificate>> {
         match self.read_store(store)? {
-            StoreContent::Pem(pem) => self.value_at(&store.location.display(), chain::parse_pem(&pem)),
-            StoreContent::Pkcs12(der) => {
-                self.value_or_finding(open_pkcs12(store, &der, stores::read_truststore_pkcs12))
-            }
+            StoreContent::Pem(pem) => self.value_at(&store.location.display(), pki::parse_pem(&pem)),
+            StoreContent::Pkcs12(der) => self.value_or_finding(open_pkcs12(store, &der, pki::read_truststore_pkcs12)),
             // Java trusts only certificates that are entries of their own, not the chains of keys.
             StoreContent::Jks(jks) => Some(jks.trusted),
         }
@@ -175,7 +167,7 @@ impl StoreReader<'_, '_> {
         let path = store.location.with_file_name("ca.crt");
         let pem = self.read_optional_file(&path)?;
         // Unlike a truststore, which may be one file with the keystore, this file is public.
-        self.value_at(&path.display(), chain::parse_public_pem(&pem))
+        self.value_at(&path.display(), pki::parse_public_pem(&pem))
     }
 
     /// `location` is a file or a property.

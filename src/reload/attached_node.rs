@@ -8,14 +8,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::requirements::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
-use crate::certificates::sources::small_file::ReadFile;
-use crate::cluster::settings::SecurityProtocol;
-use crate::kafka::version::KafkaVersion;
-use crate::pki::certificate::Certificate;
-use crate::pki::hostname::Host;
+use crate::base::{Reason, ReportedError};
+use crate::certificates::{CertificateRequirements, LeafAudience, PrincipalAuthorization, ReadFile};
+use crate::cluster::SecurityProtocol;
+use crate::kafka::KafkaVersion;
+use crate::pki::{Certificate, Host};
 use crate::reload::attached_certificate::AttachedCertificate;
 use crate::reload::channel::{ChannelName, ChannelStores, NodeChannels, TlsChannel};
 use crate::reload::listener::{ListenerPurpose, NodeListener};
@@ -128,13 +125,12 @@ mod tests {
     use zeroize::Zeroizing;
 
     use super::*;
-    use crate::certificates::preflight;
-    use crate::certificates::requirements::PreflightFinding;
-    use crate::certificates::sources::small_file::SmallFileError;
+    use crate::certificates::{PreflightFinding, SmallFileError};
+    use crate::pki::testing;
     use crate::pki::testing::TestCertificate;
-    use crate::pki::{stores, testing};
     use crate::reload::channel::ReloadMethod;
     use crate::reload::node_properties::ListenerName;
+    use crate::{certificates, pki};
 
     fn fixture(name: &str) -> Vec<u8> {
         std::fs::read(format!("{}/tests/fixtures/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
@@ -224,7 +220,7 @@ mod tests {
                        /var/private/ssl/server.keystore.jks holds leaf <leaf>";
         let short = |name: &str| {
             let pem = fixture(&format!("stores/{name}"));
-            crate::pki::chain::parse_pem(&pem).unwrap()[0].fingerprint().short()
+            crate::pki::parse_pem(&pem).unwrap()[0].fingerprint().short()
         };
         let differs = differs.replace("<ca>", &short("ca.crt")).replace("<leaf>", &short("tls.crt"));
         check(
@@ -449,8 +445,8 @@ mod tests {
     /// A dedicated controller with this leaf, key and trust anchor in its stores.
     fn node(lines: &str, leaf: &TestCertificate, key: &TestCertificate, anchor: &TestCertificate) -> AttachedNode {
         let mut read = |path: &Path| match path.to_str().unwrap() {
-            "/etc/kafka/tls/keystore.pem" => Ok(stores::keystore_pem(&key.private_key(), [&leaf.certificate])),
-            "/etc/kafka/tls/ca.crt" => Ok(Zeroizing::new(stores::truststore_pem([&anchor.certificate]))),
+            "/etc/kafka/tls/keystore.pem" => Ok(pki::keystore_pem(&key.private_key(), [&leaf.certificate])),
+            "/etc/kafka/tls/ca.crt" => Ok(Zeroizing::new(pki::truststore_pem([&anchor.certificate]))),
             _ => Err(SmallFileError::Missing),
         };
         AttachedNode::new(Path::new("/s"), lines.as_bytes(), None, &mut read).unwrap()
@@ -465,7 +461,7 @@ mod tests {
             let node = node(HAND_MADE, leaf, key, anchor);
             let certificate = &node.certificates[0];
             let needed = node.requirements(certificate, Some(&in_use.certificate));
-            let findings = preflight::preflight(&certificate.bundle().unwrap(), &needed, testing::now());
+            let findings = certificates::preflight(&certificate.bundle().unwrap(), &needed, testing::now());
             let shown = |finding: &PreflightFinding| format!("{}: {finding}", finding.reason().name());
             let short = leaf.certificate.fingerprint().short();
             let found: Vec<String> = findings.iter().map(|finding| shown(finding).replace(&short, "<leaf>")).collect();

@@ -8,14 +8,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::base::named_enum::{NamedEnum, named_enum};
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::cluster::pool::ProcessRoles;
-use crate::cluster::settings::{ClientAuth, SecurityProtocol};
-use crate::cluster::ssl_engine::ENGINE_CLASS;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::version::KafkaVersion;
+use crate::base::{NamedEnum, Reason, ReportedError, named_enum};
+use crate::cluster::{ClientAuth, ENGINE_CLASS, ProcessRoles, SecurityProtocol};
+use crate::kafka::{KafkaVersion, NodeId};
 use crate::reload::listener;
 use crate::reload::listener::NodeListener;
 use crate::reload::node_properties::{

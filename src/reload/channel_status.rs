@@ -9,10 +9,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::pki::certificate::Fingerprint;
-use crate::pki::validity::timestamp;
+use crate::base::{Reason, ReportedError};
+use crate::pki::{Fingerprint, timestamp};
 use crate::reload::channel::{ChannelName, NodeChannels, NotReloadableCondition, ReloadMethod, TlsChannel};
 use crate::reload::observations::ChannelObservations;
 use crate::reload::start_note::{KafkaStart, StoreFingerprint};

@@ -10,10 +10,9 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::sources::small_file::ReadFile;
-use crate::kafka::formats::properties;
+use crate::base::{Reason, ReportedError};
+use crate::certificates::ReadFile;
+use crate::kafka;
 use crate::reload::node_properties::NodeProperties;
 
 /// Twenty listeners with six properties each.
@@ -21,7 +20,7 @@ const MAX_REFERENCES: usize = 128;
 
 /// Resolves the references in passwords, keys and certificates, and returns an error for each that it cannot resolve.
 /// Other values stay as they are: the agent prints them, and a referenced file may hold one of its own secrets.
-pub fn resolve(properties: NodeProperties, read: &mut ReadFile<'_>) -> (NodeProperties, Vec<ReportedError>) {
+pub(crate) fn resolve(properties: NodeProperties, read: &mut ReadFile<'_>) -> (NodeProperties, Vec<ReportedError>) {
     // The class of each provider that `config.providers` enables.
     let class = |name| Some((name, properties.value(&format!("config.providers.{name}.class"))?));
     let classes = properties.list("config.providers").into_iter().filter_map(class).collect();
@@ -108,7 +107,7 @@ impl ReferenceResolver<'_, '_> {
         if !is_properties {
             return Ok(Zeroizing::new(String::from_utf8_lossy(&bytes).into_owned()));
         }
-        let pairs = properties::parse_properties(&bytes)
+        let pairs = kafka::parse_properties(&bytes)
             .map_err(|error| ReportedError::new(error.reason(), format!("{file} is not a properties file: {error}")))?;
         let pairs = pairs.into_iter().map(|(key, value)| (key, Zeroizing::new(value)));
         let value = pairs.rev().find(|(key, _)| key == name).map(|(_, value)| value);
@@ -122,7 +121,7 @@ impl ReferenceResolver<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::certificates::sources::small_file::SmallFileError;
+    use crate::certificates::SmallFileError;
 
     fn resolved(lines: &str) -> (NodeProperties, Vec<String>) {
         let providers = "config.providers=file, dir,env,off\n\

@@ -14,10 +14,9 @@ use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::bundle::CertificateBundle;
-use crate::pki::certificate::Fingerprint;
+use crate::base::{Reason, ReportedError};
+use crate::certificates::CertificateBundle;
+use crate::pki::Fingerprint;
 use crate::reload::start_note::StoreFingerprint;
 
 /// The state of one or more instances of the engine.
@@ -51,7 +50,7 @@ pub enum EngineUsage {
 }
 
 /// The engine writes at most 48 lines. A line with the longest possible error has little more than 1 KiB.
-pub const MAX_BYTES: usize = 64 * 1024;
+pub(crate) const MAX_BYTES: usize = 64 * 1024;
 
 /// The engine cuts its error messages here.
 const MAX_ERROR_CHARS: usize = 300;

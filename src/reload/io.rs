@@ -9,20 +9,13 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::base::disk;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::sources::small_file;
-use crate::certificates::sources::small_file::MAX_READS;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::configs::ConfigResource;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::requests::{ErrorCode, ResponseError};
-use crate::kafka::version::KafkaVersion;
-use crate::pki::handshake::PresentedCertificates;
+use crate::base::{Reason, ReportedError, disk, error_chain};
+use crate::certificates;
+use crate::certificates::MAX_READS;
+use crate::kafka::{
+    ConfigResource, ConnectionError, Endpoint, ErrorCode, KafkaConnection, KafkaVersion, NodeId, ResponseError,
+};
+use crate::pki::PresentedCertificates;
 use crate::reload::attached_node::AttachedNode;
 use crate::reload::engine::EngineState;
 use crate::reload::node_properties::ListenerName;
@@ -223,7 +216,7 @@ pub fn read_engine_report(path: &Path) -> Result<Option<Vec<EngineState>>, Repor
     let unreadable = |error: io::Error| {
         ReportedError::new(Reason::EngineReportUnreadable, format!("cannot read {name}")).with_source(&error)
     };
-    let file = match disk::io::open_regular(path, disk::io::SymlinkHandling::Refuse) {
+    let file = match disk::open_regular(path, disk::SymlinkHandling::Refuse) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(unreadable)?,
     };
@@ -235,7 +228,7 @@ pub fn read_engine_report(path: &Path) -> Result<Option<Vec<EngineState>>, Repor
 
 /// Reads the node whose `server.properties` is at `path`, with all files that they name as a consistent set.
 pub fn read_node(path: &Path, release: Option<KafkaVersion>) -> Result<AttachedNode, ReportedError> {
-    let read = small_file::read_together(|read| {
+    let read = certificates::read_together(|read| {
         let bytes = read(path).map_err(|error| error.at(path))?;
         AttachedNode::new(path, &bytes, release, read)
     });
@@ -251,7 +244,8 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::pki::{stores, testing};
+    use crate::pki;
+    use crate::pki::testing;
 
     const HAND_MADE: &str = include_str!("../../tests/fixtures/attach/hand-made.properties");
 
@@ -317,9 +311,9 @@ mod tests {
         fs::write(path("server.properties"), HAND_MADE.replace("/etc/kafka/tls", &folder)).unwrap();
         let ca = testing::root("ca");
         let leaf = ca.sign(testing::leaf_params("node", &["a"]));
-        let keystore = stores::keystore_pem(&leaf.private_key(), [&leaf.certificate]);
+        let keystore = pki::keystore_pem(&leaf.private_key(), [&leaf.certificate]);
         fs::write(path("keystore.pem"), &keystore).unwrap();
-        fs::write(path("ca.crt"), stores::truststore_pem([&ca.certificate])).unwrap();
+        fs::write(path("ca.crt"), pki::truststore_pem([&ca.certificate])).unwrap();
         let found = || read_node(&path("server.properties"), None).unwrap();
         assert_eq!(reasons(&found()), Vec::<String>::new());
         let bundle = found().certificates[0].bundle().unwrap();

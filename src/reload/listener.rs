@@ -5,13 +5,10 @@
 
 use std::time::SystemTime;
 
-use crate::base::named_enum::NamedEnum;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::cluster::derived_properties::host_port;
-use crate::cluster::settings::{ClientAuth, SecurityProtocol};
-use crate::kafka::node_id::NodeId;
-use crate::pki::hostname::Host;
+use crate::base::{NamedEnum, Reason, ReportedError};
+use crate::cluster::{ClientAuth, SecurityProtocol, host_port};
+use crate::kafka::NodeId;
+use crate::pki::Host;
 use crate::reload::node_properties::{ListenerName, NodeProperties, invalid_property, missing_property};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +60,7 @@ const NETWORK_THREADS: u32 = 3;
 const MAX_NETWORK_THREADS: u32 = 1024;
 
 /// In the order of the file.
-pub fn listeners(properties: &NodeProperties) -> Result<Vec<NodeListener>, ReportedError> {
+pub(crate) fn listeners(properties: &NodeProperties) -> Result<Vec<NodeListener>, ReportedError> {
     let bound = listener_uris(properties, "listeners")?;
     if bound.is_empty() {
         return Err(missing_property("listeners"));
@@ -102,25 +99,25 @@ pub fn listeners(properties: &NodeProperties) -> Result<Vec<NodeListener>, Repor
 }
 
 /// The names in `controller.listener.names`. Clients of the quorum use the settings of the first one.
-pub fn controller_listener_names(properties: &NodeProperties) -> Vec<ListenerName> {
+pub(crate) fn controller_listener_names(properties: &NodeProperties) -> Vec<ListenerName> {
     properties.list("controller.listener.names").into_iter().map(ListenerName::new).collect()
 }
 
 /// The name of the inter-broker listener, which defaults to the name of its security protocol.
-pub fn inter_broker_listener_name(properties: &NodeProperties) -> ListenerName {
+pub(crate) fn inter_broker_listener_name(properties: &NodeProperties) -> ListenerName {
     let keys = ["inter.broker.listener.name", "security.inter.broker.protocol"];
     ListenerName::new(keys.into_iter().find_map(|key| properties.value(key)).unwrap_or("PLAINTEXT"))
 }
 
 /// `node.id`, or its older name `broker.id` (KafkaConfig.populateSynonyms).
-pub fn node_id(properties: &NodeProperties) -> Result<NodeId, ReportedError> {
+pub(crate) fn node_id(properties: &NodeProperties) -> Result<NodeId, ReportedError> {
     let text = properties.value("node.id").or_else(|| properties.value("broker.id"));
     let text = text.ok_or_else(|| missing_property("node.id"))?;
     text.parse().map_err(|_| invalid_property("node.id", text, "a whole number from 0 to 2147483647"))
 }
 
 /// The address in the node's own entry in `controller.quorum.voters`.
-pub fn voter_address(properties: &NodeProperties) -> Option<&str> {
+pub(crate) fn voter_address(properties: &NodeProperties) -> Option<&str> {
     let node_id = node_id(properties).ok()?;
     let voters = properties.list("controller.quorum.voters").into_iter();
     let mut voters = voters.filter_map(|voter| voter.split_once('@'));
@@ -128,7 +125,7 @@ pub fn voter_address(properties: &NodeProperties) -> Option<&str> {
 }
 
 /// The security protocol of a listener, even if this node does not bind it: a broker names the controllers' listener.
-pub fn security_protocol(
+pub(crate) fn security_protocol(
     properties: &NodeProperties,
     listener: &ListenerName,
 ) -> Result<SecurityProtocol, ReportedError> {

@@ -5,16 +5,34 @@
 //! thread, and reports failures only in its log. Only handshakes in which a listener presents the new leaf prove a
 //! reload.
 
-pub mod node_properties;
-pub mod listener;
-pub mod channel;
-pub mod start_note;
-pub mod engine;
-pub mod observations;
-pub mod channel_status;
-pub mod verify;
-pub mod allowed_change;
-pub mod config_provider;
-pub mod attached_certificate;
-pub mod attached_node;
-pub mod io;
+mod node_properties;
+mod listener;
+mod channel;
+mod start_note;
+mod engine;
+mod observations;
+mod channel_status;
+mod verify;
+mod allowed_change;
+mod config_provider;
+mod attached_certificate;
+mod attached_node;
+mod io;
+
+pub use allowed_change::change_refusals;
+pub use attached_certificate::AttachedCertificate;
+pub use attached_node::AttachedNode;
+pub use channel::{ChannelName, NodeChannels, NodeClient, NotReloadableCondition, ReloadMethod, TlsChannel};
+pub use channel_status::{LeafStatus, TlsChannelStatus, all_use_leaf, all_use_trust, channel_statuses};
+pub use engine::{EngineState, EngineUsage, parse_engine_report};
+pub use io::{
+    ListenerCheck, PeerProbe, handshake, probe, read_engine_report, read_node, reload_broker, reload_controller,
+    reload_error, verify_listeners, verify_once,
+};
+pub use listener::{ListenerPurpose, NodeListener, host_and_port};
+pub use node_properties::{ListenerName, NodeProperties};
+pub use observations::ChannelObservations;
+pub use start_note::{InstalledFingerprints, KafkaStart, StartNote, StoreFingerprint};
+pub use verify::{
+    ExpectedLeaf, HandshakeOutcome, ListenerHandshake, ListenerReport, ListenerVerdict, first_not_served,
+};

@@ -6,9 +6,8 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::kafka::formats::properties;
+use crate::base::{Reason, ReportedError};
+use crate::kafka;
 
 /// The properties of one file. Some hold passwords, so values are never printed.
 #[derive(Clone, PartialEq, Eq)]
@@ -25,7 +24,7 @@ pub struct PropertySecret(Zeroizing<String>);
 impl NodeProperties {
     /// If a key is repeated, the last line counts.
     pub fn parse(bytes: &[u8]) -> Result<Self, ReportedError> {
-        let pairs = properties::parse_properties(bytes)?.into_iter();
+        let pairs = kafka::parse_properties(bytes)?.into_iter();
         Ok(Self(pairs.map(|(key, value)| (key, Zeroizing::new(value))).collect()))
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use crate::pki::certificate::Fingerprint;
+use crate::pki::Fingerprint;
 use crate::reload::channel::ChannelName;
 use crate::reload::engine::EngineState;
 use crate::reload::node_properties::ListenerName;

@@ -11,10 +11,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::certificates::bundle::CertificateBundle;
-use crate::pki::certificate::{Certificate, Fingerprint};
+use crate::base::{Reason, ReportedError};
+use crate::certificates::CertificateBundle;
+use crate::pki::{Certificate, Fingerprint};
 use crate::reload::node_properties::ListenerName;
 
 /// Identifies a leaf or a set of trust anchors.
@@ -36,7 +35,7 @@ pub struct InstalledFingerprints {
 }
 
 /// What Kafka has loaded at its start or will load at the next one, by the prefix of the channels and sorted by expiry.
-pub type StartCandidates = BTreeMap<ListenerName, BTreeSet<StoreFingerprint>>;
+pub(crate) type StartCandidates = BTreeMap<ListenerName, BTreeSet<StoreFingerprint>>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StartNote {
@@ -59,7 +58,7 @@ pub enum KafkaStart {
 }
 
 /// A start note with 64 listeners and all their candidates has about 120 KiB.
-pub const MAX_BYTES: usize = 128 * 1024;
+pub(crate) const MAX_BYTES: usize = 128 * 1024;
 
 /// More than any broker has.
 pub(crate) const MAX_LISTENERS: usize = 64;

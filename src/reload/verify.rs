@@ -9,12 +9,10 @@ use std::fmt;
 
 use rustls::Error as TlsError;
 
-use crate::base::error_chain::error_chain;
-use crate::base::network::dial_error::DialError;
-use crate::base::reason::Reason;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::pki::certificate::Fingerprint;
-use crate::pki::handshake::PresentedCertificates;
+use crate::base::network::DialError;
+use crate::base::{Reason, error_chain};
+use crate::kafka::ConnectionError;
+use crate::pki::{Fingerprint, PresentedCertificates};
 
 /// The result of one handshake. A listener may present a leaf although the handshake fails, because the leaf has
 /// expired or because the listener rejects the agent's own leaf.
@@ -114,7 +112,7 @@ pub fn first_not_served(reports: &[ListenerReport]) -> Option<&ListenerReport> {
 }
 
 /// Combines handshakes in their order. No handshakes count as a timeout.
-pub fn evaluate(wanted: &ExpectedLeaf, observations: &[ListenerHandshake]) -> ListenerVerdict {
+pub(crate) fn evaluate(wanted: &ExpectedLeaf, observations: &[ListenerHandshake]) -> ListenerVerdict {
     let verdicts = observations.iter().map(|handshake| evaluate_handshake(wanted, handshake));
     let none = || ListenerVerdict::TimedOut("the deadline passed before a handshake".to_owned());
     verdicts.reduce(combine).unwrap_or_else(none)

@@ -3,7 +3,7 @@
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant};
 
-pub struct BackgroundTask<T> {
+pub(crate) struct BackgroundTask<T> {
     running: Option<JoinHandle<T>>,
     started_at: Option<Instant>,
 }
@@ -16,18 +16,18 @@ impl<T> Default for BackgroundTask<T> {
 
 impl<T> BackgroundTask<T> {
     /// Whether the next task may start: none is running, and the last one started at least `interval` ago.
-    pub fn is_due(&self, interval: Duration) -> bool {
+    pub(crate) fn is_due(&self, interval: Duration) -> bool {
         self.running.is_none() && self.started_at.is_none_or(|began| began.elapsed() >= interval)
     }
 
     /// Takes a task that was just spawned. It needs a deadline of its own, or a blocking thread if a disk may hang.
-    pub fn start(&mut self, task: JoinHandle<T>) {
+    pub(crate) fn start(&mut self, task: JoinHandle<T>) {
         self.started_at = Some(Instant::now());
         self.running = Some(task);
     }
 
     /// The result of a finished task, once.
-    pub async fn take_result(&mut self) -> Option<T> {
+    pub(crate) async fn take_result(&mut self) -> Option<T> {
         // The task has finished, so this does not wait.
         let running = self.running.take_if(|running| running.is_finished())?;
         running.await.ok()

@@ -10,40 +10,29 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use crate::base::disk::io as disk_io;
-use crate::base::disk::step::DiskStep;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::install::InstalledStores;
-use crate::certificates::renewal_task::{LeafIssuance, RenewalError, StoreRole};
-use crate::certificates::requirements::PreflightFinding;
-use crate::certificates::schedule::RenewalSchedule;
-use crate::certificates::{install, preflight};
-use crate::cluster::certificate::CertificateConfig;
-use crate::cluster::settings::ReloadSetting;
-use crate::kafka::version::KafkaVersion;
-use crate::node::certificates;
-use crate::node::certificates::CertificateProvisioner;
-use crate::node::inputs::NodeInputs;
-use crate::pki::certificate::Certificate;
-use crate::reload::allowed_change::change_refusals;
-use crate::reload::attached_certificate::AttachedCertificate;
-use crate::reload::attached_node::AttachedNode;
-use crate::reload::channel::{NodeChannels, TlsChannel};
-use crate::reload::io::read_node;
-use crate::reload::listener::NodeListener;
-use crate::reload::node_properties::{ListenerName, NodeProperties};
-use crate::reload::start_note::StoreFingerprint;
+use crate::base::disk::DiskStep;
+use crate::base::{Reason, disk, error_chain};
+use crate::certificates::{
+    CertificateBundle, InstalledStores, LeafIssuance, PreflightFinding, RenewalError, RenewalSchedule, StoreRole,
+};
+use crate::cluster::{CertificateConfig, ReloadSetting};
+use crate::kafka::KafkaVersion;
+use crate::node::{CertificateProvisioner, NodeInputs};
+use crate::pki::Certificate;
+use crate::reload::{
+    AttachedCertificate, AttachedNode, ListenerName, NodeChannels, NodeListener, NodeProperties, StoreFingerprint,
+    TlsChannel, change_refusals, read_node,
+};
+use crate::{certificates, node};
 
 /// Fetches a certificate from its source. Runs on a thread that may block.
-pub type FetchTask = Box<dyn FnOnce() -> Result<CertificateBundle, RenewalError> + Send>;
+pub(crate) type FetchTask = Box<dyn FnOnce() -> Result<CertificateBundle, RenewalError> + Send>;
 
 /// Fetches only the trust anchors of the source; `None` if it gives them only with a new certificate.
-pub type FetchAnchorsTask = Box<dyn FnOnce() -> Result<Option<Vec<Certificate>>, RenewalError> + Send>;
+pub(crate) type FetchAnchorsTask = Box<dyn FnOnce() -> Result<Option<Vec<Certificate>>, RenewalError> + Send>;
 
 /// What never changes while the agent runs.
-pub struct CertificateProfile {
+pub(crate) struct CertificateProfile {
     /// The certificate's name in the status and in orders.
     pub name: String,
     /// The listener prefixes of the channels that use the certificate.
@@ -55,7 +44,7 @@ pub struct CertificateProfile {
 }
 
 /// Stores that kraftlet only reads use the default methods: they have no backup, and no CA rotation.
-pub trait CertificateStores {
+pub(crate) trait CertificateStores {
     fn profile(&self) -> &CertificateProfile;
 
     /// The files that determine the result of a fetch.
@@ -93,7 +82,7 @@ pub trait CertificateStores {
 }
 
 /// The stores of a certificate from the settings. kraftlet fetches, checks and installs it.
-pub struct ManagedStores {
+pub(crate) struct ManagedStores {
     inputs: Rc<NodeInputs>,
     properties: Rc<NodeProperties>,
     certificate: CertificateConfig,
@@ -107,7 +96,7 @@ pub struct ManagedStores {
 ///
 /// The files may differ from what Kafka has loaded, and may hold a certificate that Kafka must not reload. So the
 /// installed certificate is the one that the files had when they last passed the checks.
-pub struct AttachedStores {
+pub(crate) struct AttachedStores {
     /// Kafka's `server.properties`.
     properties: PathBuf,
     kafka_version: Option<KafkaVersion>,
@@ -122,7 +111,7 @@ pub struct AttachedStores {
 const MAX_FORMER_LEAVES: usize = 8;
 
 impl ManagedStores {
-    pub fn new(
+    pub(crate) fn new(
         inputs: Rc<NodeInputs>,
         properties: Rc<NodeProperties>,
         certificate: CertificateConfig,
@@ -136,12 +125,11 @@ impl ManagedStores {
         let listeners = channels.channels.iter().filter(uses_stores).map(|channel| channel.listener.clone());
         let listeners = Vec::from_iter(listeners.collect::<BTreeSet<ListenerName>>());
         let node_listeners = channels.listeners.iter().filter(|one| listeners.contains(&one.name)).cloned().collect();
-        let issues =
-            certificates::certificate_source(&inputs, &certificate).is_ok_and(|source| source.issues_new_leaves());
+        let issues = node::certificate_source(&inputs, &certificate).is_ok_and(|source| source.issues_new_leaves());
         let profile = CertificateProfile {
             name: certificate.name.clone(),
             listeners,
-            schedule: certificates::renewal_schedule(&inputs, &certificate),
+            schedule: node::renewal_schedule(&inputs, &certificate),
             issuance: if issues { LeafIssuance::OnRequest } else { LeafIssuance::External },
             is_managed: true,
         };
@@ -180,7 +168,7 @@ impl CertificateStores for ManagedStores {
         let files = provisioner.installed();
         let mut last_read = self.last_read.borrow_mut();
         if !last_read.as_ref().is_some_and(|(known, _)| *known == files) {
-            let bundle = install::read_installed(&files, &provisioner.store_kind);
+            let bundle = certificates::read_installed(&files, &provisioner.store_kind);
             *last_read = bundle.map(|bundle| (files, bundle));
         }
         Ok(last_read.as_ref().map(|(_, bundle)| bundle.clone()))
@@ -189,7 +177,7 @@ impl CertificateStores for ManagedStores {
     fn last_good(&self) -> Option<CertificateBundle> {
         let provisioner = self.provisioner().ok()?;
         let kept = InstalledStores { truststore: provisioner.installed().truststore, ..provisioner.last_good() };
-        install::read_installed(&kept, &provisioner.store_kind)
+        certificates::read_installed(&kept, &provisioner.store_kind)
     }
 
     fn fetch_task(&self) -> Result<FetchTask, RenewalError> {
@@ -216,11 +204,11 @@ impl CertificateStores for ManagedStores {
         let mut steps = Vec::new();
         if keep {
             let backup = provisioner.folder.join(provisioner.store_kind.backup_name(part));
-            steps.extend(install::copy_step(part, &installed, backup));
+            steps.extend(certificates::copy_step(part, &installed, backup));
         }
         let all = provisioner.install_steps(wanted, &installed)?;
-        match install::read_installed(&installed, &provisioner.store_kind) {
-            Some(_) => steps.extend(install::steps_for_store(part, &provisioner.store_kind, all)),
+        match certificates::read_installed(&installed, &provisioner.store_kind) {
+            Some(_) => steps.extend(certificates::steps_for_store(part, &provisioner.store_kind, all)),
             // If one store is missing, both are written.
             None => steps.extend(all),
         }
@@ -230,7 +218,7 @@ impl CertificateStores for ManagedStores {
     fn roll_back(&self, part: StoreRole) -> Result<(), RenewalError> {
         let provisioner = self.provisioner()?;
         let (folder, kind) = (&provisioner.folder, &provisioner.store_kind);
-        let step = install::copy_step(part, &provisioner.last_good(), folder.join(kind.file_name(part)));
+        let step = certificates::copy_step(part, &provisioner.last_good(), folder.join(kind.file_name(part)));
         let message = format!("{} is missing", folder.join(kind.backup_name(part)).display());
         apply(&[step.ok_or_else(|| RenewalError::new(Reason::StoreBackupMissing, message))?])
     }
@@ -239,7 +227,7 @@ impl CertificateStores for ManagedStores {
 impl AttachedStores {
     /// The stores of one certificate. Their present content counts as installed if it passes the checks: a running
     /// Kafka has loaded it, or can reload it.
-    pub fn new(
+    pub(crate) fn new(
         properties: PathBuf,
         kafka_version: Option<KafkaVersion>,
         certificate: &AttachedCertificate,
@@ -323,7 +311,7 @@ impl CertificateStores for AttachedStores {
         let now = SystemTime::now();
         let (attached, certificate) = self.read()?;
         let requirements = attached.requirements(&certificate, in_use.map(CertificateBundle::leaf));
-        check_refusals(&preflight::preflight(candidate, &requirements, now))?;
+        check_refusals(&certificates::preflight(candidate, &requirements, now))?;
         let Some(in_use) = in_use else { return Ok(()) };
         let listeners = attached.node.tls_listeners(&certificate.listeners);
         refuse(change_refusals(&attached.properties, listeners, in_use, candidate, now))
@@ -342,7 +330,7 @@ impl CertificateStores for AttachedStores {
 }
 
 fn apply(steps: &[DiskStep]) -> Result<(), RenewalError> {
-    disk_io::apply(steps).map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
+    disk::apply(steps).map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
 }
 
 fn check_refusals(findings: &[PreflightFinding]) -> Result<(), RenewalError> {

@@ -5,19 +5,16 @@ use std::rc::Rc;
 
 use rustls::server::WebPkiClientVerifier;
 
-use crate::certificates::bundle::CertificateBundle;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::node::channels::peer_tls_client;
-use crate::node::controllers::QuorumClientConfig;
-use crate::pki::io as pki_io;
-use crate::quorum::io::ControllerEndpoint;
-use crate::reload::listener::ListenerPurpose;
-use crate::reload::node_properties::ListenerName;
+use crate::certificates::CertificateBundle;
+use crate::kafka::{Endpoint, NodeId};
+use crate::node::{QuorumClientConfig, peer_tls_client};
+use crate::pki;
+use crate::quorum::ControllerEndpoint;
+use crate::reload::{ListenerName, ListenerPurpose};
 use crate::sidecar::context::SidecarContext;
 
 #[derive(Default)]
-pub struct ClusterEndpoints {
+pub(crate) struct ClusterEndpoints {
     /// The certificates of the controller listener, of the inter-broker listener and of the agent's own port.
     bundles: [Option<CertificateBundle>; 3],
     /// The nodes that the endpoints are for.
@@ -31,7 +28,7 @@ const PEER_BROKERS_PER_ROUND: usize = 2;
 
 impl ClusterEndpoints {
     /// Uses the present nodes, and the certificates that are installed now. Open connections are kept.
-    pub fn refresh(&mut self, context: &SidecarContext) {
+    pub(crate) fn refresh(&mut self, context: &SidecarContext) {
         let cluster = context.controllers();
         let brokers = context.channels.listeners.iter().find(|one| one.purpose == ListenerPurpose::Brokers);
         let installed = |name: &ListenerName| context.installed_bundle(name).ok();
@@ -58,7 +55,7 @@ impl ClusterEndpoints {
         if let [_, _, Some(bundle)] = &self.bundles {
             let clients = WebPkiClientVerifier::no_client_auth();
             // A leaf that cannot be served is reported by its renewal loop.
-            let server_config = pki_io::tls_server(bundle.key(), bundle.chain(), clients).ok();
+            let server_config = pki::tls_server(bundle.key(), bundle.chain(), clients).ok();
             context.state.peer_tls.send_replace(server_config);
         }
         let [controllers, own, _] = self.bundles.each_ref().map(|bundle| peer_tls_client(bundle.as_ref()?).ok());
@@ -72,14 +69,14 @@ impl ClusterEndpoints {
     }
 
     /// One endpoint of each node: that of its controller if it has one. `own_id` is the id of this node.
-    pub fn by_node(self, own_id: NodeId) -> BTreeMap<NodeId, Endpoint> {
+    pub(crate) fn by_node(self, own_id: NodeId) -> BTreeMap<NodeId, Endpoint> {
         let own_broker = self.own_broker.map(|endpoint| (own_id, endpoint));
         let controllers = self.controllers.into_iter().filter_map(|one| Some((one.node_id?, one.endpoint)));
         self.other_brokers.into_iter().chain(own_broker).chain(controllers).collect()
     }
 
     /// The principal of this agent at the brokers, as a message names it.
-    pub fn principal(&self) -> String {
+    pub(crate) fn principal(&self) -> String {
         let [_, bundle, _] = &self.bundles;
         match (self.own_broker.as_ref().and_then(|own| own.login.as_ref()), bundle) {
             (Some(login), _) => format!("principal User:{}", login.username()),
@@ -89,7 +86,7 @@ impl ClusterEndpoints {
     }
 
     /// Two peer brokers, different ones in each round.
-    pub fn peer_brokers(&self, round: usize) -> Vec<(NodeId, Endpoint)> {
+    pub(crate) fn peer_brokers(&self, round: usize) -> Vec<(NodeId, Endpoint)> {
         let start = round.checked_rem(self.other_brokers.len()).unwrap_or(0);
         let count = PEER_BROKERS_PER_ROUND.min(self.other_brokers.len());
         self.other_brokers.iter().cycle().skip(start).take(count).cloned().collect()

@@ -8,30 +8,16 @@ use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
-use crate::certificates::node_trust;
-use crate::certificates::renewal_task::RenewalError;
-use crate::cluster::derived_properties::host_port;
-use crate::cluster::dynamic_configs::{ConfigComparison, ConfigTool};
-use crate::cluster::plugin_clients::UnreloadedClient;
-use crate::cluster::property_line::PropertyLine;
-use crate::cluster::{dynamic_configs, plugin_clients};
-use crate::health::probe;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::node_configs::NodeConfig;
-use crate::node::channels::peer_tls_client;
-use crate::node::inputs;
-use crate::node::inputs::InputArgs;
-use crate::reload::listener::{ListenerPurpose, NodeListener};
-use crate::reload::start_note::{KafkaStart, StartNote};
+use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::base::{Reason, error_chain};
+use crate::certificates::RenewalError;
+use crate::cluster::{ConfigComparison, ConfigTool, PropertyLine, UnreloadedClient, host_port};
+use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeConfig, NodeId};
+use crate::node::{InputArgs, peer_tls_client};
+use crate::reload::{KafkaStart, ListenerPurpose, NodeListener, StartNote};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
+use crate::{certificates, cluster, health, node};
 
 /// The state of the loop between two iterations.
 #[derive(Default)]
@@ -66,13 +52,13 @@ const MAX_OVERRIDES: usize = 16;
 const MAX_OVERRIDDEN_KEYS: usize = 128;
 
 /// Never returns.
-pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
+pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let mut watch = ConfigWatch::default();
     loop {
         if context.inputs.is_some() && watch.settings_task.is_due(Duration::ZERO) {
             let args = args.clone();
             // The settings loop reports why settings are refused.
-            let read = move || inputs::read_inputs(&args).ok().map(|inputs| inputs.server_properties.lines);
+            let read = move || node::read_inputs(&args).ok().map(|inputs| inputs.server_properties.lines);
             watch.settings_task.start(spawn_blocking(read));
         }
         if watch.read_at.is_none_or(|at| at.elapsed() >= READ_INTERVAL) {
@@ -87,7 +73,7 @@ pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
 }
 
 /// The options of `kafka-configs.sh` in this pod. Those that the agent does not know are in capitals.
-pub fn config_tool(context: &SidecarContext) -> ConfigTool {
+pub(crate) fn config_tool(context: &SidecarContext) -> ConfigTool {
     let client = context.inputs.as_ref().and_then(|inputs| {
         let servers = inputs.client_properties.lines.iter().find(|line| line.key == "bootstrap.servers")?;
         Some((servers.value.split(',').next()?, inputs.run_folder.join("client.properties").display().to_string()))
@@ -105,7 +91,7 @@ pub fn config_tool(context: &SidecarContext) -> ConfigTool {
 }
 
 /// Without `keys`, all are read.
-pub async fn read_configs(
+pub(crate) async fn read_configs(
     endpoint: &Endpoint,
     node_id: NodeId,
     keys: &[&str],
@@ -125,7 +111,7 @@ impl ConfigWatch {
         for listener in listeners {
             match read_from(context, listener).await {
                 Ok(configs) => {
-                    let keys = dynamic_configs::overridden_keys(&configs).take(MAX_OVERRIDDEN_KEYS);
+                    let keys = cluster::overridden_keys(&configs).take(MAX_OVERRIDDEN_KEYS);
                     let keys = keys.map(BoundedText::new).collect();
                     context.publisher.update(|snapshot| snapshot.overridden_keys = keys);
                     self.configs = configs;
@@ -137,7 +123,7 @@ impl ConfigWatch {
                 Err(error) => causes.push(format!("listener {}: {}", listener.name, error.message)),
             }
         }
-        let is_ready = probe::readyz(&context.publisher.latest(), SystemTime::now()).passes();
+        let is_ready = health::readyz(&context.publisher.latest(), SystemTime::now()).passes();
         self.record_failure(causes.join("; "), is_ready);
     }
 
@@ -207,13 +193,13 @@ fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCond
         }
     }
     let bundles: BTreeMap<_, _> = installed.iter().map(|(name, bundle)| (*name, bundle)).collect();
-    let warnings = node_trust::node_trust_warnings(&inputs.cluster, &bundles);
+    let warnings = certificates::node_trust_warnings(&inputs.cluster, &bundles);
     warnings.iter().map(|found| HealthCondition::without_deadline(found.reason(), &found.to_string(), now)).collect()
 }
 
 fn plugin_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCondition> {
     let Some(inputs) = &context.inputs else { return Vec::new() };
-    let clients = plugin_clients::unreloaded_clients(&inputs.server_properties.lines, &inputs.run_folder);
+    let clients = cluster::unreloaded_clients(&inputs.server_properties.lines, &inputs.run_folder);
     if clients.is_empty() {
         return Vec::new();
     }
@@ -246,7 +232,7 @@ fn expiry_at_start(context: &SidecarContext, note: &StartNote, client: &Unreload
 mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
-    use crate::kafka::protocol::node_configs::ConfigSource::{Cluster, File};
+    use crate::kafka::ConfigSource::{Cluster, File};
     use crate::kafka::testing::config;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;
     use crate::sidecar::testing::{context, memory_stores};

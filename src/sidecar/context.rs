@@ -9,34 +9,23 @@ use std::time::SystemTime;
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
-use crate::base::reason::Reason;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::renewal_task::RenewalError;
-use crate::cluster::io as cluster_io;
-use crate::cluster::settings::{ClientAuth, ReloadSetting};
-use crate::health::watchdog::Watchdog;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use crate::kafka::version::KafkaVersion;
-use crate::membership::pool_size::{ScaleDownPolicy, ScaleDownRequest};
-use crate::node::channels::peer_tls_client;
-use crate::node::controllers::QuorumClientConfig;
-use crate::node::inputs::NodeInputs;
-use crate::pki::certificate::Fingerprint;
-use crate::pki::handshake::TlsClient;
-use crate::pki::hostname::Host;
-use crate::quorum::shutdown::ShutdownTimeouts;
-use crate::quorum::startup::tracker::OwnListenerObservation;
-use crate::reload::channel::{NodeChannels, TlsChannel};
-use crate::reload::listener::{ListenerPurpose, NodeListener};
-use crate::reload::node_properties::ListenerName;
-use crate::reload::start_note::{StartNote, StoreFingerprint};
-use crate::reload::verify;
-use crate::reload::verify::ListenerReport;
+use crate::base::Reason;
+use crate::certificates::{CertificateBundle, RenewalError};
+use crate::cluster::{ClientAuth, ReloadSetting};
+use crate::health::Watchdog;
+use crate::kafka::{Endpoint, EndpointTls, KafkaVersion, NodeId};
+use crate::membership::{ScaleDownPolicy, ScaleDownRequest};
+use crate::node::{NodeInputs, QuorumClientConfig, peer_tls_client};
+use crate::pki::{Fingerprint, Host, TlsClient};
+use crate::quorum::{OwnListenerObservation, ShutdownTimeouts};
+use crate::reload::{
+    ListenerName, ListenerPurpose, ListenerReport, NodeChannels, NodeListener, StartNote, StoreFingerprint, TlsChannel,
+};
 use crate::sidecar::certificate_stores::CertificateStores;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
+use crate::{cluster, reload};
 
-pub struct SidecarContext {
+pub(crate) struct SidecarContext {
     pub publisher: SnapshotPublisher,
     pub state: NodeState,
     pub pod: String,
@@ -54,7 +43,7 @@ pub struct SidecarContext {
 }
 
 /// What one loop passes to others, beside the snapshot. Each part has one writer.
-pub struct NodeState {
+pub(crate) struct NodeState {
     /// From the settings loop, which replaces it when the nodes in the settings change.
     pub controllers: watch::Sender<Rc<QuorumClientConfig>>,
     /// By the name of the certificate; each from its renewal loop, for the channel loop.
@@ -75,7 +64,7 @@ pub struct NodeState {
 }
 
 #[derive(Default)]
-pub struct LastVerification {
+pub(crate) struct LastVerification {
     /// Counts the verifications of all certificates, from 1.
     pub number: u64,
     pub handshakes: Vec<ListenerReport>,
@@ -85,7 +74,7 @@ pub struct LastVerification {
 }
 
 impl NodeState {
-    pub fn new(controllers: QuorumClientConfig) -> Self {
+    pub(crate) fn new(controllers: QuorumClientConfig) -> Self {
         Self {
             controllers: watch::Sender::new(Rc::new(controllers)),
             verifications: watch::Sender::default(),
@@ -99,16 +88,21 @@ impl NodeState {
     }
 
     /// Wakes the channel loop. Its last observation may be from before the engines had loaded a new leaf.
-    pub fn request_channel_observation(&self) {
+    pub(crate) fn request_channel_observation(&self) {
         self.verifications.send_modify(|_| {});
     }
 
-    pub fn record_verification(&self, certificate: &str, bundle: &CertificateBundle, handshakes: &[ListenerReport]) {
+    pub(crate) fn record_verification(
+        &self,
+        certificate: &str,
+        bundle: &CertificateBundle,
+        handshakes: &[ListenerReport],
+    ) {
         self.verifications.send_modify(|all| {
             let number = all.values().map(|one| one.number).max().unwrap_or_default() + 1;
             let last = all.entry(certificate.to_owned()).or_default();
             (last.number, last.handshakes) = (number, handshakes.to_vec());
-            if verify::first_not_served(handshakes).is_none() {
+            if reload::first_not_served(handshakes).is_none() {
                 last.reloaded_trust = StoreFingerprint::of_trust(bundle.anchors()).map(|trust| trust.fingerprint);
             }
         });
@@ -116,15 +110,15 @@ impl NodeState {
 }
 
 impl SidecarContext {
-    pub fn controllers(&self) -> Rc<QuorumClientConfig> {
+    pub(crate) fn controllers(&self) -> Rc<QuorumClientConfig> {
         Rc::clone(&self.state.controllers.borrow())
     }
 
-    pub fn channels_of<'a>(&'a self, prefixes: &'a [ListenerName]) -> impl Iterator<Item = &'a TlsChannel> {
+    pub(crate) fn channels_of<'a>(&'a self, prefixes: &'a [ListenerName]) -> impl Iterator<Item = &'a TlsChannel> {
         self.channels.channels.iter().filter(|channel| prefixes.contains(&channel.listener))
     }
 
-    pub fn installed_bundle(&self, listener: &ListenerName) -> Result<CertificateBundle, RenewalError> {
+    pub(crate) fn installed_bundle(&self, listener: &ListenerName) -> Result<CertificateBundle, RenewalError> {
         let installed = self.stores_of(listener).map(|one| one.installed()).transpose()?.flatten();
         let message = || format!("the keystore of listener {listener} is missing or cannot be read");
         installed.ok_or_else(|| RenewalError::new(Reason::StoreMissing, message()))
@@ -132,7 +126,7 @@ impl SidecarContext {
 
     /// Former leaves that a listener may still present, with their `not_after`: from its stores, and from the note
     /// of what Kafka was started with.
-    pub fn former_leaves(&self, listener: &ListenerName) -> BTreeMap<Fingerprint, SystemTime> {
+    pub(crate) fn former_leaves(&self, listener: &ListenerName) -> BTreeMap<Fingerprint, SystemTime> {
         let start_note = self.read_start_note().unwrap_or_default();
         let started_with = start_note.leaves.get(listener).into_iter().flatten().copied();
         let kept = self.stores_of(listener).map(|one| one.former_leaves()).unwrap_or_default();
@@ -140,13 +134,13 @@ impl SidecarContext {
     }
 
     /// The note that the channel loop of this agent or of a previous one has written.
-    pub fn read_start_note(&self) -> Option<StartNote> {
-        let bytes = cluster_io::read_no_follow(self.start_note.as_ref()?).ok()?;
+    pub(crate) fn read_start_note(&self) -> Option<StartNote> {
+        let bytes = cluster::read_no_follow(self.start_note.as_ref()?).ok()?;
         StartNote::decode(&bytes).ok()
     }
 
     /// The installed certificate that this agent presents to other agents.
-    pub fn agent_bundle(&self) -> Option<CertificateBundle> {
+    pub(crate) fn agent_bundle(&self) -> Option<CertificateBundle> {
         let certificate = self.inputs.as_ref()?.cluster.agent_certificate()?;
         self.certificate_stores.iter().find(|one| one.profile().name == certificate.name)?.installed().ok()?
     }
@@ -156,7 +150,7 @@ impl SidecarContext {
     }
 
     /// The endpoint of one of this node's listeners, with TLS if the listener has it and `client` is given.
-    pub fn endpoint(&self, listener: &NodeListener, client: Option<&TlsClient>) -> Endpoint {
+    pub(crate) fn endpoint(&self, listener: &NodeListener, client: Option<&TlsClient>) -> Endpoint {
         // If the properties do not have the name that peers use, any name of the leaf serves to verify its chain.
         let name_of_leaf = || Host::first_of(self.installed_bundle(&listener.name).ok()?.leaf());
         let name = listener.tls_name.clone().or_else(name_of_leaf);
@@ -172,7 +166,7 @@ impl SidecarContext {
 
     /// Whether one of these listeners verifies client certificates against its truststore. Such clients are unknown
     /// to the agent.
-    pub fn verifies_external_clients(&self, names: &[ListenerName]) -> bool {
+    pub(crate) fn verifies_external_clients(&self, names: &[ListenerName]) -> bool {
         let serves_clients = |listener: &NodeListener| match listener.purpose {
             ListenerPurpose::Clients => true,
             ListenerPurpose::Controllers => false,

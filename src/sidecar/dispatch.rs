@@ -5,17 +5,17 @@ use std::rc::Rc;
 
 use tokio::sync::mpsc;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::health::order::{AcceptedOrder, OrderKind, OrderState};
-use crate::program::log;
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::health::{AcceptedOrder, OrderKind, OrderState};
+use crate::program;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::feature_upgrade;
 use crate::sidecar::orders::{CertificateOrder, OrderProgress, RebalanceOrder};
 
 /// Dispatches orders to the broker loop or to the renewal loops of their certificates, and executes the others. Returns
 /// when `orders` is closed.
-pub async fn dispatch(
+pub(crate) async fn dispatch(
     context: Rc<SidecarContext>,
     mut orders: mpsc::Receiver<AcceptedOrder>,
     renewal_loops: BTreeMap<String, mpsc::Sender<CertificateOrder>>,
@@ -35,7 +35,7 @@ pub async fn dispatch(
             continue;
         }
         if let OrderKind::SetLogLevel(level) = order.kind {
-            log::set_log_level(level);
+            program::set_log_level(level);
             let message = format!("the log level is {level} until the agent restarts");
             progress.report(OrderState::Done, Reason::LogLevelChanged, &message);
             continue;

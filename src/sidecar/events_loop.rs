@@ -9,13 +9,11 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::health::pod_events::{MAX_EVENTS, PodEvent, new_events};
-use crate::health::snapshot::Snapshot;
-use crate::kubernetes::io::ApiClient;
-use crate::program::events::event::{EventReporter, InvolvedObject, NewEvent};
-use crate::program::events::io as events;
+use crate::base::{Reason, error_chain};
+use crate::health::{MAX_EVENTS, PodEvent, Snapshot, new_events};
+use crate::kubernetes::ApiClient;
+use crate::program;
+use crate::program::{EventReporter, InvolvedObject, NewEvent};
 use crate::sidecar::context::SidecarContext;
 
 /// Room for the Events of two snapshots. While the API server does not respond, further Events are dropped; the log
@@ -23,7 +21,7 @@ use crate::sidecar::context::SidecarContext;
 const EVENT_QUEUE_LENGTH: usize = 2 * MAX_EVENTS;
 
 /// Never returns. Without `agent.events` no client of the API server is created.
-pub async fn run(context: Rc<SidecarContext>, snapshots: watch::Receiver<Arc<Snapshot>>) {
+pub(crate) async fn run(context: Rc<SidecarContext>, snapshots: watch::Receiver<Arc<Snapshot>>) {
     if context.inputs.as_ref().is_some_and(|inputs| inputs.cluster.agent.events) {
         let log = |reason: Reason, cause: &str| {
             tracing::info!(reason = reason.name(), "cannot create Events of this pod: {cause}")
@@ -57,7 +55,7 @@ pub async fn publish_events(api: ApiClient, pod: &str, uid: &str, mut snapshots:
             }
         }
     };
-    tokio::join!(compare_snapshots, events::write_events(api, source, receiver));
+    tokio::join!(compare_snapshots, program::write_events(api, source, receiver));
 }
 
 fn event_of_notice(notice: PodEvent, namespace: &str, pod: String, uid: String) -> NewEvent {

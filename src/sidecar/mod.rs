@@ -4,22 +4,28 @@
 //! [`NodeState`](context::NodeState). The loops wait neither for Kafka nor for peers, so the agent never delays the
 //! pod.
 
-pub mod snapshot_publisher;
-pub mod certificate_stores;
-pub mod context;
-pub mod background_task;
-pub mod config_loop;
-pub mod cluster_queries;
-pub mod orders;
-pub mod settings_loop;
-pub mod events_loop;
-pub mod setup;
-pub mod membership;
-pub mod dispatch;
-pub mod tls;
-pub mod quorum;
+mod snapshot_publisher;
+mod certificate_stores;
+mod context;
+mod background_task;
+mod config_loop;
+mod cluster_queries;
+mod orders;
+mod settings_loop;
+mod events_loop;
+mod setup;
+mod membership;
+mod dispatch;
+mod tls;
+mod quorum;
 #[cfg(test)]
 pub(crate) mod testing;
+
+pub use events_loop::publish_events;
+pub use membership::feature_upgrade::evaluate_feature_upgrade;
+pub use quorum::metadata_follower::ObservedLeader;
+pub use quorum::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
+pub use quorum::peer_queries::PeerReports;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,19 +38,16 @@ use tokio::sync::{Notify, mpsc, watch as watch_channel};
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
-use crate::agent_api::server;
-use crate::agent_api::server::AgentServerContext;
-use crate::base::reason::Reason;
-use crate::kubernetes::annotations;
-use crate::node::attach_args::AttachArgs;
-use crate::node::inputs::InputArgs;
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::log::{LogFormat, LogLevelArgs};
-use crate::program::{https_server, log};
+use crate::agent_api::AgentServerContext;
+use crate::base::Reason;
+use crate::kubernetes::RUN_FOLDER_VARIABLE;
+use crate::node::{AttachArgs, InputArgs};
+use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs};
 use crate::sidecar::membership::broker_loop;
 use crate::sidecar::quorum::{quorum_loop, startup_loop};
 use crate::sidecar::setup::SidecarSetup;
 use crate::sidecar::tls::{channel_loop, renewal_loop};
+use crate::{agent_api, program};
 
 /// Renew this pod's certificates while Kafka runs, and serve status and metrics.
 #[derive(Debug, Args)]
@@ -59,7 +62,7 @@ pub struct SidecarArgs {
     #[command(flatten)]
     inputs: InputArgs,
     /// The run folder, with the settings that init has accepted. Default: runFolder of the settings, or /run/kraftlet
-    #[arg(long, env = annotations::RUN_FOLDER_VARIABLE, value_name = "FOLDER")]
+    #[arg(long, env = RUN_FOLDER_VARIABLE, value_name = "FOLDER")]
     run_folder: Option<PathBuf>,
     #[command(flatten)]
     attach: AttachArgs,
@@ -86,13 +89,10 @@ const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 const ATTACH_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
-    log::install_log(args.log_format, &args.log_level);
+    program::install_log(args.log_format, &args.log_level);
     let setup = match &args.attach.attach {
         Some(path) => SidecarSetup::attached(path, &args.attach),
-        None => Ok(SidecarSetup::managed(crate::node::start_inputs::read_start_inputs(
-            &args.inputs,
-            args.run_folder.as_deref(),
-        )?)?),
+        None => Ok(SidecarSetup::managed(crate::node::read_start_inputs(&args.inputs, args.run_folder.as_deref())?)?),
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -117,7 +117,7 @@ pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
 /// Runs the loops until SIGTERM or SIGINT. A loop that returns is a defect, and ends the process.
 async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), CommandError> {
     let SidecarSetup { context, listen_addresses: bound, host_names, snapshots, lock: _lock } = setup;
-    let sockets = server::listen(&bound).map_err(|error| {
+    let sockets = agent_api::listen(&bound).map_err(|error| {
         let ports = format!("{} and {}", bound.read_port, bound.orders);
         CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on ports {ports}: {error}"))
     })?;
@@ -138,7 +138,7 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         prestop_calls: Arc::clone(&prestop_calls),
         max_prestop_wait: context.shutdown_timeouts.max_wait,
     };
-    let mut server = spawn_local(server::serve(sockets, serving, async move {
+    let mut server = spawn_local(agent_api::serve(sockets, serving, async move {
         let _ = stopped.changed().await;
     }));
     let mut renewal_loops = BTreeMap::new();
@@ -163,7 +163,7 @@ async fn run_loops(setup: SidecarSetup, inputs: InputArgs) -> Result<(), Command
         .publish_info(Reason::AgentStarted, &format!("kraftlet sidecar of {} (node {node_id})", context.pod));
     let loop_ended =
         CommandError::new(Exit::Retryable, Reason::LoopEnded, "one of the agent's loops has ended unexpectedly");
-    let signal = https_server::termination_signal()?;
+    let signal = program::termination_signal()?;
     tokio::select! {
         () = signal => {}
         _ = loops.join_next() => return Err(loop_ended),

@@ -4,33 +4,33 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::health::order::{OrderKind, OrderState, OrderStatus, RebalanceStep};
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::health::{OrderKind, OrderState, OrderStatus, RebalanceStep};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// An order for one certificate.
-pub struct CertificateOrder {
+pub(crate) struct CertificateOrder {
     pub kind: OrderKind,
     pub progress: Rc<OrderProgress>,
 }
 
 /// An order for the broker loop.
-pub struct RebalanceOrder {
+pub(crate) struct RebalanceOrder {
     pub step: RebalanceStep,
     pub progress: Rc<OrderProgress>,
 }
 
 /// Publishes the progress of an order. The renewal loops of its certificates share it, and the order has ended when the
 /// last of them drops it.
-pub struct OrderProgress {
+pub(crate) struct OrderProgress {
     publisher: SnapshotPublisher,
     status: RefCell<OrderStatus>,
     result: Cell<Option<OrderState>>,
 }
 
 impl OrderProgress {
-    pub fn new(publisher: SnapshotPublisher, number: u64) -> Self {
+    pub(crate) fn new(publisher: SnapshotPublisher, number: u64) -> Self {
         let status = OrderStatus {
             number,
             accepted_at: SystemTime::now(),
@@ -44,7 +44,7 @@ impl OrderProgress {
 
     /// Reports the state for one certificate. An order is done when it is done for every certificate, and fails if it
     /// fails for one.
-    pub fn report(&self, state: OrderState, reason: Reason, message: &str) {
+    pub(crate) fn report(&self, state: OrderState, reason: Reason, message: &str) {
         if self.result.get() == Some(OrderState::Failed) && state != OrderState::Failed {
             return;
         }
@@ -57,7 +57,7 @@ impl OrderProgress {
         self.publisher.update(|snapshot| snapshot.report_order(status.clone()));
     }
 
-    pub fn report_limit_exceeded(&self) {
+    pub(crate) fn report_limit_exceeded(&self) {
         let message = "too many orders of this kind are open; try again later";
         self.report(OrderState::Failed, Reason::OrderLimitExceeded, message);
     }

@@ -14,20 +14,15 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::io as cluster_io;
-use crate::cluster::model::{Cluster, QuorumVoters};
-use crate::cluster::property_line::property_differences;
-use crate::kafka::formats::properties;
-use crate::membership::pool_size::{PoolSize, ScaleDownPolicy};
-use crate::node::inputs::{InputArgs, NodeInputs};
-use crate::node::{inputs, next_start};
-use crate::quorum::status::QuorumEvaluation;
+use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::base::{Reason, error_chain};
+use crate::cluster::{Cluster, QuorumVoters, property_differences};
+use crate::membership::{PoolSize, ScaleDownPolicy};
+use crate::node::{InputArgs, NodeInputs};
+use crate::quorum::QuorumEvaluation;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
+use crate::{cluster, kafka, node};
 
 /// The kubelet syncs once a minute. A comparison reads a few small files and takes a millisecond.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
@@ -52,17 +47,17 @@ struct SettingsComparison {
 
 /// Replaces the nodes that `init` has accepted by those of the mounted settings. It is called before the loops start:
 /// with outdated nodes, a restarted agent would remove the voters and brokers that were added since.
-pub fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
+pub(crate) fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
     let Some(started_with) = &context.inputs else { return };
     context.state.controllers.send_replace(Rc::new(context.controllers().without_settings()));
-    let present = inputs::read_cluster(&args.settings).map_err(|failure| failure.message());
+    let present = node::read_cluster(&args.settings).map_err(|failure| failure.message());
     let present = present.map(|cluster| with_present_size(context, cluster, &mut PoolSize::default()));
     // The loop reports why settings are refused.
     let _ = update_nodes(context, started_with, present);
 }
 
 /// Never returns. In attach mode there are no settings to compare.
-pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
+pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let Some(inputs) = &context.inputs else { return pending().await };
     let heartbeat = context.state.watchdog.watch_loop("settings", HEARTBEAT_TIMEOUT, Instant::now());
     let mut comparison_task = BackgroundTask::<SettingsComparison>::default();
@@ -99,10 +94,10 @@ pub async fn run(context: Rc<SidecarContext>, args: InputArgs) {
 }
 
 fn compare(args: &InputArgs, started_with: &Cluster, run_folder: &Path) -> SettingsComparison {
-    let present = inputs::read_cluster(&args.settings).map_err(|failure| failure.message());
-    let of_pod = present.clone().and_then(|cluster| inputs::read_for_pod(cluster, args).map_err(|one| one.message()));
+    let present = node::read_cluster(&args.settings).map_err(|failure| failure.message());
+    let of_pod = present.clone().and_then(|cluster| node::read_for_pod(cluster, args).map_err(|one| one.message()));
     let certificate_refusals = match &of_pod {
-        Ok(inputs) => next_start::certificate_refusals(inputs, started_with, SystemTime::now()),
+        Ok(inputs) => node::certificate_refusals(inputs, started_with, SystemTime::now()),
         Err(_) => Vec::new(),
     };
     let changed_keys = of_pod.and_then(|inputs| {
@@ -121,7 +116,7 @@ fn check_storage(present: &NodeInputs, started_with: &Cluster) -> Result<(), Str
     if has_same_dirs && present.cluster.kafka_version >= started_with.kafka_version {
         return Ok(());
     }
-    let refusals = next_start::storage_refusals(present).map_err(|error| error.message())?;
+    let refusals = node::storage_refusals(present).map_err(|error| error.message())?;
     let messages: Vec<String> = refusals.iter().map(|refusal| error_chain(refusal)).collect();
     if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }
 }
@@ -231,7 +226,7 @@ fn changed_keys(present: &NodeInputs, run_folder: &Path) -> ChangedKeys {
         if lines.is_empty() && !path.exists() {
             continue;
         }
-        let started_with = properties::parse_properties(&cluster_io::read_no_follow(&path).ok()?).ok()?;
+        let started_with = kafka::parse_properties(&cluster::read_no_follow(&path).ok()?).ok()?;
         let wanted: Vec<_> = lines.iter().map(|line| (line.key.clone(), line.value.clone())).collect();
         changed_keys
             .extend(property_differences(&started_with, &wanted).into_iter().map(|one| BoundedText::new(one.key)));

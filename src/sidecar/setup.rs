@@ -9,34 +9,23 @@ use std::time::SystemTime;
 use nix::fcntl::Flock;
 use tokio::sync::watch;
 
-use crate::agent_api::address;
-use crate::agent_api::address::AgentListenAddresses;
-use crate::agent_api::routes::HostNames;
-use crate::base::reporting::text::BoundedText;
-use crate::certificates::schedule::RenewalSchedule;
-use crate::cluster::model::Cluster;
-use crate::cluster::settings::{ReloadSetting, default_cluster_domain};
-use crate::cluster::ssl_engine;
-use crate::health::prestop;
-use crate::health::snapshot::{AgentInfo, AgentMode, CertificateSnapshot, NodeInfo, Snapshot};
-use crate::init;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::sasl::SaslLogin;
-use crate::kubernetes::pod::name::PodName;
-use crate::node::attach_args::{AttachArgs, pod_name};
-use crate::node::channels::node_channels;
-use crate::node::controllers::QuorumClientConfig;
-use crate::node::inputs;
-use crate::node::inputs::NodeInputs;
-use crate::pki::validity::RenewPoint;
-use crate::program::command_error::{CommandError, Exit};
-use crate::reload::channel::NodeChannels;
-use crate::reload::io::read_node;
+use crate::agent_api::{AgentListenAddresses, HostNames};
+use crate::base::reporting::BoundedText;
+use crate::certificates::RenewalSchedule;
+use crate::cluster::{Cluster, ReloadSetting, default_cluster_domain};
+use crate::health::{AgentInfo, AgentMode, CertificateSnapshot, NodeInfo, Snapshot};
+use crate::kafka::{NodeId, SaslLogin};
+use crate::kubernetes::PodName;
+use crate::node::{AttachArgs, NodeInputs, QuorumClientConfig, node_channels, pod_name};
+use crate::pki::RenewPoint;
+use crate::program::{CommandError, Exit};
+use crate::reload::{NodeChannels, read_node};
 use crate::sidecar::certificate_stores::{AttachedStores, CertificateStores, ManagedStores};
 use crate::sidecar::context::{NodeState, SidecarContext};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
+use crate::{agent_api, cluster, health, init, node};
 
-pub struct SidecarSetup {
+pub(crate) struct SidecarSetup {
     pub context: SidecarContext,
     pub listen_addresses: AgentListenAddresses,
     pub host_names: HostNames,
@@ -52,7 +41,7 @@ const START_NOTE_FILE: &str = "kafka-start.note";
 const ATTACHED_RENEW_PERCENT: u64 = 80;
 
 impl SidecarSetup {
-    pub fn managed(inputs: NodeInputs) -> Result<Self, CommandError> {
+    pub(crate) fn managed(inputs: NodeInputs) -> Result<Self, CommandError> {
         let inputs = Rc::new(inputs);
         let lock = init::lock(&inputs.run_folder)?;
         let (properties, channels) = node_channels(&inputs)?;
@@ -72,19 +61,19 @@ impl SidecarSetup {
             channels,
             reload,
             kafka_version: Some(inputs.cluster.kafka_version),
-            engine_report: (reload == ReloadSetting::Engine).then(|| ssl_engine::report_path(&inputs.run_folder)),
+            engine_report: (reload == ReloadSetting::Engine).then(|| cluster::report_path(&inputs.run_folder)),
             start_note: Some(inputs.run_folder.join(START_NOTE_FILE)),
             inputs: Some(Rc::clone(&inputs)),
             certificate_stores,
             state: NodeState::new(controllers),
-            shutdown_timeouts: prestop::shutdown_timeouts(inputs.cluster.agent.termination_grace_period_seconds),
+            shutdown_timeouts: health::shutdown_timeouts(inputs.cluster.agent.termination_grace_period_seconds),
         };
-        let listen_addresses = address::listen_addresses(&inputs.cluster, &inputs.node)?;
-        let host_names = address::host_names(&inputs.cluster, &inputs.node);
+        let listen_addresses = agent_api::listen_addresses(&inputs.cluster, &inputs.node)?;
+        let host_names = agent_api::host_names(&inputs.cluster, &inputs.node);
         Ok(Self { context, listen_addresses, host_names, snapshots, lock: Some(lock) })
     }
 
-    pub fn attached(path: &Path, args: &AttachArgs) -> Result<Self, CommandError> {
+    pub(crate) fn attached(path: &Path, args: &AttachArgs) -> Result<Self, CommandError> {
         let attached = read_node(path, args.kafka_version)
             .map_err(|error| CommandError::from_error(Exit::ActionRequired, error.reason(), &error))?;
         let lock = args.state.as_deref().map(init::lock).transpose()?;
@@ -111,7 +100,7 @@ impl SidecarSetup {
             inputs: None,
             certificate_stores,
             state: NodeState::new(controllers),
-            shutdown_timeouts: prestop::shutdown_timeouts(Some(args.termination_grace_period_seconds)),
+            shutdown_timeouts: health::shutdown_timeouts(Some(args.termination_grace_period_seconds)),
         };
         let namespace = std::env::var("POD_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
         let host_names = HostNames::new(None, namespace.as_deref(), &default_cluster_domain());
@@ -163,6 +152,6 @@ fn login(args: &AttachArgs) -> Result<Option<SaslLogin>, CommandError> {
     else {
         return Ok(None);
     };
-    let login = SaslLogin::new(mechanism, username, inputs::read_password(file)?);
+    let login = SaslLogin::new(mechanism, username, node::read_password(file)?);
     login.map(Some).map_err(CommandError::invalid_input)
 }

@@ -8,15 +8,14 @@ use std::time::SystemTime;
 
 use tokio::sync::watch;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::{BoundedText, ReasonText};
-use crate::health::snapshot::{AgentEvent, CertificateSnapshot, Snapshot};
-use crate::kafka::node_id::NodeId;
+use crate::base::Reason;
+use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
+use crate::health::{AgentEvent, CertificateSnapshot, Snapshot};
+use crate::kafka::NodeId;
 
 /// The snapshot's only writer; each loop has a clone.
 #[derive(Clone)]
-pub struct SnapshotPublisher {
+pub(crate) struct SnapshotPublisher {
     snapshots: watch::Sender<Arc<Snapshot>>,
     /// The present conditions, by owner.
     conditions: Rc<RefCell<BTreeMap<String, Vec<HealthCondition>>>>,
@@ -24,22 +23,22 @@ pub struct SnapshotPublisher {
 
 impl SnapshotPublisher {
     /// Publishes `snapshot`. The receiver is for the HTTP server and other readers.
-    pub fn new(snapshot: Snapshot) -> (Self, watch::Receiver<Arc<Snapshot>>) {
+    pub(crate) fn new(snapshot: Snapshot) -> (Self, watch::Receiver<Arc<Snapshot>>) {
         let (snapshots, receiver) = watch::channel(Arc::new(snapshot));
         (Self { snapshots, conditions: Rc::default() }, receiver)
     }
 
-    pub fn latest(&self) -> Arc<Snapshot> {
+    pub(crate) fn latest(&self) -> Arc<Snapshot> {
         Arc::clone(&self.snapshots.borrow())
     }
 
     /// The leader of the quorum in the latest snapshot.
-    pub fn leader(&self) -> Option<NodeId> {
+    pub(crate) fn leader(&self) -> Option<NodeId> {
         self.latest().quorum.as_ref()?.leader
     }
 
     /// Changes the snapshot and sets its time.
-    pub fn update(&self, change: impl FnOnce(&mut Snapshot)) {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Snapshot)) {
         self.snapshots.send_modify(|snapshot| {
             let snapshot = Arc::make_mut(snapshot);
             change(snapshot);
@@ -47,7 +46,7 @@ impl SnapshotPublisher {
         });
     }
 
-    pub fn update_certificate(&self, name: &str, change: impl FnOnce(&mut CertificateSnapshot)) {
+    pub(crate) fn update_certificate(&self, name: &str, change: impl FnOnce(&mut CertificateSnapshot)) {
         self.update(|snapshot| {
             if let Some(certificate) = snapshot.certificates.iter_mut().find(|one| one.name.as_str() == name) {
                 change(certificate);
@@ -56,13 +55,13 @@ impl SnapshotPublisher {
     }
 
     /// Logs an expected event. Logged events are also in the snapshot.
-    pub fn publish_info(&self, reason: Reason, message: &str) {
+    pub(crate) fn publish_info(&self, reason: Reason, message: &str) {
         let message = BoundedText::new(message);
         tracing::info!(reason = reason.name(), "{message}");
         self.add_event(reason.into(), message);
     }
 
-    pub fn publish_warning(&self, reason: impl Into<ReasonText>, message: &str) {
+    pub(crate) fn publish_warning(&self, reason: impl Into<ReasonText>, message: &str) {
         let (reason, message) = (reason.into(), BoundedText::new(message));
         tracing::warn!(reason = reason.as_str(), "{message}");
         self.add_event(reason, message);
@@ -74,7 +73,7 @@ impl SnapshotPublisher {
     }
 
     /// Replaces the conditions of `owner`. A condition that it had before keeps its `since`.
-    pub fn set_conditions(&self, owner: &str, current: impl IntoIterator<Item = HealthCondition>) {
+    pub(crate) fn set_conditions(&self, owner: &str, current: impl IntoIterator<Item = HealthCondition>) {
         let mut all = self.conditions.borrow_mut();
         let previous = all.remove(owner).unwrap_or_default();
         let keep_since = |one: HealthCondition| {

@@ -9,21 +9,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::reason::Reason;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::renewal_task::{LeafIssuance, RenewalError, StoreRole};
-use crate::certificates::schedule::RenewalSchedule;
-use crate::cluster::settings::ReloadSetting;
-use crate::node::channels::node_channels;
-use crate::node::controllers::QuorumClientConfig;
-use crate::node::inputs;
-use crate::node::inputs::{InputArgs, NodeInputs};
-use crate::pki::certificate::Certificate;
-use crate::pki::testing;
-use crate::pki::validity::RenewPoint;
-use crate::quorum::shutdown::ShutdownTimeouts;
-use crate::reload::channel::NodeChannels;
-use crate::reload::node_properties::NodeProperties;
+use crate::base::Reason;
+use crate::certificates::{CertificateBundle, LeafIssuance, RenewalError, RenewalSchedule, StoreRole};
+use crate::cluster::ReloadSetting;
+use crate::node;
+use crate::node::{InputArgs, NodeInputs, QuorumClientConfig, node_channels};
+use crate::pki::{Certificate, RenewPoint, testing};
+use crate::quorum::ShutdownTimeouts;
+use crate::reload::{NodeChannels, NodeProperties};
 use crate::sidecar::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};
 use crate::sidecar::context::{NodeState, SidecarContext};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -146,7 +139,7 @@ pub(crate) fn bundle(minutes: u64) -> CertificateBundle {
 /// The inputs of a pod of a formed cluster with these pools. `more` has further settings.
 pub(crate) fn node_inputs(pod: &str, pools: &str, more: &str) -> NodeInputs {
     let folder = tempfile::tempdir().unwrap();
-    inputs::read_inputs(&input_args(folder.path(), pod, &settings_text(pools, more))).unwrap()
+    node::read_inputs(&input_args(folder.path(), pod, &settings_text(pools, more))).unwrap()
 }
 
 pub(crate) fn settings_text(pools: &str, more: &str) -> String {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use kube::core::WatchEvent;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::kubernetes::error::ApiResult;
-use crate::program::log::LoggedReasons;
+use crate::kubernetes::ApiResult;
+use crate::program::LoggedReasons;
 use crate::signer::ca_replacement::CaReplacementSchedule;
 use crate::signer::ca_store::CaStore;
 use crate::signer::lease_client::Leadership;
@@ -18,7 +18,7 @@ use crate::signer::{CA_CHECK_INTERVAL, RETRY_INTERVAL};
 const LOST_CA_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs as long as the process.
-pub async fn run(ca_store: &CaStore, mut leadership: Leadership, schedule: CaReplacementSchedule) {
+pub(crate) async fn run(ca_store: &CaStore, mut leadership: Leadership, schedule: CaReplacementSchedule) {
     let interval = CA_CHECK_INTERVAL.min(schedule.trusted_first / 8).max(RETRY_INTERVAL);
     loop {
         leadership.wait_until(true).await;

@@ -16,8 +16,7 @@
 //! An order is a Secret in the place of the lost one, with `replace-ca` as its only key. So it needs the permission
 //! to write CAs, it ends with the write of a new or a restored CA, and a copy of it does not fit the next CA.
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::signer::ca_secret;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::objects::{CaOwner, CaSecret};
@@ -42,12 +41,12 @@ const DEPLOYMENT_TOOL_PREFIXES: [&str; 8] = [
     "meta.helm.sh/",
 ];
 
-pub fn is_order(secret: &CaSecret) -> bool {
+pub(crate) fn is_order(secret: &CaSecret) -> bool {
     secret.data.keys().eq([ORDER_KEY])
 }
 
 /// Refuses an order for other trust anchors than the published ones.
-pub fn check_order(order: &CaSecret, published: Option<&PublishedTrust>) -> Result<(), SignerRefusal> {
+pub(crate) fn check_order(order: &CaSecret, published: Option<&PublishedTrust>) -> Result<(), SignerRefusal> {
     ca_secret::check_format(order).map_err(SignerRefusal::unusable_ca)?;
     let Some(published) = published else { return Ok(()) };
     let ordered = order.data.get(ORDER_KEY).map(|value| value.expose().trim_ascii());
@@ -64,7 +63,7 @@ pub fn check_order(order: &CaSecret, published: Option<&PublishedTrust>) -> Resu
 }
 
 /// Returns the `former` Secret if it has the published CA, which has no Secret in `namespace`.
-pub fn check_migration(
+pub(crate) fn check_migration(
     namespace: &str,
     owner: &CaOwner,
     former: Option<CaSecret>,
@@ -84,7 +83,11 @@ pub fn check_migration(
 
 /// For a Secret in `namespace` whose CA is not published: refuses if the `former` Secret has the published one. An
 /// upgrade that created a second CA and was rolled back leaves both.
-pub fn check_conflict(namespace: &str, former: CaSecret, published: &PublishedTrust) -> Result<(), SignerRefusal> {
+pub(crate) fn check_conflict(
+    namespace: &str,
+    former: CaSecret,
+    published: &PublishedTrust,
+) -> Result<(), SignerRefusal> {
     let message = format!(
         "Secret {namespace}/{name} does not have the published CA, but Secret {}/{name} has it; delete the Secret of \
          the CA that is not in use: {RESTORE_GUIDE}",
@@ -100,7 +103,7 @@ pub fn check_conflict(namespace: &str, former: CaSecret, published: &PublishedTr
 /// The copy of a `former` Secret for `namespace`, in the current format, and its CA.
 ///
 /// The copy has no owners and no finalizers: Kubernetes deletes an object whose owner is in another namespace.
-pub fn migrated(namespace: &str, former: CaSecret) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
+pub(crate) fn migrated(namespace: &str, former: CaSecret) -> Result<(CaSecret, IssuingCa), SignerRefusal> {
     let unusable = |error| {
         let message = format!("the CA in the namespace {} cannot be copied", former.metadata.namespace);
         SignerRefusal::unusable_ca(ReportedError::context(error, message))

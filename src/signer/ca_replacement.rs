@@ -14,7 +14,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::pki::validity::{RenewPoint, Validity};
+use crate::pki::{RenewPoint, Validity};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CaReplacementState {
@@ -45,7 +45,7 @@ pub struct CaReplacementSchedule {
 
 /// `Publish` makes the next CA a trust anchor, and then records the time. After `Wait`, no step is due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CaReplacementStep {
+pub(crate) enum CaReplacementStep {
     CreateNext,
     Publish,
     SignWithNext,
@@ -54,9 +54,13 @@ pub enum CaReplacementStep {
 }
 
 /// A pod's clock may be behind the signer's: a leaf that has expired here may be valid there for so much longer.
-pub const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
+pub(crate) const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
 
-pub fn next_step(state: &CaReplacementState, schedule: &CaReplacementSchedule, now: SystemTime) -> CaReplacementStep {
+pub(crate) fn next_step(
+    state: &CaReplacementState,
+    schedule: &CaReplacementSchedule,
+    now: SystemTime,
+) -> CaReplacementStep {
     let later = |at: SystemTime, by: Duration| at.checked_add(by).unwrap_or(at);
     // It was created while the clock was ahead, and no peer accepts its leaves yet.
     let is_from_future = |ca: Validity| later(now, MAX_CLOCK_SKEW) < ca.not_before;
@@ -84,7 +88,11 @@ pub fn next_step(state: &CaReplacementState, schedule: &CaReplacementSchedule, n
 ///
 /// Each change is a write to the API server, so the new value is later by half of the leaf's lifetime, and by at most
 /// a day.
-pub fn extended_leaves_until(state: &CaReplacementState, not_after: SystemTime, now: SystemTime) -> Option<SystemTime> {
+pub(crate) fn extended_leaves_until(
+    state: &CaReplacementState,
+    not_after: SystemTime,
+    now: SystemTime,
+) -> Option<SystemTime> {
     if state.leaves_until.is_some_and(|stored| not_after <= stored) {
         return None;
     }

@@ -22,13 +22,10 @@ use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::pki::certificate::Certificate;
-use crate::pki::private_key::PrivateKey;
-use crate::pki::sign::CertificateAuthority;
-use crate::pki::{chain, stores};
-use crate::program::events::event::whole_time;
+use crate::base::{Reason, ReportedError};
+use crate::pki;
+use crate::pki::{Certificate, CertificateAuthority, PrivateKey};
+use crate::program::whole_time;
 use crate::signer::ca_replacement::{CaReplacementState, NextCa};
 use crate::signer::objects::{CaSecret, SecretBytes, SecretMetadata};
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};
@@ -46,13 +43,13 @@ pub struct IssuingCa {
 }
 
 /// On Secrets that the signer created: the Secret's name.
-pub const CA_ANNOTATION: &str = "kraftlet.dev/ca";
+pub(crate) const CA_ANNOTATION: &str = "kraftlet.dev/ca";
 
 /// The value of [`CA_ANNOTATION`] in format 1. No CA has a Secret with this name.
 const CREATED_IN_FORMAT_1: &str = "own";
 
 /// The version of the Secret's format.
-pub const FORMAT: &str = "kraftlet.dev/ca-format";
+pub(crate) const FORMAT: &str = "kraftlet.dev/ca-format";
 
 /// The format that the signer writes.
 const CURRENT_FORMAT: &str = "2";
@@ -70,7 +67,7 @@ pub const LEAVES_UNTIL: &str = "kraftlet.dev/leaves-until";
 const ROTATE: &str = "kraftlet.dev/rotate";
 
 /// When the next CA was published.
-pub const NEXT_TRUSTED_SINCE: &str = "kraftlet.dev/next-trusted-since";
+pub(crate) const NEXT_TRUSTED_SINCE: &str = "kraftlet.dev/next-trusted-since";
 
 /// No leaf of an earlier CA expires after this time.
 const OLD_UNTIL: &str = "kraftlet.dev/old-until";
@@ -130,7 +127,7 @@ pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
 }
 
 /// Refuses a format of a newer release: its keys and annotations may have another meaning.
-pub fn check_format(secret: &CaSecret) -> Result<(), ReportedError> {
+pub(crate) fn check_format(secret: &CaSecret) -> Result<(), ReportedError> {
     match secret.metadata.annotations.get(FORMAT) {
         Some(format) if !KNOWN_FORMATS.contains(&format.as_str()) => {
             let name = &secret.metadata.name;
@@ -145,13 +142,13 @@ pub fn check_format(secret: &CaSecret) -> Result<(), ReportedError> {
 }
 
 /// Whether the signer has created the Secret, and has not recorded the current format in it.
-pub fn has_outdated_format(secret: &CaSecret) -> bool {
+pub(crate) fn has_outdated_format(secret: &CaSecret) -> bool {
     let annotations = &secret.metadata.annotations;
     annotations.contains_key(CA_ANNOTATION) && annotations.get(FORMAT).is_none_or(|format| format != CURRENT_FORMAT)
 }
 
 /// Converts a Secret that [`check_format`] has accepted.
-pub fn in_current_format(mut secret: CaSecret) -> CaSecret {
+pub(crate) fn in_current_format(mut secret: CaSecret) -> CaSecret {
     let SecretMetadata { name, labels, annotations, .. } = &mut secret.metadata;
     if let Some(original) = annotations.get_mut(CA_ANNOTATION)
         && original == CREATED_IN_FORMAT_1
@@ -168,21 +165,21 @@ pub fn new_ca_secret(namespace: &str, name: &str, ca: &CertificateAuthority) -> 
 }
 
 /// Replaces the data of a Secret by a CA that the signer has created.
-pub fn with_first_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
+pub(crate) fn with_first_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
     secret.data.clear();
     secret.metadata.annotations.insert(CA_ANNOTATION.to_owned(), secret.metadata.name.clone());
     put_ca(&mut secret, "tls", ca);
     in_current_format(secret)
 }
 
-pub fn with_next_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
+pub(crate) fn with_next_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
     secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
     put_ca(&mut secret, "next", ca);
     secret
 }
 
 /// Lets the next CA sign. The current one stays trusted until its last leaf has expired.
-pub fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementState, now: SystemTime) -> CaSecret {
+pub(crate) fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementState, now: SystemTime) -> CaSecret {
     let mut old = secret.data.remove("tls.crt").map(|pem| pem.expose().to_vec()).unwrap_or_default();
     old.extend_from_slice(secret.data.remove("old.crt").unwrap_or_default().expose());
     secret.data.insert("old.crt".to_owned(), SecretBytes::new(old));
@@ -197,20 +194,20 @@ pub fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementState, no
     with_time(secret, OLD_UNTIL, state.leaves_until.max(state.old_until).unwrap_or(now))
 }
 
-pub fn without_old_cas(mut secret: CaSecret) -> CaSecret {
+pub(crate) fn without_old_cas(mut secret: CaSecret) -> CaSecret {
     secret.data.remove("old.crt");
     secret.metadata.annotations.remove(OLD_UNTIL);
     secret
 }
 
 fn put_ca(secret: &mut CaSecret, name: &str, ca: &CertificateAuthority) {
-    secret.data.insert(format!("{name}.crt"), SecretBytes::new(stores::certificate_pem(ca.certificate())));
-    let mut key = stores::keystore_pem(ca.key(), []);
+    secret.data.insert(format!("{name}.crt"), SecretBytes::new(pki::certificate_pem(ca.certificate())));
+    let mut key = pki::keystore_pem(ca.key(), []);
     secret.data.insert(format!("{name}.key"), SecretBytes::new(std::mem::take(&mut *key)));
 }
 
 /// Records a time in an annotation, rounded up to whole seconds: no leaf expires after it.
-pub fn with_time(mut secret: CaSecret, annotation: &str, at: SystemTime) -> CaSecret {
+pub(crate) fn with_time(mut secret: CaSecret, annotation: &str, at: SystemTime) -> CaSecret {
     let at = at.checked_add(Duration::from_millis(999)).unwrap_or(at);
     secret.metadata.annotations.insert(annotation.to_owned(), whole_time(at));
     secret
@@ -231,7 +228,7 @@ fn next_certificate(secret: &CaSecret) -> Option<Certificate> {
 }
 
 fn certificates(secret: &CaSecret, key: &str) -> Result<Vec<Certificate>, ReportedError> {
-    Ok(parse_value(secret, key, "certificate", chain::parse_public_pem)?.unwrap_or_default())
+    Ok(parse_value(secret, key, "certificate", pki::parse_public_pem)?.unwrap_or_default())
 }
 
 fn parse_value<T>(
@@ -251,21 +248,18 @@ impl IssuingCa {
     }
 
     pub fn chain_pem(&self, leaf: &Certificate) -> String {
-        std::iter::once(leaf).chain(&self.intermediates).map(stores::certificate_pem).collect()
+        std::iter::once(leaf).chain(&self.intermediates).map(pki::certificate_pem).collect()
     }
 
     pub fn anchors_pem(&self) -> String {
-        String::from_utf8_lossy(&stores::truststore_pem(&self.anchors)).into_owned()
+        String::from_utf8_lossy(&pki::truststore_pem(&self.anchors)).into_owned()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pki::io::generate_key;
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::sign::CertificateSerial;
-    use crate::pki::testing;
+    use crate::pki::{CertificateSerial, KeyAlgorithm, generate_key, testing};
 
     fn ca(number: u8) -> CertificateAuthority {
         let key = generate_key(KeyAlgorithm::default()).unwrap();
@@ -351,7 +345,7 @@ mod tests {
         assert_eq!((unmarked.reason().name(), unmarked.to_string().as_str()), ("CaSecretNotLabeled", want));
         secret.metadata.labels.insert(COMPONENT.to_owned(), COMPONENT_CA.to_owned());
         let mut put = |key: &str, pem: String| secret.data.insert(key.to_owned(), SecretBytes::new(pem));
-        let pem = |one: &testing::TestCertificate| stores::certificate_pem(&one.certificate);
+        let pem = |one: &testing::TestCertificate| pki::certificate_pem(&one.certificate);
         put("tls.crt", pem(&between) + &pem(&root) + &pem(&above));
         put("tls.key", between.key_pair.serialize_pem());
         put("ca.crt", pem(&root));

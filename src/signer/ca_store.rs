@@ -11,20 +11,11 @@ use kube::core::params::{ListParams, WatchParams};
 use rustls::server::WebPkiClientVerifier;
 use tokio::sync::{OwnedMutexGuard, mpsc};
 
-use crate::base::error_chain::error_chain;
-use crate::base::lock::lock;
-use crate::base::reason::Reason;
-use crate::health::pod_events::EventType;
-use crate::kubernetes::error::{ApiError, ApiResult};
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::{ApiResource, ResourcePath};
-use crate::kubernetes::response::WatchStream;
-use crate::pki::hostname::Host;
-use crate::pki::io::{generate_key, random_serial};
-use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::sign::CertificateAuthority;
-use crate::program::events::event::{InvolvedObject, NewEvent};
-use crate::program::https_server::ServingCertificate;
+use crate::base::{Reason, error_chain, lock};
+use crate::health::EventType;
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePath, WatchStream};
+use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, generate_key, random_serial};
+use crate::program::{InvolvedObject, NewEvent, ServingCertificate};
 use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
 use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE};
 use crate::signer::lost_cas::LostCas;
@@ -538,7 +529,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::pki::validity::RenewPoint;
+    use crate::pki::RenewPoint;
 
     #[tokio::test]
     async fn work_on_one_ca_does_not_delay_others() {

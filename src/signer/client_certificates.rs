@@ -9,11 +9,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::kubernetes::annotations;
-use crate::kubernetes::pod::name::is_dns_name;
-use crate::pki::csr::KeyOnlyRequest;
+use crate::base::{Reason, ReportedError};
+use crate::kubernetes::{CLUSTER_ANNOTATION, is_dns_name};
+use crate::pki::KeyOnlyRequest;
 use crate::signer::objects::{CaOwner, SecretBytes};
 
 #[derive(Debug, Default, Deserialize)]
@@ -76,7 +74,7 @@ pub fn parse_client_name(text: &str) -> Result<String, String> {
 /// A new request with the PKCS#10 request `csr_pem`. The signer watches only requests with the label.
 pub fn new_client_request(namespace: &str, cluster: &str, csr_pem: &str, lifetime: Duration) -> Value {
     json!({
-        "metadata": {"generateName": "kraftlet-client-", "labels": {annotations::CLUSTER_ANNOTATION: cluster}},
+        "metadata": {"generateName": "kraftlet-client-", "labels": {CLUSTER_ANNOTATION: cluster}},
         "spec": {
             "signerName": format!("{SIGNER_NAME_PREFIX}{namespace}.{cluster}"),
             "request": SecretBytes::new(csr_pem),
@@ -146,9 +144,8 @@ impl ClientRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pki::csr;
-    use crate::pki::io::generate_key;
-    use crate::pki::key_kind::KeyAlgorithm;
+    use crate::pki;
+    use crate::pki::{KeyAlgorithm, generate_key};
 
     #[test]
     fn only_an_approved_request_without_a_result_is_due() {
@@ -174,13 +171,13 @@ mod tests {
     fn request_has_only_a_key_and_a_plain_name() {
         let key = generate_key(KeyAlgorithm::default()).unwrap();
         for (pem, want) in [
-            (csr::create_csr_with_names(&key, "shop", &[]), Ok("shop")),
-            (csr::create_csr_with_names(&key, "shop,OU=admins", &[]), Err(Reason::CsrContentNotAllowed)),
+            (pki::create_csr_with_names(&key, "shop", &[]), Ok("shop")),
+            (pki::create_csr_with_names(&key, "shop,OU=admins", &[]), Err(Reason::CsrContentNotAllowed)),
             (
-                csr::create_csr_with_names(&key, "shop", &["events-0".parse().unwrap()]),
+                pki::create_csr_with_names(&key, "shop", &["events-0".parse().unwrap()]),
                 Err(Reason::CsrContentNotAllowed),
             ),
-            (csr::create_key_only_csr(&key), Err(Reason::CsrContentNotAllowed)),
+            (pki::create_key_only_csr(&key), Err(Reason::CsrContentNotAllowed)),
         ] {
             let request = new_client_request("prod", "events", &pem.unwrap(), Duration::MAX);
             let found = ClientRequest::deserialize(&request).unwrap().key_and_name();

@@ -8,17 +8,11 @@ use kube::core::WatchEvent;
 use kube::core::params::{ListParams, WatchParams};
 use tokio::time::sleep;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::ApiResult;
-use crate::kubernetes::io::TENANT_PAGE_SIZE;
-use crate::kubernetes::resource::ApiResource;
-use crate::pki::io::random_serial;
-use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY};
-use crate::program::events::event::whole_time;
-use crate::program::log::LoggedReasons;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE};
+use crate::pki::{LeafRequest, MAX_BACKDATED_BY, random_serial};
+use crate::program::{LoggedReasons, whole_time};
 use crate::signer::RETRY_INTERVAL;
 use crate::signer::client_certificates::ClientRequest;
 use crate::signer::io::{SigningService, invalid_csr};
@@ -32,7 +26,7 @@ const REQUESTS: ApiResource = ApiResource::CERTIFICATE_SIGNING_REQUESTS;
 const MAX_LISTED: usize = 1024;
 
 /// Runs as long as the process. No certificate is valid for longer than `max_lifetime`.
-pub async fn serve(service: &SigningService, mut leadership: Leadership, max_lifetime: Duration) {
+pub(crate) async fn serve(service: &SigningService, mut leadership: Leadership, max_lifetime: Duration) {
     let mut logged = LoggedReasons::default();
     loop {
         leadership.wait_until(true).await;
@@ -54,7 +48,7 @@ async fn list_and_watch(service: &SigningService, max_lifetime: Duration) -> Api
             names.push(request.metadata.name);
         }
     };
-    let selection = ListParams::default().labels(annotations::CLUSTER_ANNOTATION).limit(TENANT_PAGE_SIZE);
+    let selection = ListParams::default().labels(CLUSTER_ANNOTATION).limit(TENANT_PAGE_SIZE);
     let version = api.for_each(&REQUESTS.all(), selection, &mut keep).await?;
     for name in names {
         if let Some(request) = api.find(&REQUESTS.cluster_scoped(&name)?).await? {
@@ -64,8 +58,7 @@ async fn list_and_watch(service: &SigningService, max_lifetime: Duration) -> Api
             return Ok(());
         }
     }
-    let mut events =
-        api.watch(&REQUESTS.all(), WatchParams::default().labels(annotations::CLUSTER_ANNOTATION), &version).await?;
+    let mut events = api.watch(&REQUESTS.all(), WatchParams::default().labels(CLUSTER_ANNOTATION), &version).await?;
     while service.is_leader()
         && let Some(event) = events.next().await?
     {

@@ -1,19 +1,16 @@
 //! The certificate that the settings describe for a pod.
 
-use crate::base::reason::Reason;
-use crate::certificates::leaf_spec::LeafSpec;
-use crate::cluster::model::Cluster;
-use crate::cluster::source::ConfiguredSource;
-use crate::kubernetes::pod::metadata::PodMetadata;
-use crate::kubernetes::pod::name::PodName;
-use crate::pki::csr::KeyOnlyRequest;
-use crate::pki::validity::RenewPoint;
+use crate::base::Reason;
+use crate::certificates::LeafSpec;
+use crate::cluster::{Cluster, ConfiguredSource};
+use crate::kubernetes::{PodMetadata, PodName};
+use crate::pki::{KeyOnlyRequest, RenewPoint};
 use crate::signer::objects::{CaOwner, SignerPod};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 
 /// Where a request comes from; this has to match the certificate's source in the settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CertificateRequestOrigin<'a> {
+pub(crate) enum CertificateRequestOrigin<'a> {
     Pod,
     /// From the pod's kubelet, with this signerName.
     Kubelet(&'a str),
@@ -31,7 +28,7 @@ pub struct ConfiguredCertificate {
     pub service: String,
 }
 
-pub fn configured_certificate(
+pub(crate) fn configured_certificate(
     cluster: &Cluster,
     pod: SignerPod,
     name: PodName,
@@ -71,7 +68,7 @@ pub fn configured_certificate(
     Ok(ConfiguredCertificate { name, spec, renew_point, ca, pod, service: node.pool.service })
 }
 
-pub fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyRequest) -> Result<(), SignerRefusal> {
+pub(crate) fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyRequest) -> Result<(), SignerRefusal> {
     let want = wanted.spec.key_algorithm();
     if *csr.kind() == want.kind() {
         return Ok(());
@@ -83,10 +80,8 @@ pub fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyRequest)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::parse;
-    use crate::pki::csr;
-    use crate::pki::io::generate_key;
-    use crate::pki::key_kind::KeyAlgorithm;
+    use crate::pki::{KeyAlgorithm, generate_key};
+    use crate::{cluster, pki};
 
     const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
         clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
@@ -94,7 +89,7 @@ mod tests {
         certificates:\n  node: {source: {signer: {}}, names: ['{podIp}']}\n  web: {source: {podCertificate: {}}}\n";
 
     fn cluster() -> Cluster {
-        parse::parse_settings("cluster.yaml", SETTINGS.as_bytes()).unwrap()
+        cluster::parse_settings("cluster.yaml", SETTINGS.as_bytes()).unwrap()
     }
 
     fn pod(name: &str, ip: &str) -> (SignerPod, PodName) {
@@ -140,7 +135,7 @@ mod tests {
         let found = configured_certificate(&cluster(), pod, name, "node", CertificateRequestOrigin::Pod).unwrap();
         let check = |algorithm| {
             let key = generate_key(algorithm).unwrap();
-            let request = KeyOnlyRequest::from_pem(csr::create_key_only_csr(&key).unwrap().as_bytes()).unwrap();
+            let request = KeyOnlyRequest::from_pem(pki::create_key_only_csr(&key).unwrap().as_bytes()).unwrap();
             check_key_algorithm(&found, &request).map_err(|refusal| refusal.to_string())
         };
         assert_eq!(check(KeyAlgorithm::EcdsaP256), Ok(()));

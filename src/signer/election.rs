@@ -12,12 +12,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 /// How long other replicas wait after the last renewal. This and the next two are client-go's defaults.
 const LEASE_SECONDS: i32 = 15;
 /// A leader that has not renewed the Lease for so long stops leading.
-pub const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// The interval at which each replica reads the Lease.
-pub const RETRY_PERIOD: Duration = Duration::from_secs(2);
+pub(crate) const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone)]
-pub struct LeaseElection {
+pub(crate) struct LeaseElection {
     name: String,
     /// The Lease when it last changed, and when this replica read it.
     last_change: Option<(LeaseSpec, Instant)>,
@@ -25,14 +25,19 @@ pub struct LeaseElection {
 
 impl LeaseElection {
     /// `name` has to be unique: two replicas of one name would both lead.
-    pub fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         Self { name: name.to_owned(), last_change: None }
     }
 
     /// The spec to write in place of `found`, or `None` while another replica is the leader. `read_at` has to be a
     /// time after `found` was read: with an earlier one, a Lease that was renewed meanwhile would seem to be older.
     /// `written_at` is the wall-clock time, for people to read.
-    pub fn next_spec(&mut self, found: &LeaseSpec, read_at: Instant, written_at: MicroTime) -> Option<LeaseSpec> {
+    pub(crate) fn next_spec(
+        &mut self,
+        found: &LeaseSpec,
+        read_at: Instant,
+        written_at: MicroTime,
+    ) -> Option<LeaseSpec> {
         if self.last_change.as_ref().is_none_or(|(seen, _)| seen != found) {
             self.last_change = Some((found.clone(), read_at));
         }
@@ -57,7 +62,7 @@ impl LeaseElection {
     }
 
     /// The spec that releases the Lease, so that another replica can take over at once.
-    pub fn released_spec(&self, found: &LeaseSpec) -> Option<LeaseSpec> {
+    pub(crate) fn released_spec(&self, found: &LeaseSpec) -> Option<LeaseSpec> {
         let released = LeaseSpec { holder_identity: None, lease_duration_seconds: Some(1), ..found.clone() };
         (found.holder_identity.as_ref() == Some(&self.name)).then_some(released)
     }

@@ -6,25 +6,16 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
-use crate::base::error_chain::error_chain;
-use crate::base::lock::lock;
-use crate::base::network::http_server::rate_limiter::{RateLimiter, TokenBucketRate};
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::base::reporting::text::BoundedText;
-use crate::certificates::signer_api::{SignerApiResponse, TOKEN_AUDIENCE};
-use crate::cluster::model::Cluster;
-use crate::cluster::parse;
-use crate::health::pod_events::EventType;
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::object_meta::ObjectMeta;
-use crate::kubernetes::resource::ApiResource;
-use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::pki::csr::KeyOnlyRequest;
-use crate::pki::io::random_serial;
-use crate::pki::sign::{LeafRequest, MAX_BACKDATED_BY};
-use crate::program::events::event::{InvolvedObject, NewEvent, whole_time};
+use crate::base::network::{RateLimiter, TokenBucketRate};
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, ReportedError, error_chain, lock};
+use crate::certificates::{SignerApiResponse, TOKEN_AUDIENCE};
+use crate::cluster;
+use crate::cluster::Cluster;
+use crate::health::EventType;
+use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, SETTINGS_KEY};
+use crate::pki::{Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
+use crate::program::{InvolvedObject, NewEvent, whole_time};
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_store::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
@@ -243,7 +234,7 @@ impl SigningService {
             return Ok(cluster);
         }
         let text = found.data.settings.ok_or_else(missing)?;
-        let cluster = parse::parse_settings(annotations::SETTINGS_KEY, text.as_bytes()).map_err(|problems| {
+        let cluster = cluster::parse_settings(SETTINGS_KEY, text.as_bytes()).map_err(|problems| {
             let first = problems.findings.first();
             let problem: String = first.map(|one| one.message.chars().take(300).collect()).unwrap_or_default();
             refused(
@@ -252,7 +243,7 @@ impl SigningService {
             )
         })?;
         let cluster = Arc::new(cluster);
-        lock(&self.settings_cache).insert(key, version, parse::max_memory_bytes(&text), Arc::clone(&cluster));
+        lock(&self.settings_cache).insert(key, version, cluster::max_memory_bytes(&text), Arc::clone(&cluster));
         Ok(cluster)
     }
 
@@ -386,7 +377,7 @@ fn rate_limited(wait: Duration) -> SignerRefusal {
     SignerRefusal::new(RefusalKind::RateLimited { after_s }, Reason::RequestLimitExceeded, message)
 }
 
-pub fn invalid_csr(error: ReportedError) -> SignerRefusal {
+pub(crate) fn invalid_csr(error: ReportedError) -> SignerRefusal {
     let message = "the certificate signing request cannot be used";
     SignerRefusal::new(RefusalKind::InvalidCsr, error.reason(), message).with_source(error)
 }
@@ -403,9 +394,8 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::kubernetes::io::ApiClient;
-    use crate::kubernetes::response::MAX_OBJECT_BYTES;
-    use crate::pki::validity::RenewPoint;
+    use crate::kubernetes::{ApiClient, MAX_OBJECT_BYTES};
+    use crate::pki::RenewPoint;
     use crate::signer::ca_replacement::CaReplacementSchedule;
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);

@@ -9,14 +9,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout_at};
 
-use crate::base::reason::Reason;
-use crate::kubernetes::annotations::SIGNER_LEASE;
-use crate::kubernetes::error::ApiResult;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::object_meta::ObjectMeta;
-use crate::kubernetes::resource::ApiResource;
-use crate::kubernetes::response::with_timeout;
-use crate::program::log::LoggedReasons;
+use crate::base::Reason;
+use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ObjectMeta, SIGNER_LEASE, with_timeout};
+use crate::program::LoggedReasons;
 use crate::signer::election::{LeaseElection, RENEW_DEADLINE, RETRY_PERIOD};
 
 /// For one read and one write of the Lease: a call without a response must not cost the leader its leadership.
@@ -27,7 +22,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 pub struct Leadership(watch::Receiver<Option<Instant>>);
 
 #[derive(Debug)]
-pub struct LeaseCandidate {
+pub(crate) struct LeaseCandidate {
     api: ApiClient,
     election: LeaseElection,
     leads_until: watch::Sender<Option<Instant>>,
@@ -68,12 +63,12 @@ impl Leadership {
 }
 
 impl LeaseCandidate {
-    pub fn new(api: ApiClient, name: &str) -> (Self, Leadership) {
+    pub(crate) fn new(api: ApiClient, name: &str) -> (Self, Leadership) {
         let (leads_until, leadership) = watch::channel(None);
         (Self { api, election: LeaseElection::new(name), leads_until }, Leadership(leadership))
     }
 
-    pub async fn run(&mut self) {
+    pub(crate) async fn run(&mut self) {
         let mut logged = LoggedReasons::default();
         loop {
             let started_at = Instant::now();
@@ -94,7 +89,7 @@ impl LeaseCandidate {
     }
 
     /// Releases the Lease, so that another replica can take over at once.
-    pub async fn release(&mut self) {
+    pub(crate) async fn release(&mut self) {
         self.stop_leading("it is stopping");
         let Ok(place) = ApiResource::LEASES.named(self.api.namespace(), SIGNER_LEASE) else { return };
         let Ok(found) = self.api.get::<Lease>(&place).await else { return };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::signer::objects::CaOwner;
 
 /// Each CA with the reason of its last refusal.

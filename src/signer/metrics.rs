@@ -6,7 +6,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::signer::lost_cas::LostCas;
 
 #[derive(Debug, Default)]

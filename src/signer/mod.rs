@@ -9,29 +9,44 @@
 //! [`election`] elects the leader. [`client_certificates`] signs the requests for Kafka clients that a person has
 //! approved.
 
-pub mod refusal;
-pub mod objects;
-pub mod configured_certificate;
-pub mod policy;
-pub mod ca_replacement;
-pub mod ca_secret;
-pub mod trust;
-pub mod ca_recovery;
-pub mod lost_cas;
-pub mod pod_claim;
-pub mod settings_cache;
-pub mod election;
-pub mod pod_certificate_request;
-pub mod metrics;
-pub mod trust_publisher;
-pub mod ca_store;
-pub mod lease_client;
-pub mod io;
-pub mod server;
-pub mod pod_certificates;
-pub mod client_certificates;
-pub mod ca_maintenance;
-pub mod client_signing;
+mod refusal;
+mod objects;
+mod configured_certificate;
+mod policy;
+mod ca_replacement;
+mod ca_secret;
+mod trust;
+mod ca_recovery;
+mod lost_cas;
+mod pod_claim;
+mod settings_cache;
+mod election;
+mod pod_certificate_request;
+mod metrics;
+mod trust_publisher;
+mod ca_store;
+mod lease_client;
+mod io;
+mod server;
+mod pod_certificates;
+mod client_certificates;
+mod ca_maintenance;
+mod client_signing;
+
+pub use ca_replacement::CaReplacementSchedule;
+pub use ca_secret::{COMPONENT, COMPONENT_CA, LEAVES_UNTIL, new_ca_secret, parse_ca_secret};
+pub use ca_store::CaStore;
+pub use client_certificates::{ClientRequest, new_client_request, parse_client_name};
+pub use io::{SignerRateLimits, SigningService};
+pub use lease_client::Leadership;
+pub use lost_cas::LostCas;
+pub use metrics::SignerMetrics;
+pub use objects::{CaOwner, CaSecret};
+pub use pod_certificate_request::PodCertificateRequest;
+pub use pod_claim::check_claims;
+pub use policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
+pub use refusal::SignerRefusal;
+pub use server::handle_request;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -42,26 +57,17 @@ use rustls::ServerConfig;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::base::error_chain::error_chain;
-use crate::base::network::http_server::table::ConnectionLimits;
-use crate::base::reason::Reason;
-use crate::cluster::certificate::parse_lifetime;
-use crate::cluster::source::SIGNER_NAME;
-use crate::kubernetes::io::{ApiClient, SERVICE_ACCOUNT_DIR};
-use crate::pki::csr;
-use crate::pki::hostname::Host;
-use crate::pki::validity::RenewPoint;
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::events::event::EventReporter;
-use crate::program::events::io as events_io;
-use crate::program::https_server::ServingCertificate;
-use crate::program::log::{LogFormat, LogLevelArgs, LoggedReasons};
-use crate::program::{block_on_server, https_server, log};
-use crate::signer;
-use crate::signer::ca_replacement::CaReplacementSchedule;
-use crate::signer::ca_store::CaStore;
-use crate::signer::io::{SignerRateLimits, SigningService};
+use crate::base::network::ConnectionLimits;
+use crate::base::{Reason, error_chain};
+use crate::cluster::{SIGNER_NAME, parse_lifetime};
+use crate::kubernetes::{ApiClient, SERVICE_ACCOUNT_DIR};
+use crate::pki::{Host, MAX_CSR_BYTES, RenewPoint};
+use crate::program::{
+    CommandError, EventReporter, Exit, LogFormat, LogLevelArgs, LoggedReasons, MAX_QUEUED_EVENTS, ServingCertificate,
+    block_on_server,
+};
 use crate::signer::lease_client::LeaseCandidate;
+use crate::{program, signer};
 
 /// Issue certificates to the pods of all clusters; runs in the cluster, with two replicas.
 #[derive(Debug, Args)]
@@ -125,7 +131,7 @@ pub struct SignerArgs {
 /// responses of the API server ([`crate::kubernetes::response`]), 6 for open requests of kubelets
 /// ([`pod_certificates`]), 5 for parsed settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
 pub const BOUNDS: ConnectionLimits =
-    ConnectionLimits { connections: 128, body_bytes: csr::MAX_CSR_BYTES, all_body_bytes: 128 * csr::MAX_CSR_BYTES };
+    ConnectionLimits { connections: 128, body_bytes: MAX_CSR_BYTES, all_body_bytes: 128 * MAX_CSR_BYTES };
 
 /// A request causes a few calls to the API server, each with a timeout of ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -138,7 +144,7 @@ const CA_CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(args: &SignerArgs) -> Result<(), CommandError> {
-    log::install_log(args.log_format, &args.log_level);
+    program::install_log(args.log_format, &args.log_level);
     let renew_point = RenewPoint::from_percent(args.ca_renew_at_percent).map_err(CommandError::invalid_input)?;
     let schedule = CaReplacementSchedule { lifetime: args.ca_lifetime, renew_point, trusted_first: args.trust_first };
     block_on_server(serve(args, schedule))?
@@ -147,11 +153,11 @@ pub fn run(args: &SignerArgs) -> Result<(), CommandError> {
 async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(), CommandError> {
     let api = ApiClient::from_service_account(&args.service_account)
         .map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))?;
-    let service_names = https_server::service_names(&args.service, api.namespace())?;
-    let listener = https_server::listen_https(args.port).await?;
+    let service_names = program::service_names(&args.service, api.namespace())?;
+    let listener = program::listen_https(args.port).await?;
     let bound = listener.local_addr().map_or(args.port, |address| address.port());
-    let mut stop = https_server::termination_signal()?;
-    let (events, queued_events) = mpsc::channel(events_io::MAX_QUEUED_EVENTS);
+    let mut stop = program::termination_signal()?;
+    let (events, queued_events) = mpsc::channel(MAX_QUEUED_EVENTS);
     let ca_namespace = args.ca_namespace.as_deref().unwrap_or_else(|| api.namespace());
     let max_lifetime = args.max_leaf_lifetime;
     let ca_store = CaStore::new(api.clone(), ca_namespace, &args.signer_name, max_lifetime, schedule, events);
@@ -169,7 +175,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let port_service = Arc::clone(&service);
     let answer = move |request| server::handle_request(Arc::clone(&port_service), request);
     tracing::info!(reason = Reason::SignerStarted.name(), "kraftlet signer listens on port {bound}");
-    https_server::serve_https(listener, RESPONSE_TIMEOUT, BOUNDS, current, answer, async {
+    program::serve_https(listener, RESPONSE_TIMEOUT, BOUNDS, current, answer, async {
         tokio::select! {
             () = stop => {}
             () = candidate.run() => {}
@@ -177,7 +183,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
             () = ca_maintenance::run(&ca_store, leadership.clone(), schedule) => {}
             () = pod_certificates::serve(Arc::clone(&service)) => {}
             () = signer::client_signing::serve(&service, leadership, args.max_client_lifetime) => {}
-            () = events_io::write_events(api, reporter, queued_events) => {}
+            () = program::write_events(api, reporter, queued_events) => {}
         }
         candidate.release().await;
     })

@@ -12,9 +12,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use crate::kubernetes::annotations;
-use crate::kubernetes::object_meta::{ObjectMeta, OwnerReference};
-use crate::pki::sign::MAX_COMMON_NAME;
+use crate::kubernetes::{CLUSTER_ANNOTATION, INJECT_ANNOTATION, ObjectMeta, OwnerReference};
+use crate::pki::MAX_COMMON_NAME;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
@@ -66,7 +65,7 @@ struct ContainerState {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct SettingsConfigMap {
+pub(crate) struct SettingsConfigMap {
     #[serde(deserialize_with = "relevant_metadata")]
     pub metadata: ObjectMeta,
     pub data: SettingsData,
@@ -74,8 +73,8 @@ pub struct SettingsConfigMap {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct SettingsData {
-    /// [`annotations::SETTINGS_KEY`].
+pub(crate) struct SettingsData {
+    /// [`crate::kubernetes::annotations::SETTINGS_KEY`].
     #[serde(rename = "cluster.yaml")]
     pub settings: Option<String>,
 }
@@ -83,7 +82,7 @@ pub struct SettingsData {
 /// A Secret in a list, without its values.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct SecretKeys {
+pub(crate) struct SecretKeys {
     #[serde(deserialize_with = "relevant_metadata")]
     pub metadata: ObjectMeta,
     pub data: BTreeMap<String, IgnoredAny>,
@@ -118,7 +117,7 @@ pub struct SecretMetadata {
 /// The response to a TokenReview, without its `spec`, which repeats the token.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct TokenReview {
+pub(crate) struct TokenReview {
     pub status: TokenReviewStatus,
 }
 
@@ -148,7 +147,7 @@ const MAX_NAME_BYTES: usize = 254;
 
 /// Reads the metadata of an object that is not written back, and keeps only the annotations and owners that the
 /// signer uses. All others may take a megabyte, and so may each text of an owner: the API server has no limit.
-pub fn relevant_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+pub(crate) fn relevant_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
     let cut = |text: &mut String| {
         text.truncate(text.floor_char_boundary(MAX_NAME_BYTES));
         text.shrink_to_fit();
@@ -157,7 +156,7 @@ pub fn relevant_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
     metadata.labels.clear();
     metadata.annotations.retain(|name, value| {
         cut(value);
-        [annotations::INJECT_ANNOTATION, annotations::CLUSTER_ANNOTATION].contains(&name.as_str())
+        [INJECT_ANNOTATION, CLUSTER_ANNOTATION].contains(&name.as_str())
     });
     metadata.owner_references.retain(|owner| owner.controller);
     metadata.owner_references.shrink_to_fit();
@@ -169,7 +168,7 @@ pub fn relevant_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
 
 impl SecretKeys {
     /// `None` if the Secret has no certificate yet, or a name that the signer does not use.
-    pub fn ca_owner(&self) -> Option<CaOwner> {
+    pub(crate) fn ca_owner(&self) -> Option<CaOwner> {
         CaOwner::from_secret_name(&self.metadata.name).filter(|_| self.data.contains_key("tls.crt"))
     }
 }
@@ -295,7 +294,7 @@ mod tests {
         let kept = format!("{pod:?}");
         assert!(kept.len() < 3000 && kept.contains("kafka-0") && kept.contains("\"true\""), "{}", kept.len());
         assert_eq!(pod.metadata.owner_references.len(), 1);
-        assert_eq!(pod.metadata.annotations[annotations::CLUSTER_ANNOTATION].len(), MAX_NAME_BYTES);
+        assert_eq!(pod.metadata.annotations[CLUSTER_ANNOTATION].len(), MAX_NAME_BYTES);
         // A pod may have thousands of containers.
         assert!(size_of::<SignerContainerStatus>() <= 8);
     }

@@ -7,12 +7,10 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::kubernetes::object_meta::ObjectMeta;
-use crate::pki::csr::{KeyOnlyRequest, malformed_csr};
-use crate::pki::validity::{RenewPoint, Validity};
-use crate::program::events::event::whole_time;
+use crate::base::{Reason, ReportedError};
+use crate::kubernetes::ObjectMeta;
+use crate::pki::{KeyOnlyRequest, RenewPoint, Validity, malformed_csr};
+use crate::program::whole_time;
 use crate::signer::objects::relevant_metadata;
 use crate::signer::pod_claim::PodClaim;
 
@@ -70,11 +68,11 @@ const DEFAULT_MAX_SECONDS: u64 = 86400;
 const MAX_TEXT_BYTES: usize = 3 * 1024;
 
 /// The minimum time from `notBefore` to `notAfter`.
-pub const MIN_LIFETIME: Duration = Duration::from_secs(60 * 60);
+pub(crate) const MIN_LIFETIME: Duration = Duration::from_secs(60 * 60);
 
 /// `notBefore` has to be within five minutes of the API server's time, and the two clocks may differ. No leaf is
 /// backdated by more than a twentieth of its remaining lifetime (`pki::sign`), which is at least an hour less this.
-pub const BACKDATED_BY: Duration = Duration::from_secs(2 * 60);
+pub(crate) const BACKDATED_BY: Duration = Duration::from_secs(2 * 60);
 
 /// `beginRefreshAt` has to be at least this far from both dates.
 const REFRESH_MARGIN: Duration = Duration::from_secs(10 * 60);
@@ -121,7 +119,7 @@ impl PodCertificateRequest {
 }
 
 /// The patch of the request's status with the certificate.
-pub fn issued_status(chain_pem: &str, leaf: Validity, renew_point: RenewPoint, now: SystemTime) -> Value {
+pub(crate) fn issued_status(chain_pem: &str, leaf: Validity, renew_point: RenewPoint, now: SystemTime) -> Value {
     json!({"status": {
         "conditions": [condition("Issued", "Issued", "signed by kraftlet", now)],
         "certificateChain": chain_pem,
@@ -132,7 +130,7 @@ pub fn issued_status(chain_pem: &str, leaf: Validity, renew_point: RenewPoint, n
 }
 
 /// The patch of the request's status with a refusal, which is final for this pod.
-pub fn denied_status(reason: Reason, message: &str, now: SystemTime) -> Value {
+pub(crate) fn denied_status(reason: Reason, message: &str, now: SystemTime) -> Value {
     // The kubelet uses the message as a format string.
     let mut message = message.replace('%', "");
     message.truncate(message.floor_char_boundary(1024));
@@ -153,7 +151,7 @@ fn truncated_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, 
 
 /// The lifetime of a certificate, counted from now. The settings want `lifetime`, and the kubelet permits `most`
 /// with the backdating; `None` if that is below the minimum.
-pub fn permitted_lifetime(lifetime: Duration, most: Duration) -> Option<Duration> {
+pub(crate) fn permitted_lifetime(lifetime: Duration, most: Duration) -> Option<Duration> {
     let whole = lifetime.saturating_add(BACKDATED_BY).max(MIN_LIFETIME).min(most);
     (whole >= MIN_LIFETIME).then(|| whole - BACKDATED_BY)
 }
@@ -171,9 +169,8 @@ fn begin_refresh_at(leaf: Validity, renew_point: RenewPoint) -> SystemTime {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::sign::{CertificateAuthority, LeafRequest};
-    use crate::pki::{io as pki_io, sign, testing};
+    use crate::pki;
+    use crate::pki::{CertificateAuthority, KeyAlgorithm, LeafRequest, testing};
 
     const MINUTE: Duration = Duration::from_secs(60);
 
@@ -243,11 +240,11 @@ mod tests {
 
     #[test]
     fn a_signed_leaf_satisfies_kubernetes() {
-        let key = || pki_io::generate_key(KeyAlgorithm::EcdsaP256).unwrap();
-        let serial = || pki_io::random_serial().unwrap();
+        let key = || pki::generate_key(KeyAlgorithm::EcdsaP256).unwrap();
+        let serial = || pki::random_serial().unwrap();
         let ca =
             CertificateAuthority::self_signed("test CA", key(), serial(), testing::days(90), testing::now()).unwrap();
-        let public_key_info = sign::public_key_info(&key()).unwrap();
+        let public_key_info = pki::public_key_info(&key()).unwrap();
         for (wanted, most) in [(60, 60), (61, 61), (60, 90), (70, 80), (24 * 60, 24 * 60), (24 * 60, 75)] {
             let (wanted, most) = (wanted * MINUTE, most * MINUTE);
             let request = LeafRequest {

@@ -13,12 +13,10 @@ use tokio::task;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::base::error_chain::error_chain;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::fair_share;
-use crate::kubernetes::io::TENANT_PAGE_SIZE;
-use crate::kubernetes::resource::ApiResource;
-use crate::program::log::LoggedReasons;
+use crate::base::error_chain;
+use crate::kubernetes;
+use crate::kubernetes::{ApiError, ApiResource, TENANT_PAGE_SIZE};
+use crate::program::LoggedReasons;
 use crate::signer::RETRY_INTERVAL;
 use crate::signer::io::SigningService;
 use crate::signer::pod_certificate_request::PodCertificateRequest;
@@ -64,7 +62,7 @@ struct PodCertificateRequestQueue {
 }
 
 /// Runs as long as the process, and answers requests while this replica is the leader.
-pub async fn serve(service: Arc<SigningService>) {
+pub(crate) async fn serve(service: Arc<SigningService>) {
     let mut queue = PodCertificateRequestQueue::default();
     let mut logged = LoggedReasons::default();
     loop {
@@ -155,7 +153,7 @@ impl PodCertificateRequestQueue {
             return true;
         }
         let namespaces = self.open.keys().map(|(namespace, _)| namespace.as_str());
-        let Some(largest) = fair_share::namespace_to_reduce(namespaces, namespace) else { return false };
+        let Some(largest) = kubernetes::namespace_to_reduce(namespaces, namespace) else { return false };
         let of_largest = self.open.iter().filter(|((namespace, _), one)| namespace == largest && one.task.is_none());
         let last = of_largest.max_by_key(|(_, one)| one.attempts).map(|(key, _)| key.clone());
         self.has_dropped = true;

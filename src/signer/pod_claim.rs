@@ -11,10 +11,9 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use k8s_openapi::api::authentication::v1::{TokenReviewStatus, UserInfo};
 use serde::Deserialize;
 
-use crate::base::reason::Reason;
-use crate::certificates::signer_api::TOKEN_AUDIENCE;
-use crate::kubernetes::annotations;
-use crate::kubernetes::pod::name::PodName;
+use crate::base::Reason;
+use crate::certificates::TOKEN_AUDIENCE;
+use crate::kubernetes::{CLUSTER_ANNOTATION, INJECT_ANNOTATION, PodName};
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 
@@ -115,7 +114,7 @@ impl PodClaim {
 /// Compares the claim with the pod. Returns the pod's name and the name of the ConfigMap with its settings.
 ///
 /// The owner is not looked up: a user who can create a pod can name any owner that exists.
-pub fn check_pod<'a>(claim: &PodClaim, pod: &'a SignerPod) -> Result<(PodName, &'a str), SignerRefusal> {
+pub(crate) fn check_pod<'a>(claim: &PodClaim, pod: &'a SignerPod) -> Result<(PodName, &'a str), SignerRefusal> {
     let SignerPod { metadata, spec, status } = pod;
     if metadata.uid != claim.uid || metadata.uid.is_empty() {
         return Err(claim.pod_not_found());
@@ -148,19 +147,18 @@ pub fn check_pod<'a>(claim: &PodClaim, pod: &'a SignerPod) -> Result<(PodName, &
         let message = format!("the pod has no annotation {annotation}");
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::PodNotInjected, message)
     };
-    if metadata.annotations.get(annotations::INJECT_ANNOTATION).is_none_or(|value| value != "true") {
+    if metadata.annotations.get(INJECT_ANNOTATION).is_none_or(|value| value != "true") {
         return Err(not_injected("kraftlet.dev/inject: \"true\""));
     }
-    let config_map = metadata.annotations.get(annotations::CLUSTER_ANNOTATION).map(String::as_str);
-    let config_map =
-        config_map.filter(|name| !name.is_empty()).ok_or_else(|| not_injected(annotations::CLUSTER_ANNOTATION))?;
+    let config_map = metadata.annotations.get(CLUSTER_ANNOTATION).map(String::as_str);
+    let config_map = config_map.filter(|name| !name.is_empty()).ok_or_else(|| not_injected(CLUSTER_ANNOTATION))?;
     Ok((name, config_map))
 }
 
 /// Checks that a request comes from an address of the pod, so that a copied token cannot be used elsewhere.
 ///
 /// Pods with `hostNetwork` are not checked: their requests may come from any address of the Kubernetes node.
-pub fn check_source_address(pod: &SignerPod, from: IpAddr) -> Result<(), SignerRefusal> {
+pub(crate) fn check_source_address(pod: &SignerPod, from: IpAddr) -> Result<(), SignerRefusal> {
     let addresses = pod.status.addresses();
     if pod.spec.host_network || addresses.iter().any(|ip| ip.to_canonical() == from) {
         return Ok(());

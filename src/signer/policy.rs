@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::reason::Reason;
-use crate::pki::hostname::Host;
+use crate::base::Reason;
+use crate::pki::Host;
 use crate::signer::configured_certificate::ConfiguredCertificate;
 use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
@@ -129,9 +129,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::certificates::leaf_spec::LeafSpec;
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::validity::RenewPoint;
+    use crate::certificates::LeafSpec;
+    use crate::pki::{KeyAlgorithm, RenewPoint};
     use crate::signer::objects::CaOwner;
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);

@@ -4,11 +4,9 @@ use std::error::Error;
 
 use http::StatusCode;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::kubernetes::error::ApiError;
-use crate::pki::io::PkiError;
-use crate::pki::sign::SignError;
+use crate::base::{Reason, ReportedError};
+use crate::kubernetes::ApiError;
+use crate::pki::{PkiError, SignError};
 
 /// A refused request. The message and its causes are sent to the caller and written into Events: they contain no
 /// secret, and nothing that the caller could not know.

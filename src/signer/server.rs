@@ -8,12 +8,11 @@ use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, header};
 use serde::Serialize;
 
-use crate::base::error_chain::error_chain;
-use crate::base::network::http_server::io::{HttpCaller, HttpResponse};
-use crate::base::reason::Reason;
-use crate::certificates::signer_api::{SIGN_PATH, SignerApiRefusal, TRUST_PATH};
-use crate::health::metrics;
-use crate::program::https_server::{response, text_response};
+use crate::base::network::{HttpCaller, HttpResponse};
+use crate::base::{Reason, error_chain};
+use crate::certificates::{SIGN_PATH, SignerApiRefusal, TRUST_PATH};
+use crate::health::METRICS_CONTENT_TYPE;
+use crate::program::{response, text_response};
 use crate::signer::io::SigningService;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 
@@ -31,7 +30,7 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
         }
         // Also ready: it may become the leader, and it answers pods that it is not, so that they try the other one.
         (&Method::GET, "/readyz") => text_response(StatusCode::OK, "another replica is the leader\n"),
-        (&Method::GET, "/metrics") => response(StatusCode::OK, metrics::METRICS_CONTENT_TYPE, service.metrics()),
+        (&Method::GET, "/metrics") => response(StatusCode::OK, METRICS_CONTENT_TYPE, service.metrics()),
         (&Method::POST, SIGN_PATH) | (&Method::GET, TRUST_PATH) => {
             let csr = (head.method == Method::POST).then_some(&*body);
             let result = service.respond(token, from, certificate, csr).await;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::cluster::model::Cluster;
+use crate::cluster::Cluster;
 
 /// By the namespace and the name of their ConfigMap.
 #[derive(Debug, Default)]
-pub struct SettingsCache(BTreeMap<(String, String), SettingsCacheEntry>);
+pub(crate) struct SettingsCache(BTreeMap<(String, String), SettingsCacheEntry>);
 
 #[derive(Debug)]
 struct SettingsCacheEntry {
@@ -26,12 +26,12 @@ const MAX_ENTRY_BYTES: usize = 256 * 1024;
 const MIN_ENTRY_BYTES: usize = 16 * 1024;
 
 impl SettingsCache {
-    pub fn get(&self, key: &(String, String), version: &str) -> Option<Arc<Cluster>> {
+    pub(crate) fn get(&self, key: &(String, String), version: &str) -> Option<Arc<Cluster>> {
         self.0.get(key).filter(|entry| entry.version == version).map(|entry| Arc::clone(&entry.cluster))
     }
 
     /// Adds settings that take `bytes` in memory. If there is no room, all others are dropped.
-    pub fn insert(&mut self, key: (String, String), version: String, bytes: usize, cluster: Arc<Cluster>) {
+    pub(crate) fn insert(&mut self, key: (String, String), version: String, bytes: usize, cluster: Arc<Cluster>) {
         self.0.remove(&key);
         if bytes > MAX_ENTRY_BYTES {
             return;
@@ -51,14 +51,14 @@ impl SettingsCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::parse;
+    use crate::cluster;
 
     #[test]
     fn the_cache_stays_within_its_size() {
         let text = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
             clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
             pools:\n- {statefulSet: kafka, roles: [broker, controller], replicas: 3}\n";
-        let cluster = Arc::new(parse::parse_settings("cluster.yaml", text.as_bytes()).unwrap());
+        let cluster = Arc::new(cluster::parse_settings("cluster.yaml", text.as_bytes()).unwrap());
         let mut parsed = SettingsCache::default();
         let key = |number: usize| ("prod".to_owned(), number.to_string());
         let mut insert = |number, version: &str, bytes| {

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::kubernetes::annotations;
-use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::pki::chain;
+use crate::kubernetes::{SERVING_CA_CONFIG_MAP, TRUST_CONFIG_MAP};
+use crate::pki::{Certificate, Fingerprint};
 use crate::signer::objects::CaOwner;
 use crate::signer::policy::ClusterSigningPolicy;
+use crate::{kubernetes, pki};
 
 /// The trust anchors of one CA, as they were read back.
 #[derive(Debug)]
-pub struct PublishedTrust {
+pub(crate) struct PublishedTrust {
     /// The SHA-256 of the published text.
     digest: Fingerprint,
     /// Empty if the text cannot be parsed.
@@ -27,55 +27,60 @@ const MAX_NAMESPACE_BYTES: usize = 63;
 
 impl PublishedTrust {
     /// `None` if the text is blank. Any other text counts as published, also if it is damaged.
-    pub fn from_pem(pem: &str) -> Option<Self> {
+    pub(crate) fn from_pem(pem: &str) -> Option<Self> {
         if pem.trim().is_empty() {
             return None;
         }
-        let certificates = chain::parse_public_pem(pem.as_bytes()).unwrap_or_default();
+        let certificates = pki::parse_public_pem(pem.as_bytes()).unwrap_or_default();
         let anchors = certificates.iter().map(Certificate::fingerprint).collect();
         Some(Self { digest: Fingerprint::of(pem.as_bytes()), anchors, ca_namespace: None })
     }
 
-    pub fn from_config_map(owner: &CaOwner, data: &BTreeMap<String, String>) -> Option<Self> {
+    pub(crate) fn from_config_map(owner: &CaOwner, data: &BTreeMap<String, String>) -> Option<Self> {
         let published = Self::from_pem(data.get(&anchors_key(owner))?)?;
         let ca_namespace = data.get(&namespace_key(owner)).filter(|name| name.len() <= MAX_NAMESPACE_BYTES).cloned();
         Some(Self { ca_namespace, ..published })
     }
 
-    pub fn digest(&self) -> Fingerprint {
+    pub(crate) fn digest(&self) -> Fingerprint {
         self.digest
     }
 
     /// Whether a signer has published them from a Secret in this namespace.
-    pub fn is_from(&self, ca_namespace: &str) -> bool {
+    pub(crate) fn is_from(&self, ca_namespace: &str) -> bool {
         self.ca_namespace.as_deref() == Some(ca_namespace)
     }
 
-    pub fn has_any_of(&self, anchors: &[Certificate]) -> bool {
+    pub(crate) fn has_any_of(&self, anchors: &[Certificate]) -> bool {
         anchors.iter().any(|anchor| self.anchors.contains(&anchor.fingerprint()))
     }
 
     /// Whether to publish `anchors` instead would remove none.
-    pub fn is_covered_by(&self, anchors: &[Certificate]) -> bool {
+    pub(crate) fn is_covered_by(&self, anchors: &[Certificate]) -> bool {
         let fingerprints = anchors.iter().map(Certificate::fingerprint).collect();
         !self.anchors.is_empty() && self.anchors.is_subset(&fingerprints)
     }
 }
 
 /// Namespace and name of the ConfigMap for a CA of this owner. `own` is the signer's namespace.
-pub fn config_map_name<'a>(owner: &'a CaOwner, own: &'a str) -> (&'a str, &'static str) {
+pub(crate) fn config_map_name<'a>(owner: &'a CaOwner, own: &'a str) -> (&'a str, &'static str) {
     match owner {
-        CaOwner::Cluster { namespace, .. } => (namespace, annotations::TRUST_CONFIG_MAP),
-        CaOwner::Signer => (own, annotations::SERVING_CA_CONFIG_MAP),
+        CaOwner::Cluster { namespace, .. } => (namespace, TRUST_CONFIG_MAP),
+        CaOwner::Signer => (own, SERVING_CA_CONFIG_MAP),
     }
 }
 
-pub fn config_map_data(owner: &CaOwner, ca_namespace: &str, anchors: &str, policy: &ClusterSigningPolicy) -> Value {
+pub(crate) fn config_map_data(
+    owner: &CaOwner,
+    ca_namespace: &str,
+    anchors: &str,
+    policy: &ClusterSigningPolicy,
+) -> Value {
     let mut data = BTreeMap::new();
     data.insert(anchors_key(owner), anchors.to_owned());
     data.insert(namespace_key(owner), ca_namespace.to_owned());
     if let CaOwner::Cluster { cluster, .. } = owner {
-        data.insert(annotations::policy_key(cluster), json!(policy).to_string());
+        data.insert(kubernetes::policy_key(cluster), json!(policy).to_string());
     }
     json!(data)
 }
@@ -110,12 +115,12 @@ mod tests {
         let published: Value = serde_json::from_str(published).unwrap();
         let want =
             json!({"events.crt": "x", "events.ca-namespace": "cas", "events.policy.json": published.to_string()});
-        assert_eq!(config_map_name(&owner, "system"), ("prod", annotations::TRUST_CONFIG_MAP));
+        assert_eq!(config_map_name(&owner, "system"), ("prod", TRUST_CONFIG_MAP));
         assert_eq!(config_map_data(&owner, "cas", "x", &policy), want);
         let want = json!({"ca.crt": "x", "ca-namespace": "cas"});
-        assert_eq!(config_map_name(&CaOwner::Signer, "system"), ("system", annotations::SERVING_CA_CONFIG_MAP));
+        assert_eq!(config_map_name(&CaOwner::Signer, "system"), ("system", SERVING_CA_CONFIG_MAP));
         assert_eq!(config_map_data(&CaOwner::Signer, "cas", "x", &policy), want);
-        let name = annotations::trust_bundle_name("kraftlet.dev/kafka-node", "prod", "events");
+        let name = kubernetes::trust_bundle_name("kraftlet.dev/kafka-node", "prod", "events");
         assert_eq!(name, "kraftlet.dev:kafka-node:prod.events");
     }
 

@@ -8,19 +8,16 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use crate::base::lock::lock;
-use crate::base::reason::Reason;
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::ApiResult;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::{ApiResource, ResourcePath};
+use crate::base::{Reason, lock};
+use crate::kubernetes;
+use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ResourcePath};
 use crate::signer::objects::CaOwner;
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::SignerRefusal;
 use crate::signer::trust::{PublishedTrust, config_map_data, config_map_name};
 
 #[derive(Debug)]
-pub struct TrustPublisher {
+pub(crate) struct TrustPublisher {
     api: ApiClient,
     signer_name: String,
     /// The namespace of the Secrets.
@@ -56,13 +53,13 @@ const BUNDLE: &str = "the ClusterTrustBundle";
 
 impl TrustPublisher {
     /// `api` has the signer's own namespace.
-    pub fn new(api: ApiClient, signer_name: &str, ca_namespace: &str) -> Self {
+    pub(crate) fn new(api: ApiClient, signer_name: &str, ca_namespace: &str) -> Self {
         let signer_name = signer_name.to_owned();
         Self { api, signer_name, ca_namespace: ca_namespace.to_owned(), no_bundles_at: Mutex::default() }
     }
 
     /// `anchors` is PEM.
-    pub async fn publish(
+    pub(crate) async fn publish(
         &self,
         owner: &CaOwner,
         anchors: &str,
@@ -76,7 +73,7 @@ impl TrustPublisher {
     }
 
     /// What the ConfigMap has, or else the ClusterTrustBundle. `None` only if both were read and have no anchors.
-    pub async fn observe(&self, owner: &CaOwner) -> Result<Option<PublishedTrust>, SignerRefusal> {
+    pub(crate) async fn observe(&self, owner: &CaOwner) -> Result<Option<PublishedTrust>, SignerRefusal> {
         let published = self.observe_config_map(owner).await.map_err(SignerRefusal::api_error(CONFIG_MAP))?;
         match (published, self.bundle_name(owner)) {
             (None, Some(name)) => self.observe_trust_bundle(&name).await.map_err(SignerRefusal::api_error(BUNDLE)),
@@ -99,7 +96,7 @@ impl TrustPublisher {
     fn bundle_name(&self, owner: &CaOwner) -> Option<String> {
         match owner {
             CaOwner::Cluster { namespace, cluster } => {
-                Some(annotations::trust_bundle_name(&self.signer_name, namespace, cluster))
+                Some(kubernetes::trust_bundle_name(&self.signer_name, namespace, cluster))
             }
             CaOwner::Signer => None,
         }

@@ -15,9 +15,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::reason::Reason;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::topics::TopicPartitionInfo;
+use crate::base::Reason;
+use crate::kafka::{NodeId, TopicPartitionInfo};
 use crate::storage::desired::DesiredStorage;
 use crate::storage::observed::{LogDirState, NameSummary, ObservedFile, ObservedLogDir, ObservedStorage};
 use crate::storage::refusal::StorageRefusal;

@@ -5,11 +5,8 @@ use std::ffi::OsStr;
 use std::iter;
 use std::path::{Path, PathBuf};
 
-use crate::cluster::pool::ProcessRoles;
-use crate::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
-use crate::kafka::node_id::NodeId;
-use crate::kafka::uuid::ClusterId;
-use crate::kafka::version::KafkaVersion;
+use crate::cluster::ProcessRoles;
+use crate::kafka::{ClusterId, InitialVoter, KafkaVersion, MetadataRecord, NodeId};
 
 #[derive(Debug, Clone)]
 pub struct DesiredStorage {

@@ -39,10 +39,8 @@
 //! * Two dynamic quorums were formed with different voters. Before the first start, `plan` compares the voters in the
 //!   first snapshot with the settings.
 
-use crate::base::reason::Reason;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
-use crate::kafka::uuid::DirectoryId;
+use crate::base::Reason;
+use crate::kafka::{DirectoryId, NodeId, QuorumInfo, ReplicaState};
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::holders::Holders;
 use crate::storage::quorum_query::{
@@ -212,9 +210,8 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::cluster::pool::ProcessRoles;
-    use crate::cluster::settings::QuorumKind;
-    use crate::kafka::formats::metadata_records::InitialVoter;
+    use crate::cluster::{ProcessRoles, QuorumKind};
+    use crate::kafka::InitialVoter;
     use crate::storage::quorum_query::tests::{directory, failure, node, quorum};
 
     fn formed() -> FormationEvidence {

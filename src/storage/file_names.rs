@@ -1,20 +1,20 @@
 //! The names of the files and sub-directories in a log directory.
 
-use crate::kafka::formats::checkpoint::FIRST_SNAPSHOT;
+use crate::kafka::FIRST_SNAPSHOT;
 
 /// Marks a directory as formatted, so it is written last (`MetaPropertiesEnsemble.META_PROPERTIES_NAME`).
 pub const META_PROPERTIES: &str = "meta.properties";
 
 /// The temporary name of the first snapshot. Kafka's tool uses a random number in its middle, kraftlet a constant.
 /// Kafka deletes both at its start (`KafkaRaftLog.recoverSnapshots`).
-pub const FIRST_SNAPSHOT_TEMPORARY: &str = "00000000000000000000-0000000000-kraftlet.checkpoint.part";
+pub(crate) const FIRST_SNAPSHOT_TEMPORARY: &str = "00000000000000000000-0000000000-kraftlet.checkpoint.part";
 
 /// The file with the epoch and the vote of this node (`FileQuorumStateStore`).
-pub const QUORUM_STATE: &str = "quorum-state";
+pub(crate) const QUORUM_STATE: &str = "quorum-state";
 
 /// How Kafka's `LogManager` treats a sub-directory of a log directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SubDirectoryType {
+pub(crate) enum SubDirectoryType {
     /// The metadata log, which `LogManager` ignores.
     MetadataPartition,
     /// A topic partition that is in use, moving, or about to be deleted.
@@ -29,7 +29,7 @@ pub enum SubDirectoryType {
 }
 
 /// As in `LogManager.loadLogs` and `LocalLog.parseTopicPartitionName`, which are the same in 3.7 to 4.4.
-pub fn classify(name: &str) -> SubDirectoryType {
+pub(crate) fn classify(name: &str) -> SubDirectoryType {
     match (name, topic(name)) {
         ("remote-log-index-cache", _) => SubDirectoryType::RemoteIndexCache,
         ("lost+found", _) => SubDirectoryType::LostAndFound,
@@ -41,7 +41,7 @@ pub fn classify(name: &str) -> SubDirectoryType {
 
 /// Whether a file in the metadata partition may exist before Kafka's first start: the first snapshot, and the
 /// temporary file of an interrupted format. Kafka itself writes all others.
-pub fn is_written_by_format(name: &str) -> bool {
+pub(crate) fn is_written_by_format(name: &str) -> bool {
     name == FIRST_SNAPSHOT || name.ends_with(".checkpoint.part")
 }
 
@@ -52,7 +52,7 @@ pub fn is_written_by_format(name: &str) -> bool {
 /// and `quorum-state` (`KafkaRaftClient.initialize`, which needs the log). Later it creates a new segment before it
 /// deletes the last one (`LocalLog.createAndDeleteSegment`). So if Kafka is killed, it always leaves a segment beside
 /// these files. If there is none, the log was deleted by something else.
-pub fn needs_segment(name: &str) -> bool {
+pub(crate) fn needs_segment(name: &str) -> bool {
     let has_offset = name.as_bytes().get(..20).is_some_and(|offset| offset.iter().all(u8::is_ascii_digit));
     name == QUORUM_STATE || name == "partition.metadata" || (has_offset && !is_written_by_format(name))
 }
@@ -61,12 +61,12 @@ pub fn needs_segment(name: &str) -> bool {
 ///
 /// `LocalLog.createAndDeleteSegment` renames an empty segment before it creates the next one at the same offset. This
 /// happens at every start of a node whose log is empty after a snapshot.
-pub fn is_segment(name: &str, size: u64) -> bool {
+pub(crate) fn is_segment(name: &str, size: u64) -> bool {
     name.ends_with(".log") || (name.ends_with(".log.deleted") && size == 0)
 }
 
 /// Whether a file of the metadata log shows that the quorum has had a leader.
-pub fn has_records(name: &str, size: u64) -> bool {
+pub(crate) fn has_records(name: &str, size: u64) -> bool {
     !is_written_by_format(name) && ((name.ends_with(".log") && size > 0) || name.ends_with(".checkpoint"))
 }
 

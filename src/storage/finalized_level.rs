@@ -23,14 +23,11 @@
 use std::io::{BufReader, Read};
 use std::{io, iter};
 
-use crate::kafka::formats::metadata_records::MetadataRecord;
-use crate::kafka::formats::record_batch;
-use crate::kafka::formats::record_batch::{PREFIX_BYTES, Record};
-use crate::kafka::version::MetadataVersion;
-use crate::kafka::wire::WireReader;
+use crate::kafka;
+use crate::kafka::{MetadataRecord, MetadataVersion, PREFIX_BYTES, Record, WireReader};
 
 /// More than the 20 MiB after which Kafka writes the next snapshot. Reading this much takes some tenths of a second.
-pub const MAX_BYTES: u64 = 32 << 20;
+pub(crate) const MAX_BYTES: u64 = 32 << 20;
 
 const MAX_BATCH_BYTES: usize = 64 << 10;
 
@@ -51,7 +48,7 @@ pub fn finalized_levels(log: impl Read, first_offset: i64) -> impl Iterator<Item
 ///
 /// The index has an entry for every 4 KiB of the log: the last offset of a batch, and its position (`OffsetIndex`).
 /// While Kafka runs, and after a kill, the rest of the file has zeros.
-pub fn indexed_position(index: impl Read, relative_offset: i64) -> u64 {
+pub(crate) fn indexed_position(index: impl Read, relative_offset: i64) -> u64 {
     let mut index = BufReader::new(index);
     let entries = iter::from_fn(|| {
         let mut entry = [0; 8];
@@ -74,7 +71,7 @@ fn next_batch(log: &mut impl Read) -> Option<(i64, Vec<Record>)> {
     log.read_exact(&mut content).ok()?;
     let rest = (length - content.len()) as u64;
     io::copy(&mut log.take(rest), &mut io::sink()).ok()?;
-    Some((base_offset, record_batch::first_records(&content)))
+    Some((base_offset, kafka::first_records(&content)))
 }
 
 #[cfg(test)]
@@ -82,7 +79,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::kafka::formats::record_batch::{BatchKind, RecordBatch};
+    use crate::kafka::{BatchKind, RecordBatch};
 
     fn batch(base_offset: i64, records: &[MetadataRecord]) -> Vec<u8> {
         let records = records.iter().map(MetadataRecord::encode).collect();

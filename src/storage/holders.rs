@@ -3,8 +3,7 @@
 //! The leader keeps the last offset of a voter that is down, and the disk of that voter may be lost as well. So a voter
 //! only counts if it has fetched after the first response: it still had its log when the disk of this node was empty.
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
+use crate::kafka::{NodeId, QuorumInfo, ReplicaState};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holders {

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use crate::base::reason::Reason;
-use crate::kafka::formats::checkpoint;
-use crate::kafka::formats::checkpoint::Checkpoint;
-use crate::kafka::formats::meta_properties::MetaProperties;
+use crate::base::Reason;
+use crate::kafka;
+use crate::kafka::{BOOTSTRAP_CHECKPOINT, Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION, MetaProperties};
 use crate::storage::desired::DesiredStorage;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedLogDir, ObservedStorage,
@@ -36,13 +35,13 @@ pub enum LogDirStatus {
 }
 
 #[derive(Debug, Clone)]
-pub struct InspectedLogDir<'a> {
+pub(crate) struct InspectedLogDir<'a> {
     pub dir: &'a ObservedLogDir,
     pub status: LogDirStatus,
 }
 
 impl InspectedLogDir<'_> {
-    pub fn meta_properties(&self) -> Option<&MetaProperties> {
+    pub(crate) fn meta_properties(&self) -> Option<&MetaProperties> {
         let LogDirStatus::Formatted(meta) = &self.status else { return None };
         Some(meta)
     }
@@ -116,8 +115,8 @@ impl<'a> StorageCheck<'a> {
         if let MetadataLog::Unusable(error) = &contents.metadata_log {
             self.refusals.push(error.clone());
         }
-        self.decode_checkpoint(&path.join(checkpoint::BOOTSTRAP_CHECKPOINT), &contents.bootstrap_checkpoint);
-        let first_snapshot = path.join(checkpoint::METADATA_PARTITION).join(checkpoint::FIRST_SNAPSHOT);
+        self.decode_checkpoint(&path.join(BOOTSTRAP_CHECKPOINT), &contents.bootstrap_checkpoint);
+        let first_snapshot = path.join(METADATA_PARTITION).join(FIRST_SNAPSHOT);
         self.decode_checkpoint(&first_snapshot, contents.first_snapshot())
     }
 
@@ -126,7 +125,7 @@ impl<'a> StorageCheck<'a> {
         match file {
             ObservedFile::Absent => return None,
             ObservedFile::Unusable(error) => self.refusals.push(error.clone()),
-            ObservedFile::Read(content) => match checkpoint::decode_checkpoint(content.bytes()) {
+            ObservedFile::Read(content) => match kafka::decode_checkpoint(content.bytes()) {
                 Ok(checkpoint) => return Some(checkpoint),
                 Err(error) => self.refusals.push(error.context(format!("{} cannot be used", path.display()))),
             },
@@ -138,7 +137,7 @@ impl<'a> StorageCheck<'a> {
         let desired = self.desired;
         // `metadata.log.dir` was changed without moving the data.
         if !desired.is_metadata_log_dir(path) && !matches!(contents.metadata_log, MetadataLog::Absent) {
-            let (log, wanted) = (checkpoint::METADATA_PARTITION, desired.metadata_log_dir.display());
+            let (log, wanted) = (METADATA_PARTITION, desired.metadata_log_dir.display());
             let found =
                 format!("holds the metadata log {log}, but storage.metadataLogDir is {wanted}; correct the setting");
             self.refuse_dir(path, Reason::MetadataLogMisplaced, &found);
@@ -211,7 +210,7 @@ impl<'a> StorageCheck<'a> {
         if self.desired.is_metadata_log_dir(path) {
             match &contents.metadata_log {
                 MetadataLog::Present { access, .. } => {
-                    self.check_write_access(path, &path.join(checkpoint::METADATA_PARTITION), access);
+                    self.check_write_access(path, &path.join(METADATA_PARTITION), access);
                 }
                 MetadataLog::Unusable(error) => self.refusals.push(error.clone()),
                 MetadataLog::Absent => {}

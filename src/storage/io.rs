@@ -10,13 +10,9 @@ use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, faccessat, getegid, geteuid};
 
-use crate::base::disk;
-use crate::base::disk::io::SymlinkHandling;
-use crate::base::disk::step::{FileContent, parent_dir};
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::kafka::formats::checkpoint;
-use crate::kafka::version::MetadataVersion;
+use crate::base::disk::{FileContent, SymlinkHandling, parent_dir};
+use crate::base::{Reason, ReportedError, disk};
+use crate::kafka::{BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, MetadataVersion};
 use crate::storage::file_names::SubDirectoryType;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
@@ -39,7 +35,7 @@ pub fn observe<'a>(dirs: impl IntoIterator<Item = &'a Path>) -> ObservedStorage 
 
 /// Whether the metadata log in a log directory has records, so that its quorum has had a leader. Reads no file.
 pub fn has_metadata_records(log_dir: &Path) -> bool {
-    let mut entries = fs::read_dir(log_dir.join(checkpoint::METADATA_PARTITION)).into_iter().flatten().flatten();
+    let mut entries = fs::read_dir(log_dir.join(METADATA_PARTITION)).into_iter().flatten().flatten();
     entries.any(|one| {
         file_names::has_records(&one.file_name().to_string_lossy(), one.metadata().map_or(0, |file| file.len()))
     })
@@ -103,17 +99,17 @@ fn observe_contents(path: &Path, metadata: &fs::Metadata) -> io::Result<LogDirCo
             _ => {}
         }
     }
-    let metadata_partition = path.join(checkpoint::METADATA_PARTITION);
+    let metadata_partition = path.join(METADATA_PARTITION);
     let temporary_files = [
         path.join(format!("{}.tmp", file_names::META_PROPERTIES)),
-        path.join(format!("{}.tmp", checkpoint::BOOTSTRAP_CHECKPOINT)),
+        path.join(format!("{}.tmp", BOOTSTRAP_CHECKPOINT)),
         metadata_partition.join(file_names::FIRST_SNAPSHOT_TEMPORARY),
     ];
     Ok(LogDirContents {
         access: directory_access(path, metadata)?,
         is_perhaps_new: is_perhaps_new(path, metadata),
         meta_properties: read_file(&path.join(file_names::META_PROPERTIES), META_PROPERTIES_LIMIT),
-        bootstrap_checkpoint: read_file(&path.join(checkpoint::BOOTSTRAP_CHECKPOINT), CHECKPOINT_LIMIT),
+        bootstrap_checkpoint: read_file(&path.join(BOOTSTRAP_CHECKPOINT), CHECKPOINT_LIMIT),
         metadata_log: observe_metadata_log(&metadata_partition).unwrap_or_else(MetadataLog::Unusable),
         partitions,
         has_lost_and_found,
@@ -159,7 +155,7 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
     }
     Ok(MetadataLog::Present {
         access: directory_access(path, &metadata).map_err(unreadable_file(path))?,
-        first_snapshot: read_file(&path.join(checkpoint::FIRST_SNAPSHOT), CHECKPOINT_LIMIT),
+        first_snapshot: read_file(&path.join(FIRST_SNAPSHOT), CHECKPOINT_LIMIT),
         kafka_files,
         has_segment,
         files_needing_segment,
@@ -173,7 +169,7 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
 fn observe_metadata_version(partition: &Path) -> Option<MetadataVersion> {
     let entries = fs::read_dir(partition).ok()?.flatten();
     let names: BTreeSet<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
-    let open = |name: &str| disk::io::open_regular(&partition.join(name), SymlinkHandling::Refuse).ok().flatten();
+    let open = |name: &str| disk::open_regular(&partition.join(name), SymlinkHandling::Refuse).ok().flatten();
     // The names begin with an offset of 20 digits.
     let offset = |name: &str| name.get(..20).and_then(|digits| digits.parse::<i64>().ok()).unwrap_or_default();
     let snapshot = names.iter().rfind(|name| name.ends_with(".checkpoint"));
@@ -215,7 +211,7 @@ fn link_error(path: &Path) -> ReportedError {
 }
 
 fn read_file(path: &Path, limit: u64) -> ObservedFile {
-    let error = match disk::io::read(path, SymlinkHandling::Refuse, limit) {
+    let error = match disk::read(path, SymlinkHandling::Refuse, limit) {
         Ok(content) => return ObservedFile::Read(FileContent(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return ObservedFile::Absent,
         Err(error) => error,
@@ -294,7 +290,7 @@ mod tests {
     fn large_checkpoint_is_not_kept_in_memory() {
         let root = tempfile::tempdir().unwrap();
         let size = 4 << 20;
-        let file = fs::File::create(root.path().join(checkpoint::BOOTSTRAP_CHECKPOINT)).unwrap();
+        let file = fs::File::create(root.path().join(BOOTSTRAP_CHECKPOINT)).unwrap();
         file.set_len(size).unwrap();
         let found = observe([root.path()]);
         let ObservedFile::Unusable(error) = &found.dirs[0].contents().unwrap().bootstrap_checkpoint else { panic!() };

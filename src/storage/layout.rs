@@ -11,11 +11,11 @@
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::base::disk::step::{DiskStep, FileContent, parent_dir};
-use crate::kafka::formats::checkpoint;
-use crate::kafka::formats::meta_properties::MetaProperties;
-use crate::kafka::formats::metadata_records::InitialVoter;
-use crate::kafka::uuid::DirectoryId;
+use crate::base::disk::{DiskStep, FileContent, parent_dir};
+use crate::kafka;
+use crate::kafka::{
+    BOOTSTRAP_CHECKPOINT, DirectoryId, FIRST_SNAPSHOT, InitialVoter, METADATA_PARTITION, MetaProperties,
+};
 use crate::storage::desired::DesiredStorage;
 use crate::storage::file_names;
 use crate::storage::observed::{LogDirState, MetadataLog, ObservedLogDir, ProcessUser};
@@ -28,7 +28,7 @@ const SNAPSHOT_MODE: u32 = 0o400;
 
 /// The steps that format `dir`. `voters` are those in the first snapshot, if a dynamic quorum is formed with known
 /// voters. `now` is written to the files.
-pub fn steps(
+pub(crate) fn steps(
     dir: &ObservedLogDir,
     directory_id: DirectoryId,
     voters: Option<&[InitialVoter]>,
@@ -43,22 +43,22 @@ pub fn steps(
     if desired.is_metadata_log_dir(path)
         && let Some(bytes) = first_snapshot(voters, desired, now_ms)
     {
-        let partition = path.join(checkpoint::METADATA_PARTITION);
+        let partition = path.join(METADATA_PARTITION);
         let existing = dir.contents().map(|contents| &contents.metadata_log);
         // Only the owner of an existing directory can set its mode.
         if !matches!(existing, Some(MetadataLog::Present { access, .. }) if access.uid != process.uid) {
             steps.push(DiskStep::CreateDir { path: partition.clone(), mode: DIRECTORY_MODE });
         }
         steps.push(DiskStep::ReplaceFile {
-            path: partition.join(checkpoint::FIRST_SNAPSHOT),
+            path: partition.join(FIRST_SNAPSHOT),
             temporary_name: file_names::FIRST_SNAPSHOT_TEMPORARY.to_owned(),
             content: FileContent::new(bytes),
             mode: SNAPSHOT_MODE,
         });
     }
     if !has_bootstrap_in_snapshot(desired) {
-        let bytes = checkpoint::encode_bootstrap_checkpoint(&desired.bootstrap_records, now_ms);
-        steps.push(DiskStep::replace(path.join(checkpoint::BOOTSTRAP_CHECKPOINT), bytes, FILE_MODE));
+        let bytes = kafka::encode_bootstrap_checkpoint(&desired.bootstrap_records, now_ms);
+        steps.push(DiskStep::replace(path.join(BOOTSTRAP_CHECKPOINT), bytes, FILE_MODE));
     }
     let meta = MetaProperties {
         cluster_id: desired.cluster_id.as_str().to_owned(),
@@ -71,7 +71,7 @@ pub fn steps(
 
 /// Whether the Kafka release reads the bootstrap records from the first snapshot (KIP-1170). Older releases ignore
 /// them there and would use their newest metadata version. Newer releases support both layouts.
-pub fn has_bootstrap_in_snapshot(desired: &DesiredStorage) -> bool {
+pub(crate) fn has_bootstrap_in_snapshot(desired: &DesiredStorage) -> bool {
     desired.kafka_version.is_at_least(4, 4)
 }
 
@@ -80,7 +80,7 @@ fn first_snapshot(voters: Option<&[InitialVoter]>, desired: &DesiredStorage, now
     let has_records = has_bootstrap_in_snapshot(desired) && desired.roles.is_controller();
     let records = if has_records { desired.bootstrap_records.as_slice() } else { &[] };
     (has_records || voters.is_some())
-        .then(|| checkpoint::encode_first_snapshot(Some(kraft_version), voters, records, now_ms))
+        .then(|| kafka::encode_first_snapshot(Some(kraft_version), voters, records, now_ms))
 }
 
 /// Creates the directory. If an interrupted run may have created it, its name is flushed to the disk.

@@ -2,12 +2,10 @@
 
 use std::path::Path;
 
-use crate::base::reason::Reason;
-use crate::kafka::formats::checkpoint::{Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION};
-use crate::kafka::formats::meta_properties::MetaProperties;
-use crate::kafka::formats::metadata_records::InitialVoter;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::uuid::{DirectoryId, Uuid};
+use crate::base::Reason;
+use crate::kafka::{
+    Checkpoint, DirectoryId, FIRST_SNAPSHOT, InitialVoter, METADATA_PARTITION, MetaProperties, NodeId, Uuid,
+};
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::empty_disk::{EmptyDiskStart, FormationEvidence};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
@@ -41,7 +39,10 @@ pub fn needs_quorum_query(observed: &ObservedStorage, desired: &DesiredStorage) 
 ///
 /// Returns the initial voters with which the directory is formatted, if necessary: for an initial controller, and for
 /// any broker of a new cluster. A node that joins a cluster that has formed is formatted without voters.
-pub fn evaluate<'a>(check: &mut StorageCheck<'a>, log_dirs: &[InspectedLogDir<'_>]) -> Option<&'a InitialVoters> {
+pub(crate) fn evaluate<'a>(
+    check: &mut StorageCheck<'a>,
+    log_dirs: &[InspectedLogDir<'_>],
+) -> Option<&'a InitialVoters> {
     let desired = check.desired;
     let metadata = log_dirs.iter().find(|log_dir| desired.is_metadata_log_dir(&log_dir.dir.path))?;
     let contents = metadata.dir.contents();

@@ -1,17 +1,39 @@
 //! The log directories: their observed state, their desired state, and the steps that format them, or refusals.
 
-pub mod file_names;
-pub mod desired;
-pub mod finalized_level;
-pub mod observed;
-pub mod refusal;
-pub mod quorum_query;
-pub mod holders;
-pub mod empty_disk;
-pub mod broker_disk;
-pub mod inspect;
-pub mod layout;
-pub mod metadata_dir;
-pub mod plan;
-pub mod topic_sizes;
-pub mod io;
+mod file_names;
+mod desired;
+mod finalized_level;
+mod observed;
+mod refusal;
+mod quorum_query;
+mod holders;
+mod empty_disk;
+mod broker_disk;
+mod inspect;
+mod layout;
+mod metadata_dir;
+mod plan;
+mod topic_sizes;
+mod io;
+
+pub use broker_disk::{
+    BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown, empty_log_dirs, evaluate_broker_disk,
+};
+pub use desired::{ClusterFormation, DesiredStorage, InitialVoters};
+pub use empty_disk::{FormationEvidence, evaluate_controller_disk};
+pub use file_names::META_PROPERTIES;
+pub use finalized_level::finalized_levels;
+pub use holders::Holders;
+pub use inspect::{LogDirStatus, StorageCheck};
+pub use io::{has_metadata_records, observe};
+pub use metadata_dir::needs_quorum_query;
+pub use observed::{
+    DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
+    ObservedStorage, ProcessUser, WriteAccess,
+};
+pub use plan::{DirectoryType, LogDirOutcome, PlannedLogDir, StoragePlan, plan_storage};
+pub use quorum_query::{
+    LeaderResponse, QuorumQueryError, QuorumQueryResponse, has_leader, is_only_new_voter, leader, render_responses,
+};
+pub use refusal::{StorageFinding, StorageRefusal};
+pub use topic_sizes::TopicSizes;

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::base::disk::step::FileContent;
-use crate::base::reported_error::ReportedError;
-use crate::kafka::version::MetadataVersion;
+use crate::base::ReportedError;
+use crate::base::disk::FileContent;
+use crate::kafka::MetadataVersion;
 
 /// The state of all directories, in the order of the request.
 #[derive(Debug, Clone)]

@@ -10,11 +10,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::base::disk::step::DiskStep;
-use crate::base::named_enum::named_enum;
-use crate::base::reason::Reason;
-use crate::kafka::formats::metadata_records::InitialVoter;
-use crate::kafka::uuid::{DirectoryId, Uuid};
+use crate::base::disk::DiskStep;
+use crate::base::{Reason, named_enum};
+use crate::kafka::{DirectoryId, InitialVoter, Uuid};
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
 use crate::storage::observed::{DirectoryAccess, ObservedFile, ObservedLogDir, ObservedStorage};

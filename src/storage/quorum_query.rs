@@ -1,7 +1,6 @@
 //! The responses of the other controllers to the queries of a node with an empty disk.
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::describe_quorum::QuorumInfo;
+use crate::kafka::{NodeId, QuorumInfo};
 
 /// The response of another controller to a DescribeQuorum request.
 #[derive(Debug, Clone)]
@@ -69,8 +68,7 @@ pub fn render_responses(responses: &[QuorumQueryResponse]) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::kafka::protocol::describe_quorum::ReplicaState;
-    use crate::kafka::uuid::DirectoryId;
+    use crate::kafka::{DirectoryId, ReplicaState};
 
     pub(crate) fn node(id: i32) -> NodeId {
         NodeId::try_from(id).unwrap()

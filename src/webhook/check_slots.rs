@@ -2,28 +2,28 @@
 
 use std::sync::Mutex;
 
-use crate::base::lock::lock;
+use crate::base::lock;
 
 #[derive(Debug)]
-pub struct CheckSlots {
+pub(crate) struct CheckSlots {
     per_namespace: usize,
     /// The namespace of each check in progress.
     running: Mutex<Vec<String>>,
 }
 
 /// Ends a check, also if the API server has closed the connection of its review.
-pub struct RunningCheck<'a>(&'a CheckSlots, &'a str);
+pub(crate) struct RunningCheck<'a>(&'a CheckSlots, &'a str);
 
 /// Each takes one of the webhook's connections.
 const MAX_CHECKS: usize = 16;
 
 impl CheckSlots {
-    pub fn new(per_namespace: usize) -> Self {
+    pub(crate) fn new(per_namespace: usize) -> Self {
         Self { per_namespace, running: Mutex::default() }
     }
 
     /// `None` if too many checks are in progress.
-    pub fn start<'a>(&'a self, namespace: &'a str) -> Option<RunningCheck<'a>> {
+    pub(crate) fn start<'a>(&'a self, namespace: &'a str) -> Option<RunningCheck<'a>> {
         let mut running = lock(&self.running);
         let in_namespace = running.iter().filter(|other| *other == namespace).count();
         if running.len() >= MAX_CHECKS || in_namespace >= self.per_namespace {

@@ -12,34 +12,22 @@ use serde_json::Value;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-use crate::base::error_chain::error_chain;
-use crate::base::lock::lock;
-use crate::base::network::http_server::io::{HttpCaller, HttpResponse, READ_TIMEOUT};
-use crate::base::network::http_server::rate_limiter::{RateLimiter, TokenBucketRate};
-use crate::base::network::http_server::table::ConnectionLimits;
-use crate::base::reason::Reason;
-use crate::cluster::model::Cluster;
-use crate::cluster::parse;
-use crate::health::metrics;
-use crate::inject::admission::SettingsResult;
-use crate::inject::admission_review::AdmissionRequest;
-use crate::inject::agent_containers::InjectionConfig;
-use crate::inject::injection_request::InjectionRequest;
-use crate::inject::plan::{InjectionPlan, PlanResult};
-use crate::inject::refusal::InjectionRefusal;
-use crate::inject::scale::{ManagedStatefulSet, ScaleDown, ScaledStatefulSet};
-use crate::inject::{admission, admission_review, agent_containers};
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::ApiResource;
-use crate::pki::chain;
-use crate::program::https_server::{response, text_response};
+use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter, TokenBucketRate};
+use crate::base::{Reason, error_chain, lock};
+use crate::cluster::Cluster;
+use crate::health::METRICS_CONTENT_TYPE;
+use crate::inject::{
+    AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, ManagedStatefulSet,
+    PlanResult, ScaleDown, ScaledStatefulSet, SettingsResult,
+};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
+use crate::program::{response, text_response};
 use crate::webhook::disruptions::io::DisruptionChecks;
 use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
+use crate::{cluster, inject, pki};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
 ///
@@ -132,11 +120,11 @@ impl Webhook {
 
     /// Reads the signer's CA, which pods have to trust, if a signer is installed.
     pub async fn refresh_signer_ca(&self) -> Result<(), ApiError> {
-        let path = ApiResource::CONFIG_MAPS.named(self.api.namespace(), annotations::SERVING_CA_CONFIG_MAP)?;
+        let path = ApiResource::CONFIG_MAPS.named(self.api.namespace(), SERVING_CA_CONFIG_MAP)?;
         let config_map: Option<Value> = self.api.find(&path).await?;
         let signer_ca = config_map.and_then(|found| found.pointer("/data/ca.crt")?.as_str().map(str::to_owned));
         // The text is copied into every pod.
-        if let Some(Err(error)) = signer_ca.as_deref().map(|pem| chain::parse_public_pem(pem.as_bytes())) {
+        if let Some(Err(error)) = signer_ca.as_deref().map(|pem| pki::parse_public_pem(pem.as_bytes())) {
             tracing::error!(reason = error.reason().name(), "the signer's CA is ignored: {}", error_chain(&error));
             return Ok(());
         }
@@ -163,9 +151,7 @@ impl Webhook {
                 response
             }
             (&Method::GET, "/livez" | "/readyz") => text_response(StatusCode::OK, "ok\n"),
-            (&Method::GET, "/metrics") => {
-                response(StatusCode::OK, metrics::METRICS_CONTENT_TYPE, self.metrics.render())
-            }
+            (&Method::GET, "/metrics") => response(StatusCode::OK, METRICS_CONTENT_TYPE, self.metrics.render()),
             _ => text_response(StatusCode::NOT_FOUND, "no such path; want /admit, /livez, /readyz or /metrics\n"),
         }
     }
@@ -189,17 +175,15 @@ impl Webhook {
             drop((question, permit));
             let outcome = self.review_disruption(&disruption, from).await;
             self.metrics.count_disruption(&outcome, started_at.elapsed());
-            return response(StatusCode::OK, "application/json", admission_review::render_review(&uid, &outcome));
+            return response(StatusCode::OK, "application/json", inject::render_review(&uid, &outcome));
         }
-        let mut outcome = match admission::requested_injection(&question) {
+        let mut outcome = match inject::requested_injection(&question) {
             Err(refusal) => Err(refusal),
             Ok(InjectionRequest::NotRequested) => Ok(InjectionPlan::default()),
-            Ok(InjectionRequest::Attach(attach)) => {
-                admission::plan_attached(&question, &attach, &self.injection_config())
-            }
+            Ok(InjectionRequest::Attach(attach)) => inject::plan_attached(&question, &attach, &self.injection_config()),
             Ok(InjectionRequest::Manage { cluster: name }) => {
                 let cluster = self.settings(&question.namespace, &name, from).await;
-                let needs_signer = cluster.as_deref().is_ok_and(agent_containers::needs_signer);
+                let needs_signer = cluster.as_deref().is_ok_and(inject::needs_signer);
                 // If settings and signer have just been installed, the next refresh would be too late. An error is
                 // ignored here: without the CA the review is refused. The read counts as one of settings, because a
                 // flood of reviews would otherwise cause as many reads.
@@ -209,7 +193,7 @@ impl Webhook {
                 {
                     let _ = self.refresh_signer_ca().await;
                 }
-                admission::plan_managed(&question, cluster, &self.injection_config())
+                inject::plan_managed(&question, cluster, &self.injection_config())
             }
         };
         if let Some(change) = ScaleDown::of(&question)
@@ -229,7 +213,7 @@ impl Webhook {
             tracing::info!(namespace, resource, reason = reason.name(), %from, "refused: {refusal}");
         }
         self.metrics.count_review(&question, &outcome, started_at.elapsed());
-        response(StatusCode::OK, "application/json", admission_review::render_review(&question.uid, &outcome))
+        response(StatusCode::OK, "application/json", inject::render_review(&question.uid, &outcome))
     }
 
     async fn review_disruption(&self, disruption: &Disruption, from: IpAddr) -> PlanResult {
@@ -305,7 +289,7 @@ impl Webhook {
         // The conversion cannot fail after the check above, and the semaphore is never closed.
         let memory = u32::try_from(memory).unwrap_or(u32::MAX);
         let permit = self.review_memory.acquire_many(memory).await.map_err(|error| error.to_string())?;
-        Ok((admission_review::parse_review(&body)?, permit))
+        Ok((inject::parse_review(&body)?, permit))
     }
 
     /// The settings of a ConfigMap, from the cache or from the API server.
@@ -383,14 +367,14 @@ impl Webhook {
             }
             found => found.map_err(unreadable)?,
         };
-        let yaml = admission::settings_text(&config_map);
-        let bytes = yaml.map_or(0, parse::max_memory_bytes);
+        let yaml = inject::settings_text(&config_map);
+        let bytes = yaml.map_or(0, cluster::max_memory_bytes);
         // Everything else in the ConfigMap was parsed too.
         self.count_bytes(namespace, from, bytes.max(config_map.to_string().len()));
         if yaml.is_none() {
-            return Ok((Err(admission::settings_missing(namespace, name)), bytes));
+            return Ok((Err(inject::settings_missing(namespace, name)), bytes));
         }
-        Ok((admission::parse_settings(&config_map), bytes))
+        Ok((inject::parse_settings(&config_map), bytes))
     }
 }
 
@@ -404,8 +388,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::pki::stores::certificate_pem;
-    use crate::pki::testing;
+    use crate::pki::{certificate_pem, testing};
 
     const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
         clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
@@ -532,7 +515,7 @@ mod tests {
         for code in [403, 404] {
             let (webhook, _) = start_with_response(code, json!({"kind": "Status", "code": code}));
             let refusal = webhook.settings("prod", "events", IpAddr::V4(Ipv4Addr::LOCALHOST)).await.unwrap_err();
-            assert_eq!(refusal, admission::settings_missing("prod", "events"));
+            assert_eq!(refusal, inject::settings_missing("prod", "events"));
         }
     }
 

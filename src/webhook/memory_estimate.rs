@@ -8,7 +8,7 @@ const OBJECT_BYTES: usize = 768;
 const VALUE_BYTES: usize = 192;
 
 /// An upper bound for the memory of the parsed value, its strings and containers. It holds for any bytes.
-pub fn estimate_json(json: &[u8]) -> usize {
+pub(crate) fn estimate_json(json: &[u8]) -> usize {
     let mut estimated_bytes = json.len();
     let mut rest = json;
     while let Some((byte, after)) = rest.split_first() {

@@ -12,10 +12,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::base::lock::lock;
-use crate::base::reason::Reason;
-use crate::inject::admission_review::AdmissionRequest;
-use crate::inject::plan::PlanResult;
+use crate::base::{Reason, lock};
+use crate::inject::{AdmissionRequest, PlanResult};
 
 #[derive(Debug)]
 pub struct WebhookMetrics {

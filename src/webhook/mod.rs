@@ -1,13 +1,18 @@
 //! `kraftlet webhook`: the admission webhook for pods, their evictions, StatefulSets and settings.
 
-pub mod serving_certificate;
-pub mod memory_estimate;
-pub mod metrics;
-pub mod check_slots;
-pub mod removal_checks;
-pub mod disruptions;
-pub mod io;
-pub mod serving_issuer;
+mod serving_certificate;
+mod memory_estimate;
+mod metrics;
+mod check_slots;
+mod removal_checks;
+mod disruptions;
+mod io;
+mod serving_issuer;
+
+pub use disruptions::request::CONTROLLER_USERS;
+pub use io::{BOUNDS, EVICTION_PATH, REVIEW_PATH, Webhook};
+pub use metrics::WebhookMetrics;
+pub use serving_issuer::client_verifier;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,17 +24,14 @@ use rustls::server::WebPkiClientVerifier;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::inject::agent_containers::InjectionConfig;
-use crate::kubernetes::io::ApiClient;
-use crate::pki::hostname::Host;
-use crate::program::command_error::{CommandError, Exit};
-use crate::program::log::{LogFormat, LogLevelArgs};
-use crate::program::{block_on_server, https_server, log};
-use crate::webhook::io::{BOUNDS, Webhook};
+use crate::base::{Reason, error_chain};
+use crate::inject::InjectionConfig;
+use crate::kubernetes::ApiClient;
+use crate::pki::Host;
+use crate::program;
+use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs, block_on_server};
 use crate::webhook::serving_certificate::CertificateRollover;
-use crate::webhook::serving_issuer::{WebhookCertificate, WebhookClientVerifier, client_verifier};
+use crate::webhook::serving_issuer::{WebhookCertificate, WebhookClientVerifier};
 
 /// Run the admission webhook that adds kraftlet to pods.
 #[derive(Debug, Args)]
@@ -73,7 +75,7 @@ const MAX_RESPONSE_TIME: Duration = Duration::from_secs(10);
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(args: &WebhookArgs) -> Result<(), CommandError> {
-    log::install_log(args.log_format, &args.log_level);
+    program::install_log(args.log_format, &args.log_level);
     block_on_server(serve(args))?
 }
 
@@ -82,13 +84,13 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
         let exit = if error.is_retryable() { Exit::Retryable } else { Exit::ActionRequired };
         CommandError::from_error(exit, error.reason(), &error)
     })?;
-    let names = https_server::service_names(&args.service, api.namespace())?;
+    let names = program::service_names(&args.service, api.namespace())?;
     let clients = args.client_ca.as_deref().map_or_else(|| Ok(WebPkiClientVerifier::no_client_auth()), client_verifier);
     let clients = clients.map_err(|error| CommandError::new(Exit::ActionRequired, Reason::ClientCaInvalid, error))?;
     let mut webhook = Webhook::new(api.clone(), InjectionConfig { image: args.image.clone(), signer_ca: None });
     webhook.requires_certificate = args.client_ca.is_some();
     let webhook = Arc::new(webhook);
-    let mut stop = https_server::termination_signal()?;
+    let mut stop = program::termination_signal()?;
     let certificates = CertificateRollover { current: None, next: None };
     let mut maintenance = WebhookMaintenance { args, api, names, clients, webhook: Arc::clone(&webhook), certificates };
     let first_config = async {
@@ -106,7 +108,7 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
         () = &mut stop => return Ok(()),
     };
     let (serving, current) = watch::channel(first);
-    let listener = https_server::listen_https(args.port).await?;
+    let listener = program::listen_https(args.port).await?;
     tracing::info!(port = args.port, "the webhook is listening");
     let answer = move |request| Arc::clone(&webhook).handle(request);
     let refresh = async {
@@ -118,7 +120,7 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
             }
         }
     };
-    https_server::serve_https(listener, MAX_RESPONSE_TIME, BOUNDS, current, answer, async {
+    program::serve_https(listener, MAX_RESPONSE_TIME, BOUNDS, current, answer, async {
         tokio::select! {
             () = stop => {}
             () = refresh => {}

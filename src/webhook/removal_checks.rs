@@ -4,17 +4,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::agent_api::agent_target::AgentTarget;
-use crate::agent_api::client::{AgentError, check_safe_to_remove};
-use crate::inject::scale::RemovedPod;
+use crate::agent_api::{AgentError, AgentTarget, check_safe_to_remove};
+use crate::inject::RemovedPod;
 use crate::webhook::check_slots::CheckSlots;
 
 /// Each namespace has at most one check in progress.
 #[derive(Debug)]
-pub struct RemovalChecks(CheckSlots);
+pub(crate) struct RemovalChecks(CheckSlots);
 
 /// For all pods. The API server admits a `Scale` after 5 s (manifests/chart/objects/webhook-configuration.yaml).
-pub const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Default for RemovalChecks {
     fn default() -> Self {
@@ -25,7 +24,7 @@ impl Default for RemovalChecks {
 impl RemovalChecks {
     /// The error is why the pods must remain. A pod without an agent is no exception: it may be restarting in the
     /// middle of its drain.
-    pub async fn check(
+    pub(crate) async fn check(
         &self,
         namespace: &str,
         pods: impl Iterator<Item = RemovedPod>,
@@ -47,7 +46,7 @@ impl RemovalChecks {
     }
 }
 
-pub fn not_queried(pod: &str, error: &AgentError) -> String {
+pub(crate) fn not_queried(pod: &str, error: &AgentError) -> String {
     let cause = match error {
         AgentError::Unreachable(error) if error.is_peer_absent() => format!("it does not run ({error})"),
         AgentError::Unreachable(_) | AgentError::TimedOut { .. } => {
@@ -66,7 +65,7 @@ mod tests {
     use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
-    use crate::health::status_document::render_stop;
+    use crate::health::render_stop;
 
     /// A pod whose agent responds once.
     async fn pod(status: u16, body: String) -> RemovedPod {

@@ -8,15 +8,15 @@ use std::time::SystemTime;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use crate::pki::certificate::Certificate;
-use crate::pki::{chain, stores};
+use crate::pki;
+use crate::pki::Certificate;
 
 /// Enough for two CAs of each replica, during a renewal or a rollout, and for some restarts. If more restarts push
 /// out the CA of a running replica, that replica adds it again at its next refresh.
 const MAX_CAS: usize = 16;
 
 /// Adds `own_ca` to the bundle of every webhook in a configuration. Returns whether anything had to be changed.
-pub fn add_ca(configuration: &mut Value, own_ca: &Certificate, now: SystemTime) -> bool {
+pub(crate) fn add_ca(configuration: &mut Value, own_ca: &Certificate, now: SystemTime) -> bool {
     let webhooks = configuration.get_mut("webhooks").and_then(Value::as_array_mut);
     let mut changed = false;
     for webhook in webhooks.into_iter().flatten() {
@@ -34,7 +34,7 @@ pub fn add_ca(configuration: &mut Value, own_ca: &Certificate, now: SystemTime) 
 /// The bundle with `own_ca`, without expired CAs and invalid data. Above the limit, the oldest are dropped.
 fn updated_bundle(bundle: &str, own_ca: &Certificate, now: SystemTime) -> String {
     let pem = BASE64_STANDARD.decode(bundle).unwrap_or_default();
-    let mut all = chain::parse_pem(&pem).unwrap_or_default();
+    let mut all = pki::parse_pem(&pem).unwrap_or_default();
     all.retain(|one| one.not_after() > now);
     if all.iter().all(|one| one.fingerprint() != own_ca.fingerprint()) {
         all.push(own_ca.clone());
@@ -44,19 +44,19 @@ fn updated_bundle(bundle: &str, own_ca: &Certificate, now: SystemTime) -> String
         let Some(last) = all.iter().rposition(|ca| ca.fingerprint() != own_ca.fingerprint()) else { break };
         all.remove(last);
     }
-    BASE64_STANDARD.encode(stores::truststore_pem(&all))
+    BASE64_STANDARD.encode(pki::truststore_pem(&all))
 }
 
 /// The certificate that is served, and the next one, whose CA is in the `caBundle`. API servers see it after a moment.
 #[derive(Debug)]
-pub struct CertificateRollover<T> {
+pub(crate) struct CertificateRollover<T> {
     pub current: Option<T>,
     pub next: Option<T>,
 }
 
 impl<T> CertificateRollover<T> {
     /// Switches to the next certificate. Returns whether there was one.
-    pub fn advance(&mut self) -> bool {
+    pub(crate) fn advance(&mut self) -> bool {
         let is_new = self.next.is_some();
         self.current = self.next.take().or_else(|| self.current.take());
         is_new
@@ -64,7 +64,7 @@ impl<T> CertificateRollover<T> {
 
     /// Adds a certificate whose CA has just been added to the `caBundle`. The first one is served at once, because no
     /// API server calls before the webhook is ready.
-    pub fn set_next(&mut self, next: T) {
+    pub(crate) fn set_next(&mut self, next: T) {
         let slot = if self.current.is_some() { &mut self.next } else { &mut self.current };
         *slot = Some(next);
     }
@@ -76,20 +76,18 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::pki::io as pki_io;
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::sign::CertificateAuthority;
+    use crate::pki::{CertificateAuthority, KeyAlgorithm};
 
     fn authority(begins: SystemTime, hours: u64) -> Certificate {
-        let key = pki_io::generate_key(KeyAlgorithm::EcdsaP256).unwrap();
-        let serial = pki_io::random_serial().unwrap();
+        let key = pki::generate_key(KeyAlgorithm::EcdsaP256).unwrap();
+        let serial = pki::random_serial().unwrap();
         let life = Duration::from_secs(hours * 3600);
         CertificateAuthority::self_signed("kraftlet webhook", key, serial, life, begins).unwrap().certificate().clone()
     }
 
     fn read(configuration: &Value) -> BTreeSet<String> {
         let bundle = configuration["webhooks"][0]["clientConfig"]["caBundle"].as_str().unwrap();
-        let all = chain::parse_pem(&BASE64_STANDARD.decode(bundle).unwrap()).unwrap();
+        let all = pki::parse_pem(&BASE64_STANDARD.decode(bundle).unwrap()).unwrap();
         all.iter().map(|one| one.fingerprint().short()).collect()
     }
 

@@ -10,26 +10,21 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use serde_json::Value;
 
-use crate::base::disk;
-use crate::base::disk::io::SymlinkHandling;
-use crate::base::error_chain::error_chain;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::ApiResource;
-use crate::pki::certificate::Certificate;
-use crate::pki::chain;
-use crate::pki::hostname::Host;
-use crate::pki::io::{crypto_provider, generate_key, random_serial, tls_server};
-use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::private_key::PrivateKey;
-use crate::pki::sign::CertificateAuthority;
-use crate::program::https_server::ServingCertificate;
+use crate::base::disk::SymlinkHandling;
+use crate::base::{disk, error_chain};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource};
+use crate::pki;
+use crate::pki::{
+    Certificate, CertificateAuthority, Host, KeyAlgorithm, PrivateKey, crypto_provider, generate_key, random_serial,
+    tls_server,
+};
+use crate::program::ServingCertificate;
 use crate::webhook::serving_certificate::add_ca;
 
-pub type WebhookClientVerifier = Arc<dyn ClientCertVerifier>;
+pub(crate) type WebhookClientVerifier = Arc<dyn ClientCertVerifier>;
 
 /// A serving certificate, with its CA if the webhook has created it.
-pub struct WebhookCertificate {
+pub(crate) struct WebhookCertificate {
     pub serving: ServingCertificate,
     ca: Option<Certificate>,
 }
@@ -45,7 +40,7 @@ const MAX_TRIES: usize = 5;
 
 impl WebhookCertificate {
     /// Creates a CA, and issues a leaf for these names.
-    pub fn issue(names: &[Host], clients: &WebhookClientVerifier) -> Result<Self, Box<dyn Error>> {
+    pub(crate) fn issue(names: &[Host], clients: &WebhookClientVerifier) -> Result<Self, Box<dyn Error>> {
         let (key, serial) = (generate_key(KeyAlgorithm::default())?, random_serial()?);
         let ca = CertificateAuthority::self_signed("kraftlet webhook CA", key, serial, LIFETIME, SystemTime::now())?;
         let clients = Arc::clone(clients);
@@ -55,10 +50,10 @@ impl WebhookCertificate {
     }
 
     /// Reads `tls.crt` and `tls.key` in `folder`. The tool that writes them also updates the webhook configurations.
-    pub fn read(folder: &Path, clients: &WebhookClientVerifier) -> Result<Self, Box<dyn Error>> {
+    pub(crate) fn read(folder: &Path, clients: &WebhookClientVerifier) -> Result<Self, Box<dyn Error>> {
         let file = folder.join("tls.crt");
-        let chain = read_pem(&file, chain::parse_pem)?;
-        let chain = chain::sort_chain(&chain).unwrap_or(chain);
+        let chain = read_pem(&file, pki::parse_pem)?;
+        let chain = pki::sort_chain(&chain).unwrap_or(chain);
         let key = read_pem(&folder.join("tls.key"), PrivateKey::from_pem)?;
         let leaf = chain.first().cloned().ok_or_else(|| format!("{}: no certificate", file.display()))?;
         let config = tls_server(&key, &chain, Arc::clone(clients))?;
@@ -66,7 +61,7 @@ impl WebhookCertificate {
     }
 
     /// Adds the CA to the webhook configurations called `name`, so that the API server trusts the certificate.
-    pub async fn publish_ca(&self, api: &ApiClient, name: &str) -> Result<(), ApiError> {
+    pub(crate) async fn publish_ca(&self, api: &ApiClient, name: &str) -> Result<(), ApiError> {
         let Some(ca) = &self.ca else { return Ok(()) };
         for resource in [ApiResource::MUTATING_WEBHOOKS, ApiResource::VALIDATING_WEBHOOKS] {
             let path = resource.cluster_scoped(name)?;
@@ -90,7 +85,7 @@ impl WebhookCertificate {
 /// a handshake without one succeeds; reviews are refused then ([`crate::webhook::io::Webhook`]).
 pub fn client_verifier(file: &Path) -> Result<WebhookClientVerifier, String> {
     let mut roots = RootCertStore::empty();
-    for anchor in read_pem(file, chain::parse_public_pem)? {
+    for anchor in read_pem(file, pki::parse_public_pem)? {
         roots.add(anchor.der().clone()).map_err(|error| invalid_file(file, &error))?;
     }
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), crypto_provider());
@@ -98,7 +93,7 @@ pub fn client_verifier(file: &Path) -> Result<WebhookClientVerifier, String> {
 }
 
 fn read_pem<T, E: Error>(file: &Path, parse: impl FnOnce(&[u8]) -> Result<T, E>) -> Result<T, String> {
-    let pem = disk::io::read(file, SymlinkHandling::Follow, MAX_FILE_BYTES)
+    let pem = disk::read(file, SymlinkHandling::Follow, MAX_FILE_BYTES)
         .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
     parse(&pem).map_err(|error| invalid_file(file, &error))
 }

@@ -8,9 +8,7 @@ use std::task::{Context, Poll};
 
 use hyper::body::{Body, Bytes, Frame};
 use hyper::{Request, Response};
-use kraftlet::kubernetes::io::ApiClient;
-use kraftlet::kubernetes::resource::ApiResource;
-use kraftlet::kubernetes::response::{MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES};
+use kraftlet::kubernetes::{ApiClient, ApiResource, MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES};
 use kube::core::params::ListParams;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};

@@ -2,10 +2,7 @@
 
 use std::fs;
 
-use kraftlet::reload::attached_node::AttachedNode;
-use kraftlet::reload::channel::{NotReloadableCondition, ReloadMethod};
-use kraftlet::reload::io::read_node;
-use kraftlet::reload::listener::NodeListener;
+use kraftlet::reload::{AttachedNode, NodeListener, NotReloadableCondition, ReloadMethod, read_node};
 
 use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
 

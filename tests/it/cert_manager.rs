@@ -6,15 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kraftlet::certificates::bundle::CertificateBundle;
-use kraftlet::certificates::leaf_spec::LeafSpec;
-use kraftlet::certificates::sources::cert_manager::CertManagerClient;
-use kraftlet::certificates::sources::{BundleSource, SourceError};
-use kraftlet::cluster::source::Issuer;
-use kraftlet::pki::io::{generate_key, random_serial};
-use kraftlet::pki::key_kind::KeyAlgorithm;
-use kraftlet::pki::sign::{CertificateAuthority, LeafRequest};
-use kraftlet::pki::stores::certificate_pem;
+use kraftlet::certificates::{BundleSource, CertManagerClient, CertificateBundle, LeafSpec, SourceError};
+use kraftlet::cluster::Issuer;
+use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, LeafRequest, certificate_pem, generate_key, random_serial};
 use rustls_pki_types::CertificateSigningRequestDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};

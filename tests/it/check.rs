@@ -4,10 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
-use kraftlet::pki::io::{generate_key, random_serial};
-use kraftlet::pki::key_kind::KeyAlgorithm;
-use kraftlet::pki::sign::CertificateAuthority;
-use kraftlet::pki::stores::certificate_pem;
+use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, certificate_pem, generate_key, random_serial};
 use serde_json::{Value, json};
 
 use crate::fake_api_server::FakeApiObjects;

@@ -9,13 +9,11 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use kraftlet::base::network::dial_error::DialError;
-use kraftlet::kafka::protocol::connection_error::ConnectionError;
-use kraftlet::kafka::protocol::describe_quorum::QuorumInfo;
-use kraftlet::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use kraftlet::kafka::protocol::io::{describe_quorum, random_cluster_id, random_directory_id};
-use kraftlet::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
-use kraftlet::kafka::scram::ScramMechanism;
+use kraftlet::base::network::DialError;
+use kraftlet::kafka::{
+    ConnectionError, Endpoint, EndpointTls, LoginMechanism, QuorumInfo, SaslLogin, ScramMechanism, describe_quorum,
+    random_cluster_id, random_directory_id,
+};
 
 use crate::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, run, serve};
 

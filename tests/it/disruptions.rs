@@ -7,12 +7,11 @@ use std::time::Duration;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Bytes;
-use kraftlet::base::network::http_server::io as http_server;
-use kraftlet::base::network::http_server::io::HttpPort;
-use kraftlet::inject::agent_containers::InjectionConfig;
-use kraftlet::kubernetes::io::ApiClient;
-use kraftlet::webhook::disruptions::request::CONTROLLER_USERS;
-use kraftlet::webhook::io::{EVICTION_PATH, REVIEW_PATH, Webhook};
+use kraftlet::base::network;
+use kraftlet::base::network::HttpPort;
+use kraftlet::inject::InjectionConfig;
+use kraftlet::kubernetes::ApiClient;
+use kraftlet::webhook::{CONTROLLER_USERS, EVICTION_PATH, REVIEW_PATH, Webhook};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
@@ -54,9 +53,9 @@ async fn start_agent(blockers: Value) -> (u16, watch::Sender<()>) {
     let stop = json!({"blockers": blockers, "observedAt": "2027-01-15T08:00:00Z"});
     let message = blockers[0]["message"].as_str().unwrap_or_default();
     let report = json!({"safe": blockers == json!([]), "message": message, "stop": stop}).to_string();
-    let answer = move |_| std::future::ready(http_server::response(StatusCode::OK, "application/json", report.clone()));
+    let answer = move |_| std::future::ready(network::response(StatusCode::OK, "application/json", report.clone()));
     let (end, ended) = watch::channel(());
-    tokio::spawn(http_server::serve(HttpPort::plain(listener, Duration::from_secs(10)), answer, ended));
+    tokio::spawn(network::serve(HttpPort::plain(listener, Duration::from_secs(10)), answer, ended));
     (port, end)
 }
 

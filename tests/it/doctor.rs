@@ -3,8 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use kraftlet::doctor::checks::finding::NextCommand;
-use kraftlet::doctor::checks::next_command::DoctorLocation;
+use kraftlet::doctor::{DoctorLocation, NextCommand};
 use serde_json::Value as Json;
 
 use crate::program::{LocalCluster, assert_exit, text};

@@ -8,11 +8,10 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value as Json, json};
 
-use kraftlet::base::reason::Reason;
-use kraftlet::base::reporting::condition::HealthCondition;
-use kraftlet::base::reporting::text::{BoundedText, rfc3339};
-use kraftlet::health::snapshot::Snapshot;
-use kraftlet::quorum::status::{BrokerStatus, LogRecovery};
+use kraftlet::base::Reason;
+use kraftlet::base::reporting::{BoundedText, HealthCondition, rfc3339};
+use kraftlet::health::Snapshot;
+use kraftlet::quorum::{BrokerStatus, LogRecovery};
 
 use crate::fake_kubectl_proxy::FakeCluster;
 use crate::kubectl;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use kraftlet::pki::certificate::Fingerprint;
+use kraftlet::pki::Fingerprint;
 use serde_json::Value;
 
 use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};

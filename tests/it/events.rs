@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use kraftlet::base::reason::Reason;
-use kraftlet::base::reporting::text::BoundedText;
-use kraftlet::health::snapshot::Snapshot;
-use kraftlet::health::status_document;
-use kraftlet::kubernetes::io::ApiClient;
-use kraftlet::sidecar::events_loop::publish_events;
+use kraftlet::base::Reason;
+use kraftlet::base::reporting::BoundedText;
+use kraftlet::health;
+use kraftlet::health::Snapshot;
+use kraftlet::kubernetes::ApiClient;
+use kraftlet::sidecar::publish_events;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -50,7 +50,7 @@ impl EventsTestBench {
 }
 
 fn snapshot() -> Snapshot {
-    status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap()
+    health::parse_status(include_bytes!("../fixtures/status.json")).unwrap()
 }
 
 /// Two certificates are renewed at once.

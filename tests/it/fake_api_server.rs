@@ -11,10 +11,8 @@ use std::time::Duration;
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::{Method, Request, Response, StatusCode};
-use kraftlet::base::network::http_server::io as http_server;
-use kraftlet::base::network::http_server::io::{HttpPort, HttpResponse, PortTls};
-use kraftlet::base::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
-use kraftlet::base::network::http_server::table::ConnectionLimits;
+use kraftlet::base::network;
+use kraftlet::base::network::{ConnectionLimits, HandshakeLimiter, HttpPort, HttpResponse, PortTls, SERVICE_RATES};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::ServerConfig;
 use rustls_pki_types::PrivateKeyDer;
@@ -309,7 +307,7 @@ pub(crate) fn serve(objects: &FakeApiObjects, folder: &Path, namespace: &str) ->
     std::fs::write(folder.join("token"), "the-signers-token").unwrap();
     std::fs::write(folder.join("namespace"), namespace).unwrap();
     let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let config = ServerConfig::builder_with_provider(kraftlet::pki::io::crypto_provider())
+    let config = ServerConfig::builder_with_provider(kraftlet::pki::crypto_provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
@@ -331,7 +329,7 @@ pub(crate) fn serve(objects: &FakeApiObjects, folder: &Path, namespace: &str) ->
                 limits: ConnectionLimits { connections: 64, body_bytes: 1 << 20, all_body_bytes: 64 << 20 },
                 encryption: PortTls::Required(tls, HandshakeLimiter::new(SERVICE_RATES)),
             };
-            http_server::serve(port, move |request| respond(objects.clone(), request), ended).await;
+            network::serve(port, move |request| respond(objects.clone(), request), ended).await;
         });
     });
     FakeApiServer { port, _end: end }

@@ -1,8 +1,7 @@
 //! Fake Kafka listeners on loopback, and certificates for servers and clients.
 
-use kraftlet::kafka::protocol::endpoint::EndpointTls;
-use kraftlet::kafka::wire::WireWriter;
-use kraftlet::pki::handshake::TlsClient;
+use kraftlet::kafka::{EndpointTls, WireWriter};
+use kraftlet::pki::TlsClient;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;

@@ -13,17 +13,11 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 
-use kraftlet::kafka::formats::checkpoint::{
-    BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, decode_checkpoint, encode_bootstrap_checkpoint,
-    encode_first_snapshot,
+use kraftlet::kafka::{
+    BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, InitialVoter, KafkaVersion, METADATA_PARTITION, MetaProperties,
+    MetadataRecord, MetadataVersion, NodeId, ScramCredential, Uuid, decode_checkpoint, encode_bootstrap_checkpoint,
+    encode_first_snapshot, feature_levels,
 };
-use kraftlet::kafka::formats::features::feature_levels;
-use kraftlet::kafka::formats::meta_properties::MetaProperties;
-use kraftlet::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::scram::ScramCredential;
-use kraftlet::kafka::uuid::Uuid;
-use kraftlet::kafka::version::{KafkaVersion, MetadataVersion};
 
 /// The inputs of the tool that change the bytes.
 #[derive(Deserialize)]

@@ -14,16 +14,11 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use kraftlet::agent_api::agent_target::AgentTarget;
-use kraftlet::agent_api::routes::HostNames;
-use kraftlet::agent_api::server::{AgentServerContext, AgentSockets};
-use kraftlet::agent_api::{client, server};
-use kraftlet::base::reporting::text::{BoundedText, ReasonText};
-use kraftlet::health::order::{AcceptedOrder, OrderKind, OrderState, OrderStatus};
-use kraftlet::health::snapshot::{RecentItems, Snapshot};
-use kraftlet::health::status_document;
-use kraftlet::health::watchdog::Watchdog;
-use kraftlet::quorum::status::ControllerStatus;
+use kraftlet::agent_api::{AgentServerContext, AgentSockets, AgentTarget, HostNames};
+use kraftlet::base::reporting::{BoundedText, ReasonText};
+use kraftlet::health::{AcceptedOrder, OrderKind, OrderState, OrderStatus, RecentItems, Snapshot, Watchdog};
+use kraftlet::quorum::ControllerStatus;
+use kraftlet::{agent_api, health};
 
 use crate::program::{assert_exit, text};
 
@@ -67,7 +62,7 @@ impl TestAgent {
                 };
                 let serving = serving(snapshots, sender);
                 tokio::select! {
-                    () = server::serve(listeners, serving, shutdown) => {}
+                    () = agent_api::serve(listeners, serving, shutdown) => {}
                     () = run_orders(publish, orders, taken, script) => {}
                 }
             });
@@ -153,7 +148,7 @@ pub(crate) fn run<T>(future: impl Future<Output = T>) -> T {
 
 /// The snapshot of the fixture without conditions, and with leaves that are valid for another hour.
 pub(crate) fn healthy_snapshot(pod: &str) -> Snapshot {
-    let mut snapshot = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
+    let mut snapshot = health::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let later = SystemTime::now() + Duration::from_secs(3600);
     snapshot.node.pod = BoundedText::new(pod);
     for certificate in &mut snapshot.certificates {
@@ -198,7 +193,7 @@ fn the_read_port_answers_from_the_snapshot() {
     let status = get("/v1/status");
     assert!(status.contains("content-type: application/json\r\n"), "{status}");
     let body = status.split_once("\r\n\r\n").unwrap().1;
-    assert_eq!(status_document::parse_status(body.as_bytes()).unwrap().node.pod.as_str(), "demo-0");
+    assert_eq!(health::parse_status(body.as_bytes()).unwrap().node.pod.as_str(), "demo-0");
     let metrics = get("/metrics");
     for want in [
         "content-type: application/openmetrics-text",
@@ -235,16 +230,17 @@ fn accepted_order_has_a_number_to_query_its_result() {
     let deadline = || Instant::now() + LONG_TIMEOUT;
     let status = run(async {
         let kind = OrderKind::Renew { certificate: Some(BoundedText::new("node")) };
-        let first = client::send_order(&AgentTarget::Direct(address.to_string()), &kind, deadline()).await.unwrap();
+        let first = agent_api::send_order(&AgentTarget::Direct(address.to_string()), &kind, deadline()).await.unwrap();
         let status = loop {
-            let status =
-                client::fetch_order_status(&AgentTarget::Direct(address.to_string()), first, deadline()).await.unwrap();
+            let status = agent_api::fetch_order_status(&AgentTarget::Direct(address.to_string()), first, deadline())
+                .await
+                .unwrap();
             if status.state != OrderState::Running {
                 break status;
             }
             tokio::task::yield_now().await;
         };
-        let second = client::send_order(&AgentTarget::Direct(address.to_string()), &kind, deadline()).await.unwrap();
+        let second = agent_api::send_order(&AgentTarget::Direct(address.to_string()), &kind, deadline()).await.unwrap();
         assert!(second > first, "{second} {first}");
         status
     });
@@ -281,11 +277,11 @@ fn orders_are_refused_when_the_queue_is_full() {
         let asking = async {
             let give = async || {
                 let kind = OrderKind::Renew { certificate: None };
-                client::send_order(&AgentTarget::Direct(address.to_string()), &kind, Instant::now() + LONG_TIMEOUT)
+                agent_api::send_order(&AgentTarget::Direct(address.to_string()), &kind, Instant::now() + LONG_TIMEOUT)
                     .await
             };
             let number = give().await.unwrap();
-            let waiting = client::fetch_order_status(
+            let waiting = agent_api::fetch_order_status(
                 &AgentTarget::Direct(address.to_string()),
                 number,
                 Instant::now() + LONG_TIMEOUT,
@@ -301,7 +297,7 @@ fn orders_are_refused_when_the_queue_is_full() {
             assert!(refused.to_string().ends_with("[AgentStopping]"), "{refused}");
         };
         tokio::select! {
-            () = server::serve(listeners, serving(snapshots, sender), pending()) => {}
+            () = agent_api::serve(listeners, serving(snapshots, sender), pending()) => {}
             () = asking => {}
         }
     });
@@ -371,7 +367,7 @@ fn serve_bytes(bytes: Vec<u8>, keeps: bool) -> SocketAddr {
 #[test]
 fn any_response_of_a_peer_is_handled() {
     let head = "HTTP/1.1 200 OK\r\n";
-    let status = status_document::render_document(&healthy_snapshot("demo-1"));
+    let status = health::render_document(&healthy_snapshot("demo-1"));
     for (bytes, keeps, want) in [
         (format!("{head}\r\n{status}").into_bytes(), false, None),
         (format!("{head}content-length: {}\r\n\r\n{status}", status.len()).into_bytes(), true, None),
@@ -394,7 +390,7 @@ fn any_response_of_a_peer_is_handled() {
         let patience = if want == Some("AgentNotResponding") { SHORT_TIMEOUT } else { LONG_TIMEOUT };
         let shown = text(&bytes[..bytes.len().min(60)]);
         let address = serve_bytes(bytes, keeps).to_string();
-        let got = run(client::fetch_status(&AgentTarget::Direct(address.to_string()), Instant::now() + patience));
+        let got = run(agent_api::fetch_status(&AgentTarget::Direct(address.to_string()), Instant::now() + patience));
         assert_eq!(got.as_ref().err().map(|error| error.reason().name()), want, "{shown:?}: {got:?}");
         if let Err(error) = got {
             assert!(!error.to_string().contains('\u{1b}'), "{error}");
@@ -402,7 +398,7 @@ fn any_response_of_a_peer_is_handled() {
     }
     let closed_address = StdListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().to_string();
     let error =
-        run(client::fetch_status(&AgentTarget::Direct(closed_address.to_string()), Instant::now() + LONG_TIMEOUT))
+        run(agent_api::fetch_status(&AgentTarget::Direct(closed_address.to_string()), Instant::now() + LONG_TIMEOUT))
             .unwrap_err();
     assert_eq!((error.reason().name(), error.may_pass()), ("AgentUnreachable", true));
 }
@@ -516,7 +512,7 @@ fn status_shows_one_quorum_and_disagreeing_nodes() {
 
 #[test]
 fn status_exits_with_1_if_unhealthy_and_2_if_unknown() {
-    let fixture = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
+    let fixture = health::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let mut warned = healthy_snapshot("demo-0");
     warned.conditions = fixture.conditions;
     warned.conditions[0].deadline = SystemTime::now() + Duration::from_secs(3600);

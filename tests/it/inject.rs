@@ -3,18 +3,13 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kraftlet::base::reason::Reason;
-use kraftlet::base::yaml::tree;
-use kraftlet::cluster::model::Cluster;
-use kraftlet::cluster::parse;
-use kraftlet::inject::admission_review::AdmissionRequest;
-use kraftlet::inject::agent_containers::InjectionConfig;
-use kraftlet::inject::injection_request::InjectionRequest;
-use kraftlet::inject::manifests::ManifestInputs;
-use kraftlet::inject::plan::{ControllingOwner, InjectionPlan};
-use kraftlet::inject::refusal::InjectionRefusal;
-use kraftlet::inject::yaml::edit;
-use kraftlet::inject::{admission, admission_review, manifests, plan};
+use kraftlet::base::{Reason, yaml};
+use kraftlet::cluster::Cluster;
+use kraftlet::inject::{
+    AdmissionRequest, ControllingOwner, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest,
+    ManifestInputs,
+};
+use kraftlet::{cluster, inject};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -28,7 +23,7 @@ const MANIFEST: &str = include_str!("../fixtures/inject/combined.yaml");
 const INJECTED: &str = include_str!("../fixtures/inject/combined.injected.yaml");
 
 fn cluster(more: &str) -> Cluster {
-    parse::parse_settings("cluster.yaml", format!("{SETTINGS}{more}").as_bytes()).unwrap()
+    cluster::parse_settings("cluster.yaml", format!("{SETTINGS}{more}").as_bytes()).unwrap()
 }
 
 fn injection_config() -> InjectionConfig {
@@ -62,7 +57,7 @@ fn pod() -> Value {
 
 fn manage(pod: &Value, cluster: &Cluster) -> Result<InjectionPlan, InjectionRefusal> {
     let set = ControllingOwner { name: "events", service: Some("events"), namespace: Some("prod") };
-    plan::manage(pod, set, cluster, &injection_config())
+    inject::manage(pod, set, cluster, &injection_config())
 }
 
 /// Applies the JSON patch with an independent library, as the API server would.
@@ -80,14 +75,14 @@ fn injected_manifest_equals_the_fixture() {
         ..ManifestInputs::default()
     };
     for manifest in [MANIFEST, INJECTED] {
-        let (text, warnings) = manifests::inject_files(&[manifest], &given).remove(0).unwrap();
+        let (text, warnings) = inject::inject_files(&[manifest], &given).remove(0).unwrap();
         assert_eq!(text, INJECTED);
         assert_eq!(warnings, [] as [String; 0]);
     }
 }
 
 fn uninjected(manifest: &str) -> String {
-    manifests::uninject_files(&[manifest]).remove(0).unwrap().0
+    inject::uninject_files(&[manifest]).remove(0).unwrap().0
 }
 
 #[test]
@@ -109,7 +104,7 @@ fn uninject_keeps_similar_parts_of_the_user() {
         .replace("        volumeMounts:\n", &format!("{probe}        volumeMounts:\n{mount}"))
         .replace("      containers:\n", &format!("{volume}      containers:\n"));
     let given = ManifestInputs { config: injection_config(), ..ManifestInputs::default() };
-    let removed = uninjected(&manifests::inject_files(&[&manifest], &given).remove(0).unwrap().0);
+    let removed = uninjected(&inject::inject_files(&[&manifest], &given).remove(0).unwrap().0);
     assert!([probe, mount, volume].iter().all(|part| removed.contains(part)), "{removed}");
     assert!(!removed.contains("/run/kraftlet"), "{removed}");
 }
@@ -117,9 +112,9 @@ fn uninject_keeps_similar_parts_of_the_user() {
 #[test]
 fn uninjected_manifests_can_be_injected_again() {
     let given = ManifestInputs { namespace: Some("prod".to_owned()), config: injection_config(), ..Default::default() };
-    let injected = |manifest: &str| manifests::inject_files(&[manifest], &given).remove(0).unwrap().0;
+    let injected = |manifest: &str| inject::inject_files(&[manifest], &given).remove(0).unwrap().0;
     let values = |text: &str| -> Vec<Value> {
-        tree::split_documents(text).into_iter().filter_map(|one| Some(tree::parse(one).unwrap()?.value())).collect()
+        yaml::split_documents(text).into_iter().filter_map(|one| Some(yaml::parse(one).unwrap()?.value())).collect()
     };
     let own_class_path = MANIFEST.replace("KAFKA_HEAP_OPTS", "CLASSPATH");
     let dedicated = example("dedicated/settings") + "---\n" + &example("dedicated/kafka");
@@ -179,14 +174,14 @@ fn webhook_adds_the_signer_ca_that_inject_does_not_know() {
     let config = InjectionConfig { signer_ca: None, ..injection_config() };
     let given = ManifestInputs { namespace: Some("prod".to_owned()), config, ..ManifestInputs::default() };
     let manifest = example("combined/settings") + "---\n" + &example("combined/kafka");
-    let (_, warnings) = manifests::inject_files(&[&manifest], &given).remove(0).unwrap();
+    let (_, warnings) = inject::inject_files(&[&manifest], &given).remove(0).unwrap();
     assert!(warnings.len() == 1 && warnings[0].ends_with("without the webhook, want --signer-ca"), "{warnings:?}");
-    let refusals = manifests::plan_policies(&[&manifest], &given).remove(0).unwrap_err();
+    let refusals = inject::plan_policies(&[&manifest], &given).remove(0).unwrap_err();
     assert_eq!(refusals[0].reason(), Reason::SignerCaMissing);
 
     let cluster = cluster("certificates: {node: {source: {signer: {}}}}\n");
     let set = ControllingOwner { name: "events", service: Some("events"), namespace: Some("prod") };
-    let injected = patched(&pod(), &plan::manage(&pod(), set, &cluster, &given.config).unwrap());
+    let injected = patched(&pod(), &inject::manage(&pod(), set, &cluster, &given.config).unwrap());
     let admitted = patched(&injected, &manage(&injected, &cluster).unwrap());
     assert_eq!([injected, admitted].map(|pod| pod.to_string().matches(r#""PEM\n""#).count()), [0, 2]);
 }
@@ -197,7 +192,7 @@ fn lines_are_counted_from_the_start_of_the_file() {
     let check = |second: &str, wrong: &str, want: fn(usize) -> String| {
         let file = format!("{}---\n{second}", example("combined/kafka"));
         let line = 1 + file.lines().position(|line| line.contains(wrong)).unwrap();
-        let refusals = manifests::inject_files(&[&file], &given).remove(0).unwrap_err();
+        let refusals = inject::inject_files(&[&file], &given).remove(0).unwrap_err();
         assert!(refusals.iter().any(|one| one.to_string().contains(&want(line))), "line {line}: {refusals:?}");
     };
     let settings = example("combined/settings").replace("kafkaVersion", "kafkaVersio");
@@ -216,8 +211,7 @@ fn closed_standard_error_does_not_end_inject() {
 #[test]
 fn settings_without_a_namespace_are_named() {
     let set = example("combined/kafka").replace("\nmetadata:\n", "\nmetadata:\n  namespace: prod\n");
-    let refusals =
-        manifests::inject_files(&[&set, &example("combined/settings")], &ManifestInputs::default()).remove(0);
+    let refusals = inject::inject_files(&[&set, &example("combined/settings")], &ManifestInputs::default()).remove(0);
     assert!(refusals.unwrap_err()[0].to_string().ends_with("has no namespace; want --namespace prod"));
 }
 
@@ -294,22 +288,22 @@ fn api_server_token_is_mounted_only_where_needed() {
 /// Injecting a template gives the same result as injecting a pod of that template.
 #[test]
 fn text_edit_and_json_patch_have_equal_results() {
-    let documents: Vec<Value> = tree::split_documents(INJECTED)
+    let documents: Vec<Value> = yaml::split_documents(INJECTED)
         .into_iter()
-        .filter_map(|text| tree::parse(text).unwrap())
+        .filter_map(|text| yaml::parse(text).unwrap())
         .map(|node| node.value())
         .collect();
     let set = documents.iter().find(|one| one["kind"] == "StatefulSet").unwrap();
-    let before: Vec<Value> = tree::split_documents(MANIFEST)
+    let before: Vec<Value> = yaml::split_documents(MANIFEST)
         .into_iter()
-        .filter_map(|text| tree::parse(text).unwrap())
+        .filter_map(|text| yaml::parse(text).unwrap())
         .map(|node| node.value())
         .collect();
     let template = &before.iter().find(|one| one["kind"] == "StatefulSet").unwrap()["spec"]["template"];
     let cluster = cluster("certificates: {node: {source: {secret: {name: events-node-tls}}}}\n");
     let means = InjectionConfig { image: "kraftlet:test".to_owned(), signer_ca: None };
     let owner = ControllingOwner { name: "events", service: Some("events"), namespace: Some("prod") };
-    let plan = plan::manage(template, owner, &cluster, &means).unwrap();
+    let plan = inject::manage(template, owner, &cluster, &means).unwrap();
     assert_eq!(patched(template, &plan), set["spec"]["template"]);
 }
 
@@ -319,7 +313,7 @@ fn dropped_restart_policy_is_restored_in_a_manifest() {
     let inputs = ManifestInputs { config, ..Default::default() };
     let dropped: String =
         INJECTED.split_inclusive('\n').filter(|line| !line.contains("restartPolicy: Always")).collect();
-    let (text, warnings) = manifests::inject_files(&[&dropped], &inputs).remove(0).unwrap();
+    let (text, warnings) = inject::inject_files(&[&dropped], &inputs).remove(0).unwrap();
     assert!(warnings.concat().contains("restartPolicy was changed after the injection"), "{warnings:?}");
     // The key is the last one of its container now.
     let sorted_lines = |text: &str| text.lines().map(str::to_owned).collect::<std::collections::BTreeSet<_>>();
@@ -337,7 +331,7 @@ fn report_has_a_line_for_each_object_with_pods() {
         "Pod a: skipped: its pods have no annotation kraftlet.dev/inject: \"true\"",
         "Deployment b: skipped: it is no StatefulSet or Pod",
     ];
-    assert_eq!(manifests::report(&[MANIFEST, INJECTED, others], &inputs), want);
+    assert_eq!(inject::report(&[MANIFEST, INJECTED, others], &inputs), want);
 }
 
 #[test]
@@ -527,11 +521,11 @@ fn refusal_has_a_reason_and_a_message() {
         "container kafka runs as root; want a `runAsUser` above 0. Also: label kraftlet.dev/cluster is \"orders\"; want \"events\", the name of the cluster, or no such label",
     );
     let set = ControllingOwner { name: "events", service: Some("other"), namespace: None };
-    let refusal = plan::manage(&pod(), set, &good, &injection_config()).unwrap_err();
+    let refusal = inject::manage(&pod(), set, &good, &injection_config()).unwrap_err();
     assert_eq!(refusal.reason().name(), "ServiceNameMismatch");
     let set = ControllingOwner { name: "other", service: Some("events"), namespace: None };
     assert_eq!(
-        plan::manage(&pod(), set, &good, &injection_config()).unwrap_err().reason().name(),
+        inject::manage(&pod(), set, &good, &injection_config()).unwrap_err().reason().name(),
         "StatefulSetUnknown"
     );
 }
@@ -648,10 +642,10 @@ fn attached_pod_gets_only_the_sidecar() {
         "kraftlet.dev/server-properties": "/opt/kafka/config/kafka.properties"
     });
     let question = admission_request("pods", &pod, &Value::Null);
-    let InjectionRequest::Attach(attach) = admission::requested_injection(&question).unwrap() else {
+    let InjectionRequest::Attach(attach) = inject::requested_injection(&question).unwrap() else {
         panic!("not attached")
     };
-    let plan = admission::plan_attached(&question, &attach, &injection_config()).unwrap();
+    let plan = inject::plan_attached(&question, &attach, &injection_config()).unwrap();
     let patched = patched(&pod, &plan);
     assert_eq!(patched["spec"]["containers"][0].get("command"), None);
     let added = patched["spec"]["initContainers"].as_array().unwrap();
@@ -660,7 +654,7 @@ fn attached_pod_gets_only_the_sidecar() {
     assert_eq!(added[0].get("envFrom"), None);
     assert!(added[0]["volumeMounts"].as_array().unwrap().iter().skip(1).all(|mount| mount["readOnly"] == true));
     let again = AdmissionRequest { object: patched, ..question };
-    assert_eq!(admission::plan_attached(&again, &attach, &injection_config()).unwrap(), InjectionPlan::default());
+    assert_eq!(inject::plan_attached(&again, &attach, &injection_config()).unwrap(), InjectionPlan::default());
 }
 
 #[test]
@@ -678,9 +672,9 @@ fn containers_added_by_other_webhooks_are_ignored() {
     let good = Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n"));
     let planned = |pod: &Value| {
         let question = admission_request("pods", pod, &Value::Null);
-        match admission::requested_injection(&question).unwrap() {
-            InjectionRequest::Attach(attach) => admission::plan_attached(&question, &attach, &injection_config()),
-            _ => admission::plan_managed(&question, Ok(Arc::clone(&good)), &injection_config()),
+        match inject::requested_injection(&question).unwrap() {
+            InjectionRequest::Attach(attach) => inject::plan_attached(&question, &attach, &injection_config()),
+            _ => inject::plan_managed(&question, Ok(Arc::clone(&good)), &injection_config()),
         }
     };
     for image in ["apache/kafka:4.4.0", "example/broker:1"] {
@@ -712,9 +706,9 @@ fn containers_added_by_other_webhooks_are_ignored() {
 /// The result of the admission of a new StatefulSet.
 fn warnings_for(set: &Value, cluster: &Arc<Cluster>) -> Vec<String> {
     let question = admission_request("statefulsets", set, &Value::Null);
-    let plan = match admission::requested_injection(&question).unwrap() {
-        InjectionRequest::Attach(attach) => admission::plan_attached(&question, &attach, &injection_config()),
-        _ => admission::plan_managed(&question, Ok(Arc::clone(cluster)), &injection_config()),
+    let plan = match inject::requested_injection(&question).unwrap() {
+        InjectionRequest::Attach(attach) => inject::plan_attached(&question, &attach, &injection_config()),
+        _ => inject::plan_managed(&question, Ok(Arc::clone(cluster)), &injection_config()),
     };
     plan.unwrap().warnings
 }
@@ -727,7 +721,7 @@ fn admission_request(resource: &str, object: &Value, old: &Value) -> AdmissionRe
             "operation": "CREATE", "object": object, "oldObject": old
         }
     });
-    admission_review::parse_review(review.to_string().as_bytes()).unwrap()
+    inject::parse_review(review.to_string().as_bytes()).unwrap()
 }
 
 fn config_map(yaml: &str) -> Value {
@@ -738,7 +732,7 @@ fn config_map(yaml: &str) -> Value {
 fn settings_are_validated_at_admission() {
     let check = |now: &str, before: Option<&str>, want: Result<(), &str>| {
         let old = before.map_or(Value::Null, config_map);
-        let found = admission::requested_injection(&admission_request("configmaps", &config_map(now), &old));
+        let found = inject::requested_injection(&admission_request("configmaps", &config_map(now), &old));
         let found = found.map(|requested| assert_eq!(requested, InjectionRequest::NotRequested));
         assert_eq!(found.map_err(|refusal| refusal.to_string()), want.map_err(str::to_owned));
     };
@@ -802,10 +796,9 @@ fn settings_are_validated_at_admission() {
     let mut accepted = config_map(&changed);
     accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "QuorumTypeChanged"});
     let accepted = admission_request("configmaps", &accepted, &config_map(&single));
-    assert_eq!(admission::requested_injection(&accepted), Ok(InjectionRequest::NotRequested));
-    let refusal =
-        admission::requested_injection(&admission_request("configmaps", &config_map("name: x\n"), &Value::Null))
-            .unwrap_err();
+    assert_eq!(inject::requested_injection(&accepted), Ok(InjectionRequest::NotRequested));
+    let refusal = inject::requested_injection(&admission_request("configmaps", &config_map("name: x\n"), &Value::Null))
+        .unwrap_err();
     assert!(refusal.to_string().starts_with("ConfigMap events, cluster.yaml:1:1"), "{refusal}");
 }
 
@@ -826,9 +819,9 @@ fn stateful_set_is_validated_at_admission() {
     let good: Arc<Cluster> = Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n"));
     let evaluate_with = |set: &Value, settings: &Arc<Cluster>| {
         let question = admission_request("statefulsets", set, &Value::Null);
-        let requested = admission::requested_injection(&question).unwrap();
+        let requested = inject::requested_injection(&question).unwrap();
         assert_eq!(requested, InjectionRequest::Manage { cluster: "events".to_owned() });
-        admission::plan_managed(&question, Ok(Arc::clone(settings)), &injection_config())
+        inject::plan_managed(&question, Ok(Arc::clone(settings)), &injection_config())
     };
     let evaluate = |set: &Value| evaluate_with(set, &good);
     assert_eq!(evaluate(&set(3)), Ok(InjectionPlan::default()));
@@ -838,7 +831,7 @@ fn stateful_set_is_validated_at_admission() {
     assert_eq!(evaluate_with(&set(4), &Arc::new(cluster(dynamic))).unwrap().warnings.len(), 1);
     let scaled = |set_before: u32, set_after: &Value| {
         let request = admission_request("statefulsets", set_after, &set(set_before));
-        admission::plan_managed(&request, Ok(Arc::clone(&good)), &injection_config())
+        inject::plan_managed(&request, Ok(Arc::clone(&good)), &injection_config())
     };
     assert_eq!(scaled(3, &set(2)).unwrap_err().reason().name(), "ReplicasBelowSettings");
     assert!(scaled(2, &set(2)).is_ok());
@@ -851,7 +844,7 @@ fn stateful_set_is_validated_at_admission() {
     let mut rolling = set(3);
     rolling["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"});
     assert_eq!(evaluate(&rolling), Ok(InjectionPlan::default()));
-    let injected = admission::plan_template(&rolling, None, &good, &injection_config(), Default::default());
+    let injected = inject::plan_template(&rolling, None, &good, &injection_config(), Default::default());
     assert!(injected.unwrap().warnings[0].starts_with("without kraftlet's webhook, a rolling update of StatefulSet"));
     let mut ordered = set(3);
     ordered["spec"]["podManagementPolicy"] = json!("OrderedReady");
@@ -862,33 +855,31 @@ fn stateful_set_is_validated_at_admission() {
 fn stateful_set_may_be_applied_before_its_settings() {
     let (set, good) = (stateful_set, Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n")));
     let question = admission_request("statefulsets", &set(3), &Value::Null);
-    let early =
-        admission::plan_managed(&question, Err(admission::settings_missing("prod", "events")), &injection_config());
+    let early = inject::plan_managed(&question, Err(inject::settings_missing("prod", "events")), &injection_config());
     assert_eq!(
         early.unwrap().warnings,
         ["there is no ConfigMap events in namespace prod with the settings under the key cluster.yaml"]
     );
     let changed = self::admission_request("statefulsets", &set(3), &set(3));
-    let late =
-        admission::plan_managed(&changed, Err(admission::settings_missing("prod", "events")), &injection_config());
+    let late = inject::plan_managed(&changed, Err(inject::settings_missing("prod", "events")), &injection_config());
     assert_eq!(late.unwrap_err().reason().name(), "SettingsMissing");
     // A dry run stores no settings, and the StatefulSet may be applied before the settings in the same folder.
-    let missing = || Err(admission::settings_missing("prod", "events"));
+    let missing = || Err(inject::settings_missing("prod", "events"));
     let dry = AdmissionRequest { dry_run: true, ..changed };
-    assert_eq!(admission::plan_managed(&dry, missing(), &injection_config()).unwrap().warnings.len(), 1);
+    assert_eq!(inject::plan_managed(&dry, missing(), &injection_config()).unwrap().warnings.len(), 1);
     let mut plain = set(3);
     plain["spec"]["template"]["metadata"]["annotations"] = json!({});
     let first = self::admission_request("statefulsets", &set(3), &plain);
-    assert_eq!(admission::plan_managed(&first, missing(), &injection_config()).unwrap().warnings.len(), 1);
-    let without_key = admission::parse_settings(&json!({"metadata": {"name": "events"}, "data": {"a": "b"}}));
-    let wrong = admission::plan_managed(&question, without_key, &injection_config()).unwrap_err();
+    assert_eq!(inject::plan_managed(&first, missing(), &injection_config()).unwrap().warnings.len(), 1);
+    let without_key = inject::parse_settings(&json!({"metadata": {"name": "events"}, "data": {"a": "b"}}));
+    let wrong = inject::plan_managed(&question, without_key, &injection_config()).unwrap_err();
     assert_eq!(
         (wrong.reason().name(), wrong.to_string().as_str()),
         ("SettingsMissing", "ConfigMap events has no key cluster.yaml; want the settings there")
     );
     // The signer may be installed next. Pods are refused until then.
     let without = InjectionConfig { signer_ca: None, ..injection_config() };
-    let decide = |question| admission::plan_managed(question, Ok(Arc::clone(&good)), &without);
+    let decide = |question| inject::plan_managed(question, Ok(Arc::clone(&good)), &without);
     assert_eq!(
         decide(&question).unwrap().warnings,
         ["pods are refused until the signer is installed: its CA is unknown"]
@@ -909,7 +900,7 @@ fn pod_with_too_many_mounts_is_refused() {
         let mut asking = pod();
         let mount = |number| json!({"name": "data", "mountPath": format!("/{number}")});
         asking["spec"]["containers"][0]["volumeMounts"] = (0..count).map(mount).collect();
-        admission::requested_injection(&admission_request("pods", &asking, &Value::Null))
+        inject::requested_injection(&admission_request("pods", &asking, &Value::Null))
             .map(drop)
             .map_err(|refusal| refusal.to_string())
     };
@@ -922,18 +913,18 @@ fn review_response_has_a_bounded_size() {
     let long = "\u{7f}".repeat(1 << 20);
     let mut asking = pod();
     asking["metadata"]["annotations"]["kraftlet.dev/inject"] = json!(long);
-    let outcome = admission::requested_injection(&admission_request("pods", &asking, &Value::Null))
+    let outcome = inject::requested_injection(&admission_request("pods", &asking, &Value::Null))
         .map(|_| InjectionPlan::default());
-    assert!(outcome.is_err() && admission_review::render_review("u-1", &outcome).len() < 8192);
+    assert!(outcome.is_err() && inject::render_review("u-1", &outcome).len() < 8192);
     let review = json!({"apiVersion": "admission.k8s.io/v1", "request": {"uid": long, "resource": {}, "object": {}}});
-    let refused = admission_review::parse_review(review.to_string().as_bytes()).unwrap_err();
+    let refused = inject::parse_review(review.to_string().as_bytes()).unwrap_err();
     assert_eq!(refused.to_string(), "the uid of the review has 1048576 bytes; want at most 128");
 }
 
 #[test]
 fn review_response_has_the_format_of_kubernetes() {
     let answer = |outcome: &Result<InjectionPlan, InjectionRefusal>| -> Value {
-        serde_json::from_slice(&admission_review::render_review("u-1", outcome)).unwrap()
+        serde_json::from_slice(&inject::render_review("u-1", outcome)).unwrap()
     };
     let good = cluster("certificates: {node: {source: {signer: {}}}}\n");
     let plan = manage(&pod(), &good).unwrap();
@@ -956,7 +947,7 @@ fn review_response_has_the_format_of_kubernetes() {
         b"[]",
         b"{\"apiVersion\":\"admission.k8s.io/v1beta1\",\"request\":{\"uid\":\"\",\"resource\":{}}}",
     ] {
-        assert!(admission_review::parse_review(bytes).is_err());
+        assert!(inject::parse_review(bytes).is_err());
     }
 }
 
@@ -981,10 +972,10 @@ proptest! {
             // The same for a manifest as text.
             let mut text = String::from("---\n");
             for (key, value) in pod.as_object().unwrap() {
-                kraftlet::base::yaml::write::write_entry(&mut text, 0, key, value);
+                kraftlet::base::yaml::write_entry(&mut text, 0, key, value);
             }
-            let text = edit::edit_yaml(&text, "", &plan.operations).unwrap();
-            prop_assert_eq!(tree::parse(&text).unwrap().unwrap().value(), patched, "{}", text);
+            let text = inject::edit_yaml(&text, "", &plan.operations).unwrap();
+            prop_assert_eq!(yaml::parse(&text).unwrap().unwrap().value(), patched, "{}", text);
         }
     }
 
@@ -992,18 +983,18 @@ proptest! {
     #[test]
     fn a_written_value_is_read_again(value in any_json()) {
         let mut text = String::new();
-        kraftlet::base::yaml::write::write_entry(&mut text, 0, "key", &value);
-        let read = tree::parse(&text).unwrap().unwrap().value();
+        kraftlet::base::yaml::write_entry(&mut text, 0, "key", &value);
+        let read = yaml::parse(&text).unwrap().unwrap().value();
         prop_assert_eq!(&read["key"], &value, "{}", text);
     }
 
     /// Text that is not YAML causes no panic.
     #[test]
     fn any_text_is_read_or_refused(text in "[ a-c:{}\\[\\],\\-\\n#&*!|>'\"0-9\\x00-\\x1f]{0,60}") {
-        let _ = tree::parse(&text);
-        let _ = manifests::inject_files(&[&text], &ManifestInputs::default());
+        let _ = yaml::parse(&text);
+        let _ = inject::inject_files(&[&text], &ManifestInputs::default());
         for pointer in ["/a", "/0", "/1", "/a/b", "/a/0"] {
-            let _ = kraftlet::inject::yaml::remove::remove_from_yaml(&text, pointer);
+            let _ = kraftlet::inject::remove_from_yaml(&text, pointer);
         }
     }
 }

@@ -14,22 +14,16 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value as Json, json};
 
-use kraftlet::base::reason::Reason;
-use kraftlet::base::reporting::condition::HealthCondition;
-use kraftlet::base::reporting::text::BoundedText;
-use kraftlet::health::snapshot::Snapshot;
-use kraftlet::health::status_document;
-use kraftlet::kafka::formats::properties;
-use kraftlet::pki::certificate::ExtendedKeyUsage;
-use kraftlet::pki::chain;
-use kraftlet::pki::io::{generate_key, random_serial};
-use kraftlet::pki::key_kind::KeyAlgorithm;
-use kraftlet::pki::private_key::PrivateKey;
-use kraftlet::pki::sign::CertificateAuthority;
-use kraftlet::pki::stores::{StorePassword, certificate_pem, read_keystore_pkcs12, read_truststore_pkcs12};
-use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, ListenerPort, QuorumState, StopFinding};
-use kraftlet::signer::ca_secret::new_ca_secret;
-use kraftlet::signer::objects::CaSecret;
+use kraftlet::base::Reason;
+use kraftlet::base::reporting::{BoundedText, HealthCondition};
+use kraftlet::health::Snapshot;
+use kraftlet::pki::{
+    CertificateAuthority, ExtendedKeyUsage, KeyAlgorithm, PrivateKey, StorePassword, certificate_pem, generate_key,
+    random_serial, read_keystore_pkcs12, read_truststore_pkcs12,
+};
+use kraftlet::quorum::{BrokerStatus, ControllerStatus, ListenerPort, QuorumState, StopFinding};
+use kraftlet::signer::{CaSecret, new_ca_secret};
+use kraftlet::{health, kafka, pki};
 
 use crate::fake_kubectl_proxy;
 use crate::fake_kubectl_proxy::{FakeAgentResponses, FakeCluster};
@@ -162,7 +156,7 @@ fn order(state: &str, reason: &str, message: &str) -> Json {
 
 pub(crate) fn snapshot_of(proxied: &FakeCluster, pod: &str) -> Snapshot {
     let agents = proxied.agents.lock().unwrap();
-    status_document::parse_status(agents[pod]["/v1/status"].1.to_string().as_bytes()).unwrap()
+    health::parse_status(agents[pod]["/v1/status"].1.to_string().as_bytes()).unwrap()
 }
 
 /// The exit code, standard output and standard error.
@@ -710,9 +704,9 @@ fn client_gets_a_certificate_and_its_configuration() {
     let secret: CaSecret = serde_json::from_value(manifest).unwrap();
     let file = |name: &str| String::from_utf8(secret.data[name].expose().to_vec()).unwrap();
 
-    let leaf = chain::parse_pem(file("tls.crt").as_bytes()).unwrap().remove(0);
+    let leaf = pki::parse_pem(file("tls.crt").as_bytes()).unwrap().remove(0);
     let (anchors, usage) = (std::slice::from_ref(ca.certificate()), Some(ExtendedKeyUsage::ClientAuth));
-    chain::verify_chain(&leaf, &[], anchors, SystemTime::now(), usage).unwrap();
+    pki::verify_chain(&leaf, &[], anchors, SystemTime::now(), usage).unwrap();
     assert_eq!((leaf.subject(), leaf.not_after()), ("CN=shop", ca.certificate().not_after()));
     assert!(!leaf.allows(ExtendedKeyUsage::ServerAuth));
     assert!(PrivateKey::from_pem(file("tls.key").as_bytes()).unwrap().matches(&leaf));
@@ -721,7 +715,7 @@ fn client_gets_a_certificate_and_its_configuration() {
     let (key, stored) = read_keystore_pkcs12(secret.data["keystore.p12"].expose(), &password).unwrap();
     assert!(key.matches(&leaf) && stored == [leaf]);
     assert_eq!(read_truststore_pkcs12(secret.data["truststore.p12"].expose(), &password).unwrap(), anchors);
-    let found = properties::parse_properties(file("client.properties").as_bytes()).unwrap();
+    let found = kafka::parse_properties(file("client.properties").as_bytes()).unwrap();
     let servers = ["events-0", "events-1"].map(|pod| format!("{pod}.events.prod.svc.cluster.local:9092"));
     let want = [
         ("bootstrap.servers", servers.join(",")),

@@ -5,10 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kraftlet::base::yaml::tree;
-use kraftlet::inject::admission;
-use kraftlet::kubernetes::annotations;
 use serde_json::Value;
+
+use kraftlet::base::yaml;
+use kraftlet::inject;
+use kraftlet::kubernetes::TRUST_CONFIG_MAP;
 
 fn files() -> Vec<PathBuf> {
     let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests");
@@ -32,8 +33,8 @@ fn objects() -> Vec<(PathBuf, Value)> {
     let mut objects = Vec::new();
     for file in files() {
         let text = fs::read_to_string(&file).unwrap();
-        for document in tree::split_documents(&text) {
-            let read = tree::parse(document);
+        for document in yaml::split_documents(&text) {
+            let read = yaml::parse(document);
             assert!(read.is_ok(), "{}: {read:?}", file.display());
             objects.extend(read.unwrap().map(|node| (file.clone(), node.value())));
         }
@@ -71,7 +72,7 @@ fn settings_of_the_examples_are_valid() {
     for (file, object) in objects() {
         if object["kind"] == "ConfigMap" && object["data"].get("cluster.yaml").is_some() {
             found += 1;
-            let settings = admission::parse_settings(&object);
+            let settings = inject::parse_settings(&object);
             assert!(settings.is_ok(), "{}: {}", file.display(), settings.unwrap_err());
         }
     }
@@ -90,7 +91,7 @@ fn new_cluster_prints_the_objects_of_the_examples() {
         // Each cluster has another id.
         let lines = text.lines().filter(|line| !line.contains("clusterId"));
         let text: String = lines.map(|line| format!("{}\n", line.split(" # set to").next().unwrap())).collect();
-        let objects = tree::split_documents(&text).into_iter().filter_map(|document| tree::parse(document).unwrap());
+        let objects = yaml::split_documents(&text).into_iter().filter_map(|document| yaml::parse(document).unwrap());
         let mut objects: Vec<String> = objects.map(|object| object.value().to_string()).collect();
         objects.sort();
         objects
@@ -259,7 +260,7 @@ fn signer_does_not_wait_for_the_webhook() {
     let webhooks = configurations.iter().flat_map(|(_, object)| object["webhooks"].as_array().into_iter().flatten());
     let mut of_config_maps = webhooks.filter(|webhook| webhook["rules"][0]["resources"][0] == "configmaps");
     let conditions = of_config_maps.next().unwrap()["matchConditions"].to_string();
-    assert!(conditions.contains(&format!("!= '{}'", annotations::TRUST_CONFIG_MAP)), "{conditions}");
+    assert!(conditions.contains(&format!("!= '{}'", TRUST_CONFIG_MAP)), "{conditions}");
 }
 
 #[test]

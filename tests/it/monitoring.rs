@@ -10,12 +10,10 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 
-use kraftlet::base::reason::Reason;
-use kraftlet::health::{metrics, status_document};
-use kraftlet::signer::lost_cas::LostCas;
-use kraftlet::signer::metrics::SignerMetrics;
-use kraftlet::signer::objects::CaOwner;
-use kraftlet::webhook::metrics::WebhookMetrics;
+use kraftlet::base::Reason;
+use kraftlet::health;
+use kraftlet::signer::{CaOwner, LostCas, SignerMetrics};
+use kraftlet::webhook::WebhookMetrics;
 
 use crate::program::text;
 
@@ -54,14 +52,14 @@ fn metrics_of(query: &str) -> impl Iterator<Item = &str> {
 
 /// The metrics of agent, webhook and signer, with a sample for each.
 pub(crate) fn all_metrics() -> String {
-    let snapshot = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
+    let snapshot = health::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
     webhook.set_refused("prod", "events-0", true, snapshot.taken_at);
     signer.count_response(Reason::CertificateIssued);
     let mut lost_cas = LostCas::default();
     lost_cas.insert(&CaOwner::Signer, Reason::CaLost);
-    let agent = metrics::render_metrics(&snapshot, snapshot.taken_at, Some(1), metrics::probe_durations());
+    let agent = health::render_metrics(&snapshot, snapshot.taken_at, Some(1), health::probe_durations());
     agent + &webhook.render() + &signer.render(true, &lost_cas)
 }
 

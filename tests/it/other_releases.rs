@@ -6,25 +6,20 @@ use std::time::SystemTime;
 
 use serde_json::{Value as Json, json};
 
-use kraftlet::base::named_enum::NamedEnum;
-use kraftlet::base::reason::Reason;
-use kraftlet::cluster::parse;
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::cluster::settings::ReloadSetting;
-use kraftlet::deprecated::metrics::METRICS;
-use kraftlet::health::node_health::NodeHealth;
-use kraftlet::health::order::OrderState;
-use kraftlet::health::snapshot::{AgentMode, RenewalPhase, Snapshot};
-use kraftlet::health::{metrics, probe, status_document};
-use kraftlet::quorum::status::{BrokerStatus, ControllerStatus, QuorumState, VoterStatus};
-use kraftlet::reload::channel_status::LeafStatus;
+use kraftlet::base::{NamedEnum, Reason};
+use kraftlet::cluster::{ProcessRoles, ReloadSetting};
+use kraftlet::deprecated::METRICS;
+use kraftlet::health::{AgentMode, NodeHealth, OrderState, RenewalPhase, Snapshot};
+use kraftlet::quorum::{BrokerStatus, ControllerStatus, QuorumState, VoterStatus};
+use kraftlet::reload::LeafStatus;
+use kraftlet::{cluster, health};
 
 use crate::health::healthy_snapshot;
 
 const OLD_STATUS: &[u8] = include_bytes!("../releases/3f19185/running-status.json");
 
 fn full_snapshot() -> Snapshot {
-    status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap()
+    health::parse_status(include_bytes!("../fixtures/status.json")).unwrap()
 }
 
 fn parse_certificates(certificates: &str) -> Result<String, String> {
@@ -33,7 +28,7 @@ fn parse_certificates(certificates: &str) -> Result<String, String> {
          kafkaVersion: 4.4.0\npools: [{{statefulSet: demo, roles: [broker, controller], replicas: 1}}]\n\
          certificates: {certificates}\nformed: true\n"
     );
-    let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).map_err(|error| error.to_string())?;
+    let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).map_err(|error| error.to_string())?;
     Ok(format!("{:?}", cluster.certificates))
 }
 
@@ -77,16 +72,16 @@ fn differences(old: &Json, new: &Json, path: &str) -> Vec<String> {
 
 #[test]
 fn status_of_3f19185_is_read_and_written_without_loss() {
-    let snapshot = status_document::parse_status(OLD_STATUS).unwrap();
+    let snapshot = health::parse_status(OLD_STATUS).unwrap();
     let old: Json = serde_json::from_slice(OLD_STATUS).unwrap();
-    assert_eq!(differences(&old, &status_document::status_to_json(&snapshot), ""), [""; 0]);
+    assert_eq!(differences(&old, &health::status_to_json(&snapshot), ""), [""; 0]);
     assert_eq!(snapshot.channels, full_snapshot().channels);
     assert!(snapshot.certificates[0].last_renewal.as_ref().unwrap().is_success());
     assert!(!snapshot.is_being_removed());
-    let order = status_document::parse_order(old["orders"][0].to_string().as_bytes()).unwrap();
-    assert_eq!(differences(&old["orders"][0], &status_document::order_to_json(&order), ""), [""; 0]);
+    let order = health::parse_order(old["orders"][0].to_string().as_bytes()).unwrap();
+    assert_eq!(differences(&old["orders"][0], &health::order_to_json(&order), ""), [""; 0]);
     let verdict = json!({"safe": false, "sentence": "no", "stop": old["stop"]}).to_string();
-    assert_eq!(status_document::parse_stop(verdict.as_bytes()).unwrap().unwrap_err().as_str(), "no");
+    assert_eq!(health::parse_stop(verdict.as_bytes()).unwrap().unwrap_err().as_str(), "no");
 }
 
 /// The fixtures of both releases describe the same node.
@@ -102,14 +97,14 @@ fn old_keys_have_their_old_values() {
         ".quorum.sentence",
         ".stop.blockers[0].reason",
     ];
-    assert_eq!(differences(&old, &status_document::status_to_json(&full_snapshot()), ""), messages_and_renamed_reasons);
+    assert_eq!(differences(&old, &health::status_to_json(&full_snapshot()), ""), messages_and_renamed_reasons);
 }
 
 #[test]
 fn old_metrics_have_the_values_of_the_current_ones() {
     let mut snapshot = full_snapshot();
     snapshot.conditions[0].reason = Reason::LeaderDuplicate.into();
-    let text = metrics::render_metrics(&snapshot, snapshot.taken_at, None, metrics::probe_durations());
+    let text = health::render_metrics(&snapshot, snapshot.taken_at, None, health::probe_durations());
     let samples = |name: &str| -> Vec<String> {
         let rests = text.lines().filter_map(|line| line.strip_prefix(name));
         rests.filter(|rest| rest.starts_with(['{', ' '])).map(str::to_owned).collect()
@@ -137,10 +132,10 @@ fn unknown_values_are_read_and_permit_nothing() {
     healthy.quorum.as_mut().unwrap().state = QuorumState::Healthy;
     let now = SystemTime::now();
     let with_newer = |pointer: &str| {
-        let mut document = status_document::status_to_json(&healthy);
+        let mut document = health::status_to_json(&healthy);
         document["newerKey"] = json!({"a": [1]});
         *document.pointer_mut(pointer).unwrap() = json!("Newer");
-        status_document::parse_status(document.to_string().as_bytes()).unwrap()
+        health::parse_status(document.to_string().as_bytes()).unwrap()
     };
     for (pointer, want) in [
         ("/agent/reload", NodeHealth::Healthy),
@@ -159,7 +154,7 @@ fn unknown_values_are_read_and_permit_nothing() {
     }
     assert_eq!(with_newer("/agent/mode").agent.mode, AgentMode::Unknown);
     assert_eq!(with_newer("/quorum/voters/0/status").quorum.unwrap().voters[0].status, VoterStatus::Unknown);
-    assert!(!probe::safe_to_stop(&with_newer("/stop/blockers/0/reason"), now).passes());
+    assert!(!health::safe_to_stop(&with_newer("/stop/blockers/0/reason"), now).passes());
 }
 
 /// An agent of 5609f74 ignores the announced stop of a peer whose status it cannot read. New facts need new keys.

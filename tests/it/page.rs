@@ -6,20 +6,18 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use kraftlet::agent_api::page;
-use kraftlet::agent_api::page::{CONTENT_SECURITY_POLICY, cluster_page};
-use kraftlet::base::reason::Reason;
-use kraftlet::base::reporting::condition::HealthCondition;
-use kraftlet::base::reporting::text::{BoundedText, ReasonText};
-use kraftlet::health::snapshot::{
+use kraftlet::agent_api::{CONTENT_SECURITY_POLICY, PodResponse};
+use kraftlet::base::Reason;
+use kraftlet::base::reporting::{BoundedText, HealthCondition, ReasonText};
+use kraftlet::health::{
     AgentEvent, ChannelKind, ChannelSnapshot, InstalledLeaf, LeafInUse, RecentItems, RenewalPhase, Snapshot,
 };
-use kraftlet::health::status_document;
-use kraftlet::quorum::status::{
+use kraftlet::quorum::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, LogRecovery, QuorumEvaluation, QuorumState,
     QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,
 };
-use kraftlet::reload::channel_status::LeafStatus;
+use kraftlet::reload::LeafStatus;
+use kraftlet::{agent_api, health};
 
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 const DAY: i64 = 86_400;
@@ -46,7 +44,7 @@ fn in_use(leaf: &InstalledLeaf) -> LeafInUse {
 
 /// Node 1 of three combined ones, with leaves of ninety days, reloaded by the engine.
 fn healthy_snapshot() -> Snapshot {
-    let mut snapshot = status_document::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
+    let mut snapshot = health::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     snapshot.taken_at = at(0);
     snapshot.agent.started_at = at(-3 * DAY);
     snapshot.node.pod = BoundedText::new("events-1");
@@ -240,10 +238,10 @@ fn page_has_a_bounded_size_and_no_foreign_markup() {
     fs::create_dir_all(&folder).unwrap();
     let empty = Snapshot::new(healthy_snapshot().node, healthy_snapshot().agent);
     let most = 20 * 1024;
-    let node = |snapshot: Snapshot| page::render_page(&snapshot, at(0));
+    let node = |snapshot: Snapshot| agent_api::render_page(&snapshot, at(0));
     let missing = Ok(vec![BoundedText::new("StatefulSet events has 2 pods; want 3"); 300]);
-    let cluster = |responses: &[cluster_page::PodResponse]| {
-        cluster_page::render_cluster_page(&BoundedText::new("events"), responses, &missing, at(0))
+    let cluster = |responses: &[PodResponse]| {
+        agent_api::render_cluster_page(&BoundedText::new("events"), responses, &missing, at(0))
     };
     let responses = |snapshot: Snapshot| (snapshot.node.pod.clone(), Ok(snapshot));
     let silent = (BoundedText::new("events-3"), Err(BoundedText::new("unreachable: the pod has not started")));
@@ -286,7 +284,7 @@ fn page_has_a_bounded_size_and_no_foreign_markup() {
 
 #[test]
 fn page_shows_the_most_severe_conditions_first() {
-    let page = page::render_page(&unhealthy_snapshot(), at(0));
+    let page = agent_api::render_page(&unhealthy_snapshot(), at(0));
     let mut rest = page.as_str();
     for want in [
         "<title>events-1: not healthy</title>",

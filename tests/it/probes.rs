@@ -10,19 +10,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use kraftlet::agent_api::agent_target::AgentTarget;
-use kraftlet::agent_api::server::{AgentServerContext, AgentSockets};
-use kraftlet::agent_api::waiting_callers::MAX_WAITING_PER_SOURCE;
-use kraftlet::agent_api::{client, server};
-use kraftlet::base::reason::Reason;
-use kraftlet::health::snapshot::Snapshot;
-use kraftlet::health::watchdog::Watchdog;
-use kraftlet::inject::kafka_changes;
-use kraftlet::membership::pool_size::ScaleDownPolicy;
-use kraftlet::quorum::status::{
-    ControllerStatus, LogRecovery, QuorumState, StartupProgress, StopDecision, StopFinding,
+use kraftlet::agent_api::{AgentServerContext, AgentSockets, AgentTarget, MAX_WAITING_PER_SOURCE};
+use kraftlet::base::Reason;
+use kraftlet::health::{Snapshot, Watchdog};
+use kraftlet::membership::ScaleDownPolicy;
+use kraftlet::quorum::{
+    ControllerStatus, LogRecovery, PeerShutdownPhase, QuorumState, StartupProgress, StopDecision, StopFinding,
 };
-use kraftlet::quorum::stop::PeerShutdownPhase;
+use kraftlet::{agent_api, inject};
 
 use crate::fake_kafka::{LONG_TIMEOUT, TestCa};
 use crate::health::{ORDER_HEADER, SHORT_TIMEOUT, healthy_snapshot, request, run, send_raw, serving};
@@ -34,7 +29,7 @@ async fn with_agent(serving: AgentServerContext, test: impl AsyncFnOnce(SocketAd
     let listeners = AgentSockets { read: bind().await, orders: bind().await };
     let [read, orders] = [&listeners.read, &listeners.orders].map(|one| one.local_addr().unwrap());
     tokio::select! {
-        () = server::serve(listeners, serving, std::future::pending()) => {}
+        () = agent_api::serve(listeners, serving, std::future::pending()) => {}
         () = test(read, orders) => {}
     }
 }
@@ -181,7 +176,7 @@ fn injected_prestop_hook_ends_when_the_node_may_stop() {
     let serving = serving(snapshots, orders);
     let stops = Arc::clone(&serving.prestop_calls);
     run(with_agent(serving, async |address, orders| {
-        let hook = kafka_changes::pre_stop_hook(orders.port(), 3 * LONG_TIMEOUT);
+        let hook = inject::pre_stop_hook(orders.port(), 3 * LONG_TIMEOUT);
         let command: Vec<String> = serde_json::from_value(hook["exec"]["command"].clone()).unwrap();
         let run = move || Command::new(&command[0]).args(&command[1..]).output().unwrap();
         let hook = tokio::task::spawn_blocking(run);
@@ -246,7 +241,7 @@ fn agent_presents_its_leaf_to_peers() {
             (&other, "kafka-0.kafka", Err("AgentNotAuthenticated")),
         ] {
             let target = AgentTarget::Tls { address: address.to_string(), tls: Box::new(trusted.client(None, name)) };
-            let status = client::fetch_status(&target, tokio::time::Instant::now() + LONG_TIMEOUT).await;
+            let status = agent_api::fetch_status(&target, tokio::time::Instant::now() + LONG_TIMEOUT).await;
             assert_eq!(status.map(drop).map_err(|error| error.reason().name()), want, "{name}");
         }
         // The kubelet and people use the same port without TLS.
@@ -264,13 +259,13 @@ fn only_a_stop_is_taken_from_a_peer_without_tls() {
         let target = AgentTarget::Tls { address: address.to_string(), tls: Box::new(ca.client(None, "kafka-0.kafka")) };
         let deadline = tokio::time::Instant::now() + LONG_TIMEOUT;
         let fetch = async || {
-            let status = client::fetch_peer_status(&target, deadline).await.map_err(|error| error.reason());
+            let status = agent_api::fetch_peer_status(&target, deadline).await.map_err(|error| error.reason());
             status.map(|status| (status.shutdown, status.quorum))
         };
         assert_eq!(fetch().await, Err(Reason::AgentNotAuthenticated));
         publish.send_modify(|snapshot| Arc::make_mut(snapshot).stop = Some(stop_released_at(None)));
         assert_eq!(fetch().await, Ok((PeerShutdownPhase::Announced, None)));
-        assert!(client::fetch_peer_certificates(&target, deadline).await.is_err());
+        assert!(agent_api::fetch_peer_certificates(&target, deadline).await.is_err());
         // A peer with a certificate of another CA is not queried again without TLS.
         serve_tls.send_replace(Some(TestCa::new().server_without_client_auth()));
         assert_eq!(fetch().await, Err(Reason::AgentNotAuthenticated));

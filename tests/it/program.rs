@@ -454,7 +454,7 @@ fn explain_for_another_pod_ignores_this_pods_metadata() {
 fn a_concurrent_init_in_the_same_folder_is_refused() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
-    let _held = kraftlet::base::disk::io::lock_dir(&cluster.path("pods/demo-0/run")).unwrap().unwrap();
+    let _held = kraftlet::base::disk::lock_dir(&cluster.path("pods/demo-0/run")).unwrap().unwrap();
     assert_exit(&cluster.init(&[POD_VARIABLE]), 1, &["another kraftlet process is using", "[RunFolderLocked]"]);
 }
 

@@ -8,11 +8,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use kraftlet::base::named_enum::NamedEnum;
-use kraftlet::base::reason::Reason;
-use kraftlet::deprecated::json_keys::RenamedKey;
-use kraftlet::deprecated::{PRESTOP_HEADER_VALUE, json_keys, metrics, reasons, settings};
-use kraftlet::kubernetes::annotations;
+use kraftlet::base::{NamedEnum, Reason};
+use kraftlet::deprecated::{
+    DOCTOR_KEYS, METRICS, OLD_RENEW_KEY, ORDER_KEYS, PRESTOP_HEADER_VALUE, REASONS, RENEW_KEY, RenamedKey,
+    RenamedMetric, STATUS_KEYS, STOP_KEYS,
+};
+use kraftlet::kubernetes::POD_ANNOTATIONS;
 use serde_json::Value;
 
 use crate::monitoring::all_metrics;
@@ -30,7 +31,7 @@ fn check_page(name: &str, text: &str) {
 
 #[test]
 fn settings_are_in_the_reference() {
-    let schema = kraftlet::cluster::parse::settings_schema();
+    let schema = kraftlet::cluster::settings_schema();
     let head = "# Settings\n\nEvery key of `cluster.yaml`. [An overview](settings-overview.md) is shorter.\n\n\
                 | key | value | default | meaning |\n|---|---|---|---|\n";
     check_page("settings", &(head.to_owned() + &setting_rows(&schema, &schema, "")));
@@ -127,23 +128,18 @@ fn metrics_are_in_the_reference() {
 
 #[test]
 fn deprecated_names_are_in_the_reference() {
-    let metric_row = |metric: &metrics::RenamedMetric| {
+    let metric_row = |metric: &RenamedMetric| {
         let label = metric.old_state_label.map(|label| format!(" with the label `{label}`")).unwrap_or_default();
         format!("| `{}`{label} | `{}` |\n", metric.old, metric.current)
     };
-    let documents = [
-        ("status", json_keys::STATUS_KEYS),
-        ("order", json_keys::ORDER_KEYS),
-        ("stop", json_keys::STOP_KEYS),
-        ("doctor", json_keys::DOCTOR_KEYS),
-    ];
+    let documents = [("status", STATUS_KEYS), ("order", ORDER_KEYS), ("stop", STOP_KEYS), ("doctor", DOCTOR_KEYS)];
     let keys: String = documents.iter().map(|(document, keys)| key_rows(document, keys, "", "")).collect();
-    let reasons = reasons::REASONS.map(|(old, reason)| format!("| `{old}` | `{reason}` |\n")).concat();
+    let reasons = REASONS.map(|(old, reason)| format!("| `{old}` | `{reason}` |\n")).concat();
     let page = include_str!("../fixtures/deprecated.md.in")
-        .replace("@OLD_KEY@", settings::OLD_RENEW_KEY)
-        .replace("@CURRENT_KEY@", settings::RENEW_KEY)
+        .replace("@OLD_KEY@", OLD_RENEW_KEY)
+        .replace("@CURRENT_KEY@", RENEW_KEY)
         .replace("@HEADER_VALUE@", PRESTOP_HEADER_VALUE)
-        .replace("@METRICS@\n", &metrics::METRICS.iter().map(metric_row).collect::<String>())
+        .replace("@METRICS@\n", &METRICS.iter().map(metric_row).collect::<String>())
         .replace("@KEYS@\n", &keys)
         .replace("@REASONS@\n", &reasons);
     check_page("deprecated", &page);
@@ -224,7 +220,7 @@ fn annotations_are_in_the_reference() {
     // The API version, the name of the signer, and the authors of Events.
     let others = ["v", "v1", "kafka-node", "signer", "sidecar"].map(|name| format!("kraftlet.dev/{name}"));
     let names = &literals(&["src"], "kraftlet.dev/") - &BTreeSet::from(others);
-    assert!(annotations::POD_ANNOTATIONS.iter().all(|name| names.contains(*name)), "{names:?}");
+    assert!(POD_ANNOTATIONS.iter().all(|name| names.contains(*name)), "{names:?}");
     for name in names.iter().filter(|name| !name.ends_with('/')) {
         assert!(first_cells.contains(&format!("`{name}`")), "docs/reference/annotations.md has no row for {name}");
     }

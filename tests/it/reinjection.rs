@@ -3,12 +3,9 @@
 use std::fs;
 use std::sync::Arc;
 
-use kraftlet::base::yaml::tree;
-use kraftlet::inject::admission_review::AdmissionRequest;
-use kraftlet::inject::agent_containers::InjectionConfig;
-use kraftlet::inject::injection_request::InjectionRequest;
-use kraftlet::inject::manifests::ManifestInputs;
-use kraftlet::inject::{admission, manifests};
+use kraftlet::base::yaml;
+use kraftlet::inject;
+use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, ManifestInputs};
 use serde_json::{Value, json};
 
 use crate::program::{LocalCluster, assert_exit, text};
@@ -43,7 +40,7 @@ fn injected(manifest: &str) -> String {
 
 /// The pod template of the StatefulSet, which is the last document.
 fn template(manifest: &str) -> Value {
-    let set = tree::parse(tree::split_documents(manifest).last().unwrap()).unwrap().unwrap();
+    let set = yaml::parse(yaml::split_documents(manifest).last().unwrap()).unwrap().unwrap();
     set.value()["spec"]["template"].take()
 }
 
@@ -60,11 +57,11 @@ fn admitted(template: &Value, manifest: &str) -> (Value, Vec<String>) {
     let request = json!({"uid": "u", "resource": {"resource": "pods"}, "namespace": "prod", "object": pod});
     let request: AdmissionRequest = serde_json::from_value(request).unwrap();
     let config = InjectionConfig { image: IMAGE.to_owned(), signer_ca: None };
-    let plan = match admission::requested_injection(&request).unwrap() {
-        InjectionRequest::Attach(attach) => admission::plan_attached(&request, &attach, &config),
+    let plan = match inject::requested_injection(&request).unwrap() {
+        InjectionRequest::Attach(attach) => inject::plan_attached(&request, &attach, &config),
         InjectionRequest::Manage { .. } | InjectionRequest::NotRequested => {
-            let cluster = manifests::settings_in("", manifest).remove(0).unwrap();
-            admission::plan_managed(&request, Ok(Arc::clone(&cluster)), &config)
+            let cluster = inject::settings_in("", manifest).remove(0).unwrap();
+            inject::plan_managed(&request, Ok(Arc::clone(&cluster)), &config)
         }
     };
     let plan = plan.unwrap();
@@ -236,13 +233,13 @@ fn signer_ca_remains_if_no_other_is_given() {
     let manifest = replaced(&fixture("managed"), "{certManager: {issuer: {name: demo}}}", "{signer: {}}");
     let config = InjectionConfig { image: IMAGE.to_owned(), signer_ca: Some("PEM\n".to_owned()) };
     let inputs = ManifestInputs { config, ..ManifestInputs::default() };
-    let first = manifests::inject_files(&[&manifest], &inputs).remove(0).unwrap().0;
+    let first = inject::inject_files(&[&manifest], &inputs).remove(0).unwrap().0;
     assert_eq!(injected(&first), first);
 }
 
 #[test]
 fn injected_stateful_set_gets_no_policy() {
     let inputs = ManifestInputs::default();
-    let (changes, warnings) = manifests::plan_policies(&[&fixture("managed.3f19185")], &inputs).remove(0).unwrap();
+    let (changes, warnings) = inject::plan_policies(&[&fixture("managed.3f19185")], &inputs).remove(0).unwrap();
     assert!(changes.is_empty() && warnings.concat().contains("no policy is created"), "{warnings:?}");
 }

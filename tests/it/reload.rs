@@ -10,11 +10,11 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-use kraftlet::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::reload::io::{ListenerCheck, probe, reload_broker, reload_controller, verify_listeners, verify_once};
-use kraftlet::reload::node_properties::ListenerName;
-use kraftlet::reload::verify::ExpectedLeaf;
+use kraftlet::kafka::{Endpoint, EndpointTls};
+use kraftlet::pki::Fingerprint;
+use kraftlet::reload::{
+    ExpectedLeaf, ListenerCheck, ListenerName, probe, reload_broker, reload_controller, verify_listeners, verify_once,
+};
 
 use crate::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, TestCredential, run, serve};
 

@@ -2,17 +2,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use kraftlet::base::named_enum::NamedEnum;
-use kraftlet::base::reason::Reason;
-use kraftlet::certificates::node_jitter::NodeJitter;
-use kraftlet::certificates::renewal::{RenewalState, step_renewal};
-use kraftlet::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent, RenewalOrderState,
-    RenewalPolicy, RenewalResult, RollbackSupport, TaskResult,
+use kraftlet::base::{NamedEnum, Reason};
+use kraftlet::certificates::{
+    FetchedContent, LeafIdentity, LeafIssuance, NodeJitter, RenewalAction, RenewalError, RenewalEvent,
+    RenewalOrderState, RenewalPolicy, RenewalResult, RenewalSchedule, RenewalState, RollbackSupport, TaskResult,
+    step_renewal,
 };
-use kraftlet::certificates::schedule::RenewalSchedule;
-use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::pki::validity::{RenewPoint, Validity};
+use kraftlet::pki::{Fingerprint, RenewPoint, Validity};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

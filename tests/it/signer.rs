@@ -8,16 +8,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use kraftlet::certificates::bundle::CertificateBundle;
-use kraftlet::certificates::leaf_spec::LeafSpec;
-use kraftlet::certificates::sources::BundleSource;
-use kraftlet::certificates::sources::signer::{FETCH_RETRY_TIMEOUT, SignerClient};
-use kraftlet::pki::certificate::ExtendedKeyUsage;
-use kraftlet::pki::io::generate_key;
-use kraftlet::pki::key_kind::KeyAlgorithm;
-use kraftlet::pki::{chain, csr};
-use kraftlet::signer::ca_secret::LEAVES_UNTIL;
-use kraftlet::signer::client_certificates::new_client_request;
+use kraftlet::certificates::{BundleSource, CertificateBundle, FETCH_RETRY_TIMEOUT, LeafSpec, SignerClient};
+use kraftlet::pki;
+use kraftlet::pki::{ExtendedKeyUsage, KeyAlgorithm, generate_key};
+use kraftlet::signer::{LEAVES_UNTIL, new_client_request};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use rustls_pki_types::CertificateSigningRequestDer;
 use rustls_pki_types::pem::PemObject;
@@ -175,9 +169,9 @@ impl SignerTestBench {
     /// The response of the last signer to `GET /metrics`.
     pub(crate) fn metrics(&self) -> String {
         let mut roots = RootCertStore::empty();
-        let anchors = chain::parse_pem(self.serving_ca().as_bytes()).unwrap();
+        let anchors = pki::parse_pem(self.serving_ca().as_bytes()).unwrap();
         roots.add_parsable_certificates(anchors.iter().map(|anchor| anchor.der().clone()));
-        let config = ClientConfig::builder_with_provider(kraftlet::pki::io::crypto_provider())
+        let config = ClientConfig::builder_with_provider(kraftlet::pki::crypto_provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots)
@@ -208,17 +202,17 @@ impl SignerTestBench {
 
     pub(crate) fn fetch(&self) -> Result<CertificateBundle, String> {
         let fetched = self.source(FETCH_RETRY_TIMEOUT).fetch(&request(), SystemTime::now());
-        fetched.map_err(|error| kraftlet::base::error_chain::error_chain(&error))
+        fetched.map_err(|error| kraftlet::base::error_chain(&error))
     }
 
     /// The error of one attempt.
     pub(crate) fn fetch_error(&self) -> String {
         let refused = self.source(Duration::ZERO).fetch(&request(), SystemTime::now()).unwrap_err();
-        kraftlet::base::error_chain::error_chain(&refused)
+        kraftlet::base::error_chain(&refused)
     }
 
     pub(crate) fn create_pod_certificate_request(&self, name: &str, uid: &str) {
-        let pem = csr::create_key_only_csr(&generate_key(KeyAlgorithm::default()).unwrap()).unwrap();
+        let pem = pki::create_key_only_csr(&generate_key(KeyAlgorithm::default()).unwrap()).unwrap();
         let der = CertificateSigningRequestDer::from_pem_slice(pem.as_bytes()).unwrap();
         self.objects.put(
             &format!("{REQUESTS}/{name}"),
@@ -264,9 +258,9 @@ fn pod_gets_the_leaf_of_its_settings_and_published_trust() {
     assert!(bundle.key().matches(leaf));
     let life = leaf.validity().lifetime();
     assert_eq!(life, Duration::from_secs(7200 + 300));
-    chain::verify_chain(leaf, &[], bundle.anchors(), SystemTime::now(), None).unwrap();
+    pki::verify_chain(leaf, &[], bundle.anchors(), SystemTime::now(), None).unwrap();
     let published = bench.objects.get(TRUST).unwrap()["data"]["events.crt"].clone();
-    assert_eq!(chain::parse_pem(published.as_str().unwrap().as_bytes()).unwrap(), bundle.anchors());
+    assert_eq!(pki::parse_pem(published.as_str().unwrap().as_bytes()).unwrap(), bundle.anchors());
     assert_eq!(bench.objects.get(BUNDLE).unwrap()["spec"]["trustBundle"], published);
     let secret = bench.objects.get(SECRET).unwrap();
     assert!(secret["metadata"]["annotations"]["kraftlet.dev/leaves-until"].is_string(), "{secret}");
@@ -370,8 +364,7 @@ fn invalid_tokens_cause_few_token_reviews() {
         source.token = bench.home.path().join(name);
         std::fs::write(&source.token, token).unwrap();
         for _ in 0..5 {
-            let found =
-                kraftlet::base::error_chain::error_chain(&source.fetch(&request(), SystemTime::now()).unwrap_err());
+            let found = kraftlet::base::error_chain(&source.fetch(&request(), SystemTime::now()).unwrap_err());
             assert!(found.contains("[TokenInvalid]") && found.contains(want), "{found}");
         }
     };
@@ -438,7 +431,7 @@ fn pod_certificate_request_stays_open_if_it_can_still_succeed() {
     bench.create_pod_certificate_request("req-a", "u-0");
     let issued = wait_for("an answer to the kubelet", || bench.status_of_request("req-a"));
     assert_eq!(issued["conditions"][0]["type"], "Issued", "{issued}");
-    let chain = chain::parse_pem(issued["certificateChain"].as_str().unwrap().as_bytes()).unwrap();
+    let chain = pki::parse_pem(issued["certificateChain"].as_str().unwrap().as_bytes()).unwrap();
     assert_eq!(chain[0].validity().lifetime(), Duration::from_secs(7200));
     bench.create_pod_certificate_request("req-b", "u-9");
     let denied = wait_for("a denial", || bench.status_of_request("req-b"));
@@ -502,13 +495,13 @@ fn next_ca_is_published_before_it_signs() {
     // The CA is due after six seconds. The next check advances it by one stage.
     let both = wait_for("a second CA in what is published", || {
         let text = bench.objects.get(TRUST)?["data"]["events.crt"].as_str()?.to_owned();
-        let anchors = chain::parse_pem(text.as_bytes()).ok()?;
+        let anchors = pki::parse_pem(text.as_bytes()).ok()?;
         (anchors.len() == 2).then_some(anchors)
     });
     let second = bench.fetch().unwrap();
     assert_eq!(second.anchors().len(), 2);
     assert!(both.contains(&first.anchors()[0]));
-    chain::verify_chain(second.leaf(), &[], first.anchors(), SystemTime::now(), None).unwrap();
+    pki::verify_chain(second.leaf(), &[], first.anchors(), SystemTime::now(), None).unwrap();
     let noted =
         |found: Value| found["metadata"]["annotations"]["kraftlet.dev/next-trusted-since"].is_string().then_some(());
     wait_for("the note that it is published", || bench.objects.get(SECRET).and_then(noted));
@@ -531,7 +524,7 @@ fn user_provided_ca_and_its_successor_are_published() {
     let published = |count: usize| {
         wait_for("what is published", || {
             let bundle = bench.objects.get(BUNDLE)?["spec"]["trustBundle"].as_str()?.to_owned();
-            let anchors = chain::parse_pem(bundle.as_bytes()).ok()?;
+            let anchors = pki::parse_pem(bundle.as_bytes()).ok()?;
             (anchors.len() == count).then_some(())
         });
     };
@@ -562,13 +555,13 @@ fn approved_requests_of_clients_are_signed() {
         ("c-shop", "events", &approved),
     ] {
         let mut request =
-            new_client_request("prod", cluster, &csr::create_csr_with_names(&key, name, &[]).unwrap(), 365 * day);
+            new_client_request("prod", cluster, &pki::create_csr_with_names(&key, name, &[]).unwrap(), 365 * day);
         (request["metadata"]["name"], request["status"]) = (json!(name), json!({"conditions": conditions}));
         bench.objects.put(&path(name), request);
     }
     let status = |name: &str| bench.objects.get(&path(name)).unwrap()["status"].clone();
     let pem = wait_for("the certificate", || STANDARD.decode(status("c-shop")["certificate"].as_str()?).ok());
-    let leaf = chain::parse_pem(&pem).unwrap().remove(0);
+    let leaf = pki::parse_pem(&pem).unwrap().remove(0);
     assert_eq!((leaf.subject(), leaf.issuer(), key.matches(&leaf)), ("CN=c-shop", bundle.leaf().issuer(), true));
     assert!(!leaf.allows(ExtendedKeyUsage::ServerAuth));
     assert!((SystemTime::now() + 199 * day..=SystemTime::now() + 200 * day).contains(&leaf.not_after()));

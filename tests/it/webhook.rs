@@ -10,13 +10,11 @@ use std::time::Duration;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
-use kraftlet::base::network::http_server::io as http_server;
-use kraftlet::base::network::http_server::io::{HttpPort, PortTls};
-use kraftlet::base::network::http_server::rate_limiter::{HandshakeLimiter, SERVICE_RATES};
-use kraftlet::inject::agent_containers::InjectionConfig;
-use kraftlet::kubernetes::io::ApiClient;
-use kraftlet::webhook::io::{BOUNDS, REVIEW_PATH, Webhook};
-use kraftlet::webhook::serving_issuer::client_verifier;
+use kraftlet::base::network;
+use kraftlet::base::network::{HandshakeLimiter, HttpPort, PortTls, SERVICE_RATES};
+use kraftlet::inject::InjectionConfig;
+use kraftlet::kubernetes::ApiClient;
+use kraftlet::webhook::{BOUNDS, REVIEW_PATH, Webhook, client_verifier};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -63,7 +61,7 @@ async fn start_webhook(api: ApiClient) -> (u16, watch::Sender<()>) {
     let answer = move |request| Arc::clone(&webhook).handle(request);
     let (end, ended) = watch::channel(());
     let port = HttpPort { limits: BOUNDS, ..HttpPort::plain(listener, Duration::from_secs(10)) };
-    tokio::spawn(http_server::serve(port, answer, ended));
+    tokio::spawn(network::serve(port, answer, ended));
     (at, end)
 }
 
@@ -175,7 +173,7 @@ async fn only_clients_of_the_client_ca_get_a_review() {
     let encryption = PortTls::Required(tls, HandshakeLimiter::new(SERVICE_RATES));
     let port = HttpPort { encryption, ..HttpPort::plain(listener, Duration::from_secs(10)) };
     let (_end, ended) = watch::channel(());
-    tokio::spawn(http_server::serve(port, move |request| Arc::clone(&webhook).handle(request), ended));
+    tokio::spawn(network::serve(port, move |request| Arc::clone(&webhook).handle(request), ended));
     let body = String::from_utf8(review(&Value::Null)).unwrap();
     let request = format!("POST /admit HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     // With a certificate of another CA, the server ends the connection without a response.

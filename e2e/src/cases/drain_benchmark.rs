@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use kraftlet::kafka::node_id::NodeId;
+use kraftlet::kafka::NodeId;
 use regex::Regex;
 use serde_json::json;
 

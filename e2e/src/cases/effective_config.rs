@@ -5,8 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::protocol::configs::{ConfigResource, MIN_INSYNC_REPLICAS};
+use kraftlet::kafka::{ConfigResource, MIN_INSYNC_REPLICAS, NodeId};
 use serde_json::Value;
 
 use crate::cases::doctor::expect_reasons;

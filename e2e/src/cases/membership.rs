@@ -6,7 +6,7 @@ use std::fs;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use kraftlet::kafka::protocol::describe_cluster::EndpointType;
+use kraftlet::kafka::EndpointType;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;

@@ -4,8 +4,7 @@
 use std::fs;
 
 use anyhow::Result;
-use kraftlet::kafka::protocol::config_batches::{ConfigUpdate, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
-use kraftlet::kafka::protocol::configs::ConfigResource;
+use kraftlet::kafka::{ConfigResource, ConfigUpdate, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 
 use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;

@@ -5,7 +5,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use kraftlet::kafka::node_id::NodeId;
+use kraftlet::kafka::NodeId;
 
 use crate::cases::effective_config::{expect_condition, expect_no_condition};
 use crate::cluster::TestCluster;

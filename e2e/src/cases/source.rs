@@ -30,7 +30,10 @@ pub fn cases() -> Vec<TestCase> {
         cargo_case("source/lints", |context| {
             context.run(cargo(&["clippy", "--workspace", "--all-targets"]).args(["--", "-D", "warnings"]))?;
             // With `--examples`, the dependencies have the same features as for clippy.
-            context.run(cargo(&["doc", "--no-deps", "--lib", "--examples"]).env("RUSTDOCFLAGS", "-D warnings"))
+            context.run(
+                cargo(&["doc", "--no-deps", "--document-private-items", "--lib", "--examples"])
+                    .env("RUSTDOCFLAGS", "-D warnings"),
+            )
         }),
         TestCase::standalone(CaseTag::Source, "source/format", 1, |context| {
             context.run(Command::new("cargo").current_dir(repository()).args(["fmt", "--all", "--check"]))

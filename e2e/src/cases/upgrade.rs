@@ -4,10 +4,9 @@
 use std::fs;
 
 use anyhow::{Context, Error, Result};
-use kraftlet::cluster::parse;
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::protocol::describe_cluster::EndpointType;
-use kraftlet::kubernetes::annotations::IMAGE_RELEASE_VARIABLE;
+use kraftlet::cluster;
+use kraftlet::kafka::{EndpointType, NodeId};
+use kraftlet::kubernetes::IMAGE_RELEASE_VARIABLE;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cases::membership::replace_disk;
@@ -94,7 +93,7 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
 fn remove_second_voter(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     let broker = cluster.first_broker()?;
     let (client, address) = (KraftletClient::read(&broker.store_folder())?, broker.listener_at(9091)?);
-    let cluster_id = parse::parse_settings("cluster.yaml", &fs::read(cluster.settings_file())?)?.cluster_id;
+    let cluster_id = cluster::parse_settings("cluster.yaml", &fs::read(cluster.settings_file())?)?.cluster_id;
     let voters = || Ok::<_, Error>(client.query(&address, async |one| one.describe_quorum().await)?.voters);
     let (node_id, first) = (NodeId::try_from(1)?, voters()?);
     let voter = first.iter().find(|voter| voter.replica_id == node_id);

@@ -6,8 +6,8 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use kraftlet::base::reason::Reason;
-use kraftlet::doctor::checks::kafka_log;
+use kraftlet::base::Reason;
+use kraftlet::doctor;
 use serde_json::Value;
 
 use crate::cluster::TestCluster;
@@ -52,7 +52,7 @@ fn expect_end(
     fs::write(&kafka.log, "")?;
     kafka.start(&mut command)?;
     kafka.wait()?;
-    let error = kafka_log::last_error(&fs::read_to_string(&kafka.log)?).context("Kafka has logged no error")?;
+    let error = doctor::last_error(&fs::read_to_string(&kafka.log)?).context("Kafka has logged no error")?;
     let has_root_cause = error.lines.last().is_some_and(|line| line.as_str().contains(root_cause));
     let holds = error.is_fatal && error.reason == reason && has_root_cause;
     context.verify_observed(&format!("the log shows {reason} with {root_cause:?}"), holds, format_args!("{error:?}"))
@@ -107,8 +107,7 @@ fn denied_principal(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Res
     cluster.start_sidecar(POD)?;
     cluster.start_kafka(POD)?;
     context.eventually("the log shows that the controller denies the node", || {
-        kafka_log::own_denied_request(&fs::read_to_string(&cluster.node(POD)?.kafka.log)?)
-            .context("it has no such line")
+        doctor::own_denied_request(&fs::read_to_string(&cluster.node(POD)?.kafka.log)?).context("it has no such line")
     })?;
     let denial = "User:CN=demo-node, or the name that Kafka maps it to, needs the ACL Describe on the cluster";
     context.eventually("the first finding of doctor has the principal and the ACL", || {

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-use kraftlet::kafka::formats::config_names;
 
 use crate::process::output_of;
 use crate::repository;
+
+use kraftlet::kafka;
 
 /// The latest patch release of each minor release that kraftlet supports, the oldest first.
 pub const RELEASES: [&str; 8] = ["3.7.2", "3.8.1", "3.9.2", "4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"];
@@ -56,7 +57,7 @@ pub fn table(releases: &[(&str, Vec<String>)]) -> String {
 
 /// The differences between the definitions of a release and kraftlet's table.
 pub fn differences(release: &str, defined: &[String]) -> Result<Vec<String>> {
-    let keys = config_names::supported_keys(release.parse()?);
+    let keys = kafka::supported_keys(release.parse()?);
     let known: Vec<String> = keys.map(|key| format!("{}\t{}\t{}", key.name, key.value_type, key.valid)).collect();
     let missing = defined.iter().filter(|line| !known.contains(line)).map(|line| format!("missing: {line}"));
     let unexpected = known.iter().filter(|line| !defined.contains(line)).map(|line| format!("unexpected: {line}"));

@@ -3,12 +3,12 @@
 use std::time::{Duration, SystemTime};
 
 use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel, readable_duration};
-use crate::health::snapshot::{CertificateSnapshot, ChannelSnapshot, RenewalOutcome, RenewalPhase, Snapshot};
-use crate::reload::channel_status::LeafStatus;
+use crate::health::{CertificateSnapshot, ChannelSnapshot, RenewalOutcome, RenewalPhase, Snapshot};
+use crate::reload::LeafStatus;
 
 /// The remaining lifetime of a leaf, shown as a bar and as text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeafLifetime {
+pub(crate) struct LeafLifetime {
     pub not_after: SystemTime,
     /// `None` if the leaf has expired.
     pub remaining: Option<Duration>,
@@ -27,12 +27,12 @@ const MAX_CHANNELS: usize = 40;
 const MAX_CERTIFICATES: usize = 10;
 
 /// The channel whose leaf expires first.
-pub fn next_expiry(snapshot: &Snapshot, now: SystemTime) -> Option<(&ChannelSnapshot, LeafLifetime)> {
+pub(crate) fn next_expiry(snapshot: &Snapshot, now: SystemTime) -> Option<(&ChannelSnapshot, LeafLifetime)> {
     let lives = snapshot.channels.iter().filter_map(|one| Some((one, leaf_lifetime(snapshot, one, now)?)));
     lives.min_by_key(|(_, life)| life.not_after)
 }
 
-pub fn channels(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
+pub(crate) fn channels(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("<section><h2>TLS channels</h2>");
     if snapshot.channels.is_empty() {
         page.raw("<p class=note>No channel has been checked yet.</p></section>");
@@ -57,7 +57,7 @@ pub fn channels(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("</tbody></table>").more(snapshot.channels.len().saturating_sub(MAX_CHANNELS)).raw("</section>");
 }
 
-pub fn certificates(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
+pub(crate) fn certificates(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("<section><h2>Certificates</h2>");
     if snapshot.certificates.is_empty() {
         page.raw("<p class=note>This node has no certificates.</p>");
@@ -134,7 +134,7 @@ fn phase_label(phase: RenewalPhase) -> StatusLabel {
 impl LeafLifetime {
     /// For a leaf that expires at `not_after`. The whole lifetime is taken from the installed leaf of `certificate`,
     /// because the start of a leaf in use is not always known, and all leaves from one source have the same lifetime.
-    pub fn new(not_after: SystemTime, certificate: Option<&CertificateSnapshot>, now: SystemTime) -> Self {
+    pub(crate) fn new(not_after: SystemTime, certificate: Option<&CertificateSnapshot>, now: SystemTime) -> Self {
         let remaining = not_after.duration_since(now).ok().filter(|left| !left.is_zero());
         let share = certificate.and_then(|one| one.installed.as_ref()).and_then(|leaf| {
             let whole = leaf.not_after.duration_since(leaf.not_before).ok()?;
@@ -144,7 +144,7 @@ impl LeafLifetime {
         Self { not_after, remaining, share }
     }
 
-    pub fn level(&self) -> DisplayLevel {
+    pub(crate) fn level(&self) -> DisplayLevel {
         match (self.remaining, self.share) {
             (None, _) => DisplayLevel::Bad,
             (Some(_), Some(share)) if share < BAD_BELOW => DisplayLevel::Bad,
@@ -154,12 +154,12 @@ impl LeafLifetime {
     }
 
     /// `1 min 30 s` or `expired`.
-    pub fn remaining_text(&self) -> String {
+    pub(crate) fn remaining_text(&self) -> String {
         self.remaining.map_or_else(|| "expired".to_owned(), readable_duration)
     }
 
     /// Adds the bar, if the whole lifetime is known, and the text.
-    pub fn render<'a>(&self, page: &'a mut Html) -> &'a mut Html {
+    pub(crate) fn render<'a>(&self, page: &'a mut Html) -> &'a mut Html {
         if let Some(share) = self.share {
             page.bar(self.level(), share);
         }

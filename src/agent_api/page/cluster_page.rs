@@ -4,8 +4,8 @@ use std::time::SystemTime;
 
 use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::agent_api::page::{channels, health_label, node_status, page_start, quorum_tile, tile};
-use crate::base::reporting::text::BoundedText;
-use crate::health::snapshot::Snapshot;
+use crate::base::reporting::BoundedText;
+use crate::health::Snapshot;
 
 /// The name of a pod, and the snapshot of its agent or an error message.
 pub type PodResponse = (BoundedText, Result<Snapshot, BoundedText>);
@@ -19,7 +19,7 @@ const MAX_WITH_CONDITIONS: usize = 10;
 const NO_RESPONSE: StatusLabel = (DisplayLevel::Bad, "no response");
 
 /// One message for each StatefulSet with missing pods, or why this is unknown.
-pub type MissingPodMessages = Result<Vec<BoundedText>, BoundedText>;
+pub(crate) type MissingPodMessages = Result<Vec<BoundedText>, BoundedText>;
 
 pub fn render_cluster_page(
     cluster: &BoundedText,

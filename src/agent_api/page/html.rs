@@ -9,10 +9,10 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::base::reporting::text::rfc3339;
+use crate::base::reporting::rfc3339;
 
 #[derive(Debug, Default)]
-pub struct Html(String);
+pub(crate) struct Html(String);
 
 /// The severity of a value, shown as its colour. The text next to it always has the same information.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,13 +34,13 @@ const PRECISE_BELOW: u64 = 10;
 
 impl Html {
     /// Adds markup without escaping it.
-    pub fn raw(&mut self, markup: &'static str) -> &mut Self {
+    pub(crate) fn raw(&mut self, markup: &'static str) -> &mut Self {
         self.0.push_str(markup);
         self
     }
 
     /// Adds text, escaped for use in an element or in an attribute with double quotes.
-    pub fn text(&mut self, text: impl fmt::Display) -> &mut Self {
+    pub(crate) fn text(&mut self, text: impl fmt::Display) -> &mut Self {
         for char in text.to_string().chars() {
             match char {
                 '&' => self.0.push_str("&amp;"),
@@ -55,32 +55,32 @@ impl Html {
     }
 
     /// Adds a smaller text on its own line.
-    pub fn small(&mut self, text: impl fmt::Display) -> &mut Self {
+    pub(crate) fn small(&mut self, text: impl fmt::Display) -> &mut Self {
         self.raw("<small>").text(text).raw("</small>")
     }
 
     /// Adds a status with a coloured dot.
-    pub fn mark(&mut self, (level, label): StatusLabel) -> &mut Self {
+    pub(crate) fn mark(&mut self, (level, label): StatusLabel) -> &mut Self {
         self.raw("<span class=\"mark ").raw(level.class()).raw("\">").raw(label).raw("</span>")
     }
 
     /// Adds the time relative to now, such as `5 s ago`. The `<time>` element has the exact date, also as a tooltip.
-    pub fn ago(&mut self, at: SystemTime, now: SystemTime) -> &mut Self {
+    pub(crate) fn ago(&mut self, at: SystemTime, now: SystemTime) -> &mut Self {
         self.time(at, relative_time(at, now))
     }
 
     /// Adds the duration since a time: `for 3 d`.
-    pub fn duration_since(&mut self, since: SystemTime, now: SystemTime) -> &mut Self {
+    pub(crate) fn duration_since(&mut self, since: SystemTime, now: SystemTime) -> &mut Self {
         self.time(since, format_args!("for {}", readable_duration(now.duration_since(since).unwrap_or_default())))
     }
 
     /// Adds a date with hours and minutes.
-    pub fn date(&mut self, at: SystemTime) -> &mut Self {
+    pub(crate) fn date(&mut self, at: SystemTime) -> &mut Self {
         self.time(at, readable(at).get(..16).map(|date| format!("{date}Z")).unwrap_or_default())
     }
 
     /// Adds a number with thousands separators.
-    pub fn number(&mut self, number: impl fmt::Display) -> &mut Self {
+    pub(crate) fn number(&mut self, number: impl fmt::Display) -> &mut Self {
         let digits = number.to_string();
         for (index, digit) in digits.char_indices() {
             if index > 0 && (digits.len() - index).is_multiple_of(3) && digit.is_ascii_digit() {
@@ -92,7 +92,7 @@ impl Html {
     }
 
     /// Adds a value, or `otherwise` if there is none.
-    pub fn optional<T>(
+    pub(crate) fn optional<T>(
         &mut self,
         value: Option<T>,
         otherwise: &'static str,
@@ -108,21 +108,21 @@ impl Html {
     }
 
     /// Adds a bar, filled to `share` thousandths. It is an image, because the page's policy forbids inline styles.
-    pub fn bar(&mut self, level: DisplayLevel, share: u64) -> &mut Self {
+    pub(crate) fn bar(&mut self, level: DisplayLevel, share: u64) -> &mut Self {
         self.raw("<svg class=\"bar ").raw(level.class());
         self.raw("\" viewBox=\"0 0 1000 1\" preserveAspectRatio=none aria-hidden=true><rect height=1 width=\"");
         self.text(share).raw("\"/></svg>")
     }
 
     /// Adds the number of entries that are not shown, if there are any.
-    pub fn more(&mut self, left_out: usize) -> &mut Self {
+    pub(crate) fn more(&mut self, left_out: usize) -> &mut Self {
         if left_out > 0 {
             self.raw("<p class=note>and ").text(left_out).raw(" more: kraftlet status shows all</p>");
         }
         self
     }
 
-    pub fn finish(self) -> String {
+    pub(crate) fn finish(self) -> String {
         self.0
     }
 }
@@ -139,7 +139,7 @@ impl DisplayLevel {
 }
 
 /// A duration in its one or two largest units: `3 h 20 min`.
-pub fn readable_duration(duration: Duration) -> String {
+pub(crate) fn readable_duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let units = [(86_400, "d", 3_600, "h"), (3_600, "h", 60, "min"), (60, "min", 1, "s")];
     for (unit, name, smaller, smaller_name) in units {

@@ -4,24 +4,22 @@
 //! content security policy forbids both, in case of injected markup. It shows the snapshot with the most severe
 //! conditions first, and its size is bounded for a cluster of any size.
 
-pub mod html;
-pub mod channels;
-pub mod quorum;
-pub mod node_status;
-pub mod cluster_page;
+pub(super) mod html;
+pub(super) mod channels;
+pub(super) mod quorum;
+pub(super) mod node_status;
+pub(super) mod cluster_page;
 
 use std::fmt;
 use std::time::SystemTime;
 
 use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel};
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::settings::ReloadSetting;
-use crate::health::node_health::NodeHealth;
-use crate::health::probe;
-use crate::health::probe::ProbeResult;
-use crate::health::snapshot::Snapshot;
-use crate::kafka::node_id::NodeId;
-use crate::quorum::status::QuorumEvaluation;
+use crate::base::reporting::BoundedText;
+use crate::cluster::ReloadSetting;
+use crate::health;
+use crate::health::{NodeHealth, ProbeResult, Snapshot};
+use crate::kafka::NodeId;
+use crate::quorum::QuorumEvaluation;
 
 pub const PAGE_CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
@@ -88,7 +86,7 @@ fn page_start(page: &mut Html, cluster: Option<&BoundedText>, title: &BoundedTex
 
 fn tiles(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("<dl class=tiles>");
-    let ready = probe::readyz(snapshot, now);
+    let ready = health::readyz(snapshot, now);
     probe_tile(page, "Readiness", node_status::readiness_label(&ready), &ready, "all checks passed");
     if let Some(quorum) = &snapshot.quorum {
         quorum_tile(page, quorum, Some(snapshot.node.node_id));
@@ -100,7 +98,7 @@ fn tiles(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     if let Some((at, name)) = next.min() {
         tile(page, "Next renewal", DisplayLevel::Neutral, |page| page.ago(at, now), format!("certificate {name}"));
     }
-    let stop = probe::safe_to_stop(snapshot, now);
+    let stop = health::safe_to_stop(snapshot, now);
     probe_tile(page, "Stopping", node_status::stop_label(&stop), &stop, "no blockers");
     page.raw("</dl>");
 }

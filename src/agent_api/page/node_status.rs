@@ -3,12 +3,10 @@
 use std::time::SystemTime;
 
 use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel};
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
-use crate::health::probe;
-use crate::health::probe::ProbeResult;
-use crate::health::snapshot::{AgentEvent, Snapshot};
-use crate::quorum::status::{BrokerStatus, ControllerStatus, StartupProgress};
+use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::health;
+use crate::health::{AgentEvent, ProbeResult, Snapshot};
+use crate::quorum::{BrokerStatus, ControllerStatus, StartupProgress};
 
 /// A person cannot deal with more at once. Those with the earliest deadline come first.
 const MAX_CONDITIONS: usize = 20;
@@ -17,7 +15,7 @@ const MAX_LINES: usize = 10;
 /// About one screen.
 const MAX_EVENTS: usize = 12;
 
-pub fn conditions(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
+pub(crate) fn conditions(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     if snapshot.conditions.is_empty() {
         return;
     }
@@ -43,9 +41,9 @@ pub fn conditions(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
 }
 
 /// Readiness, startup, the status as a controller and as a broker, and whether the node can stop.
-pub fn node(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
+pub(crate) fn node(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("<section><h2>This node</h2><dl class=rows><dt>Readiness</dt><dd>");
-    let ready = probe::readyz(snapshot, now);
+    let ready = health::readyz(snapshot, now);
     page.mark(readiness_label(&ready));
     messages(page, ready.failed().map(|check| &check.message).collect());
     page.raw("</dd>");
@@ -84,7 +82,7 @@ fn startup_progress(page: &mut Html, startup: &StartupProgress) {
 
 /// Whether the node is safe to stop, with the failed checks and the effects that a stop has at any time.
 fn stopping(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
-    let (checks, stop) = (probe::safe_to_stop(snapshot, now), snapshot.stop.as_ref());
+    let (checks, stop) = (health::safe_to_stop(snapshot, now), snapshot.stop.as_ref());
     page.raw("<dt>Stopping</dt><dd>").mark(stop_label(&checks));
     if let Some(at) = stop.and_then(|stop| stop.announced_at) {
         page.raw("<small>announced ").ago(at, now).raw("</small>");
@@ -101,7 +99,7 @@ fn messages(page: &mut Html, all: Vec<&String>) {
     page.more(all.len().saturating_sub(MAX_LINES));
 }
 
-pub fn events(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
+pub(crate) fn events(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("<section class=last><h2>Latest events</h2>");
     let latest: Vec<&AgentEvent> = snapshot.events.iter().rev().take(MAX_EVENTS).collect();
     if latest.is_empty() {
@@ -116,11 +114,11 @@ pub fn events(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     page.raw("</ol></section>");
 }
 
-pub fn readiness_label(checks: &ProbeResult) -> StatusLabel {
+pub(crate) fn readiness_label(checks: &ProbeResult) -> StatusLabel {
     if checks.passes() { (DisplayLevel::Good, "ready") } else { (DisplayLevel::Bad, "not ready") }
 }
 
-pub fn stop_label(checks: &ProbeResult) -> StatusLabel {
+pub(crate) fn stop_label(checks: &ProbeResult) -> StatusLabel {
     if checks.passes() { (DisplayLevel::Good, "safe to stop") } else { (DisplayLevel::Warn, "not safe to stop") }
 }
 

@@ -4,15 +4,15 @@ use std::cmp::Reverse;
 use std::time::SystemTime;
 
 use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel, readable_duration};
-use crate::base::reporting::text::BoundedText;
-use crate::kafka::node_id::NodeId;
-use crate::quorum::status::{QuorumEvaluation, QuorumState, QuorumVoter, VoterStatus};
+use crate::base::reporting::BoundedText;
+use crate::kafka::NodeId;
+use crate::quorum::{QuorumEvaluation, QuorumState, QuorumVoter, VoterStatus};
 
 /// A quorum normally has three or five voters. If there are more than this, the least healthy ones are shown.
 const MAX_VOTERS: usize = 15;
 
 /// `own` is the id of this node.
-pub fn quorum(page: &mut Html, quorum: &QuorumEvaluation, own: NodeId, now: SystemTime) {
+pub(crate) fn quorum(page: &mut Html, quorum: &QuorumEvaluation, own: NodeId, now: SystemTime) {
     page.raw("<section><h2>Quorum ").mark(state_label(quorum.state)).raw("</h2><p>");
     page.text(BoundedText::new(&quorum.message)).raw("<small>").duration_since(quorum.since, now);
     page.raw("</small></p><dl class=facts><div><dt>Leader</dt><dd>");

@@ -14,8 +14,8 @@ use nix::fcntl::{Flock, FlockArg, OFlag};
 use nix::libc;
 use zeroize::Zeroizing;
 
+use crate::base::Reason;
 use crate::base::disk::step::{DiskStep, parent_dir};
-use crate::base::reason::Reason;
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {}", path.display())]
@@ -114,7 +114,7 @@ pub fn read(path: &Path, links: SymlinkHandling, max_bytes: u64) -> io::Result<Z
 }
 
 /// Opens a directory to lock or sync it. Everything else is an error, and the call does not block.
-pub fn open_dir(path: &Path) -> io::Result<fs::File> {
+pub(crate) fn open_dir(path: &Path) -> io::Result<fs::File> {
     fs::OpenOptions::new().read(true).custom_flags(OFlag::O_DIRECTORY.bits()).open(path)
 }
 

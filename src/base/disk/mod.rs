@@ -1,4 +1,9 @@
 //! Plans changes to files as a list of steps, and applies them so that a crash leaves no partial file.
 
-pub mod step;
-pub mod io;
+mod step;
+mod io;
+
+pub use io::{
+    DiskError, SymlinkHandling, apply, create_dir_steps, device_name, is_transient, lock_dir, open_regular, read,
+};
+pub use step::{DiskStep, FileContent, parent_dir};

@@ -6,7 +6,7 @@
 use std::io;
 use std::io::ErrorKind;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::base::reporting::json_format;
 use crate::base::reporting::text::{BoundedText, ReasonText};
 

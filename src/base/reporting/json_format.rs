@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::named_enum::NamedEnum;
+use crate::base::NamedEnum;
 use crate::base::reporting::text::{BoundedText, ReasonText, rfc3339};
 
 /// A type that is written in JSON as a value of another type.

@@ -1,6 +1,10 @@
 //! The values in which an agent reports its state to people and to other agents.
 
-pub mod text;
+mod text;
+// These two are used by their names, in `#[serde(with = "…")]`.
 pub mod json_format;
 pub mod open_enum;
-pub mod condition;
+mod condition;
+
+pub use condition::HealthCondition;
+pub use text::{BoundedText, ReasonText, pluralize, quoted, rfc3339};

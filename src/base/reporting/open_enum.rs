@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Deserializer};
 
-use crate::base::named_enum::NamedEnum;
+use crate::base::NamedEnum;
 pub use crate::base::reporting::json_format::serialize;
 
 pub trait OpenEnum: NamedEnum {

@@ -10,8 +10,7 @@ use std::time::SystemTime;
 
 use jiff::Timestamp;
 
-use crate::base::named_enum::NamedEnum;
-use crate::base::reason::Reason;
+use crate::base::{NamedEnum, Reason};
 
 /// One line of printable text, truncated to [`BoundedText::MAX_CHARS`].
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]

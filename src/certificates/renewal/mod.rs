@@ -23,7 +23,7 @@ mod task_results;
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::certificates::renewal_task::{
     FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent,
     RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, StoreRole, UnverifiedLeaf, UnverifiedTruststore,

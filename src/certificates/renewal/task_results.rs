@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::certificates::renewal::{PEER_RETRY_DELAY, RenewalState};
 use crate::certificates::renewal_task::{
     FetchedContent, LeafIdentity, LeafIssuance, RenewalError, RenewalOrderState, RenewalPolicy, RenewalResult,
@@ -272,9 +272,8 @@ mod tests {
     use super::*;
     use crate::certificates::node_jitter::NodeJitter;
     use crate::certificates::schedule::RenewalSchedule;
-    use crate::pki::certificate::Fingerprint;
     use crate::pki::testing::{days, now};
-    use crate::pki::validity::{RenewPoint, Validity};
+    use crate::pki::{Fingerprint, RenewPoint, Validity};
 
     /// A leaf that was issued this number of days ago, for 90 days.
     fn leaf(age: u64) -> LeafIdentity {

@@ -22,10 +22,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::base::disk;
-use crate::base::disk::io::SymlinkHandling;
-use crate::base::disk::step::DiskStep;
-use crate::base::reason::Reason;
+use crate::base::disk::{DiskStep, SymlinkHandling};
+use crate::base::{Reason, disk};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api::SignerApiResponse;
@@ -33,14 +31,10 @@ use crate::certificates::sources::{
     BundleSource, STORE_FOLDER_MODE, SourceError, block_on, cache_anchors, cached_anchors, csr_error, disk_error,
     key_error, runtime_error, small_file,
 };
-use crate::cluster::source::Issuer;
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::io::{ApiClient, SERVICE_ACCOUNT_DIR};
-use crate::kubernetes::resource::ApiResource;
+use crate::cluster::Issuer;
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVICE_ACCOUNT_DIR};
 use crate::pki;
-use crate::pki::certificate::Certificate;
-use crate::pki::private_key::PrivateKey;
-use crate::pki::{chain, csr};
+use crate::pki::{Certificate, PrivateKey};
 
 /// A cert-manager issuer as the source for one certificate of one pod.
 #[derive(Debug, Clone)]
@@ -142,9 +136,9 @@ impl CertManagerClient {
 
     /// Creates a request with a new key. The key is stored first, because the certificate is useless without it.
     fn create_request(&self, spec: &LeafSpec, parameters: String) -> Result<PendingRequest, SourceError> {
-        let key = pki::io::generate_key(spec.key_algorithm()).map_err(key_error)?;
-        let csr = csr::create_csr_with_names(&key, spec.common_name(), spec.hosts()).map_err(csr_error)?;
-        let random = pki::io::random_serial().map_err(key_error)?.short();
+        let key = pki::generate_key(spec.key_algorithm()).map_err(key_error)?;
+        let csr = pki::create_csr_with_names(&key, spec.common_name(), spec.hosts()).map_err(csr_error)?;
+        let random = pki::random_serial().map_err(key_error)?.short();
         let pending = PendingRequest { name: format!("{}-{}-{random}", self.pod, self.certificate), parameters, key };
         write_pending(&self.folder, &pending)?;
         if let Err(error) = block_on(self.post_request(&pending.name, &csr, spec.lifetime())).map_err(runtime_error)? {
@@ -229,7 +223,7 @@ impl CertManagerClient {
             return Err(SourceError::new(Reason::KeyMismatch, message));
         }
         block_on(wait_until_valid(leaf.not_before())).map_err(runtime_error)?;
-        let trust_anchors = anchors.iter().map(pki::stores::certificate_pem).collect();
+        let trust_anchors = anchors.iter().map(pki::certificate_pem).collect();
         cache_anchors(&self.folder, CACHE_FILE, SignerApiResponse { trust_anchors, ..SignerApiResponse::default() });
         Ok(CertificateBundle::new(key, leaf, chain, spec.all_anchors(anchors)))
     }
@@ -272,14 +266,14 @@ impl BundleSource for CertManagerClient {
     /// cert-manager provides the CA only with a certificate, so this returns the cached anchors.
     fn current_anchors(&self, spec: &LeafSpec) -> Result<Option<Vec<Certificate>>, SourceError> {
         let cached = cached_anchors(&self.folder, CACHE_FILE).0.unwrap_or_default().trust_anchors;
-        let anchors = spec.all_anchors(chain::parse_pem(cached.as_bytes()).unwrap_or_default());
+        let anchors = spec.all_anchors(pki::parse_pem(cached.as_bytes()).unwrap_or_default());
         Ok((!anchors.is_empty()).then_some(anchors))
     }
 }
 
 /// The stored request. `None` if the file does not exist or cannot be read; then a new request is created.
 fn read_pending(folder: &Path) -> Option<PendingRequest> {
-    let bytes = disk::io::read(&folder.join(PENDING_FILE), SymlinkHandling::Refuse, small_file::MAX_BYTES).ok()?;
+    let bytes = disk::read(&folder.join(PENDING_FILE), SymlinkHandling::Refuse, small_file::MAX_BYTES).ok()?;
     let text = std::str::from_utf8(&bytes).ok()?;
     let (name, rest) = text.split_once('\n')?;
     let (parameters, pem) = rest.split_once('\n')?;
@@ -298,9 +292,9 @@ fn write_pending(folder: &Path, pending: &PendingRequest) -> Result<(), SourceEr
     let head = format!("{}\n{}\n", pending.name, pending.parameters);
     // This allocates the full size. A buffer that grows would leave copies of the key in memory.
     let content = [head.as_bytes(), pem.as_bytes()].concat();
-    let mut steps = disk::io::create_dir_steps(folder, STORE_FOLDER_MODE);
+    let mut steps = disk::create_dir_steps(folder, STORE_FOLDER_MODE);
     steps.push(DiskStep::replace(folder.join(PENDING_FILE), content, PENDING_FILE_MODE));
-    disk::io::apply(&steps).map_err(|error| disk_error(error, "cannot store the key of the CertificateRequest"))
+    disk::apply(&steps).map_err(|error| disk_error(error, "cannot store the key of the CertificateRequest"))
 }
 
 /// Empties the file, because kraftlet deletes nothing and an unused key must not stay on disk. If that fails, the
@@ -308,7 +302,7 @@ fn write_pending(folder: &Path, pending: &PendingRequest) -> Result<(), SourceEr
 fn clear_pending(folder: &Path) {
     let path = folder.join(PENDING_FILE);
     if path.exists() {
-        let _ = disk::io::apply([&DiskStep::replace(path, Vec::new(), PENDING_FILE_MODE)]);
+        let _ = disk::apply([&DiskStep::replace(path, Vec::new(), PENDING_FILE_MODE)]);
     }
 }
 
@@ -358,7 +352,7 @@ fn certificates(name: &str, field: &str, encoded: &str) -> Result<Vec<Certificat
     let pem = STANDARD.decode(encoded).map_err(|error| {
         SourceError::new(Reason::CertificateInvalid, format!("{content} is not valid base64")).with_source(&error)
     })?;
-    chain::parse_public_pem(&pem).map_err(|error| error.context(format!("{content} cannot be read")))
+    pki::parse_public_pem(&pem).map_err(|error| error.context(format!("{content} cannot be read")))
 }
 
 #[cfg(test)]
@@ -367,13 +361,13 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::pki::key_kind::KeyAlgorithm;
+    use crate::pki::KeyAlgorithm;
 
     #[test]
     fn stored_request_can_be_read_until_cleared() {
         let run = tempfile::tempdir().unwrap();
         let folder = run.path().join("tls/node");
-        let key = pki::io::generate_key(KeyAlgorithm::default()).unwrap();
+        let key = pki::generate_key(KeyAlgorithm::default()).unwrap();
         let pending = PendingRequest { name: "kafka-0-node-1".to_owned(), parameters: "{\"a\":1}".to_owned(), key };
         clear_pending(&folder);
         assert!(!folder.exists() && read_pending(&folder).is_none());
@@ -393,7 +387,7 @@ mod tests {
     #[test]
     fn missing_run_folder_and_invalid_file_give_none() {
         let root = tempfile::tempdir().unwrap();
-        let key = pki::io::generate_key(KeyAlgorithm::default()).unwrap();
+        let key = pki::generate_key(KeyAlgorithm::default()).unwrap();
         let pending = PendingRequest { name: "a".to_owned(), parameters: "b".to_owned(), key };
         write_pending(&root.path().join("run/tls/node"), &pending).unwrap();
         assert!(!root.path().join("run").exists());

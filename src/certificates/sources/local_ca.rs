@@ -12,22 +12,17 @@ use std::time::{Duration, SystemTime};
 use nix::fcntl::Flock;
 use tokio::time::{sleep, timeout};
 
-use crate::base::disk;
-use crate::base::disk::step::DiskStep;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::disk::DiskStep;
+use crate::base::{Reason, ReportedError, disk, error_chain};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::sources::small_file::SmallFileError;
 use crate::certificates::sources::{BundleSource, SourceError, block_on, disk_error, small_file};
 use crate::pki;
-use crate::pki::certificate::Certificate;
-use crate::pki::io::PkiError;
-use crate::pki::key_kind::KeyAlgorithm;
-use crate::pki::private_key::PrivateKey;
-use crate::pki::sign::{CertificateAuthority, LeafRequest, SignError};
-use crate::pki::{chain, sign, stores};
+use crate::pki::{
+    Certificate, CertificateAuthority, KeyAlgorithm, LeafRequest, MAX_BACKDATED_BY, MAX_LIFETIME, PkiError, PrivateKey,
+    SignError,
+};
 
 #[derive(Debug, Clone)]
 pub struct LocalCa {
@@ -39,7 +34,7 @@ pub struct LocalCa {
 type LoadedCa = (CertificateAuthority, Vec<Certificate>);
 
 /// The maximum, so that the CA of a test machine never needs a rotation.
-const CA_LIFETIME: Duration = sign::MAX_LIFETIME;
+const CA_LIFETIME: Duration = MAX_LIFETIME;
 
 /// Creating a CA takes milliseconds. A process that holds the lock for longer is stopped or blocked.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,12 +49,12 @@ impl LocalCa {
 
     /// Loads the CA, or creates it if there is none. The lock lets only one process at a time do this.
     fn load_or_create(&self, now: SystemTime) -> Result<LoadedCa, SourceError> {
-        write(&disk::io::create_dir_steps(&self.folder, 0o700))?;
+        write(&disk::create_dir_steps(&self.folder, 0o700))?;
         let _lock = self.lock()?;
         let (ca, anchors) = self.load()?.map_or_else(|| self.create(now), Ok)?;
         let (copy_path, _) = self.paths();
         if !copy_path.exists() {
-            write(&[DiskStep::replace(copy_path, stores::certificate_pem(ca.certificate()), 0o644)])?;
+            write(&[DiskStep::replace(copy_path, pki::certificate_pem(ca.certificate()), 0o644)])?;
         }
         Ok((ca, anchors))
     }
@@ -69,7 +64,7 @@ impl LocalCa {
     fn lock(&self) -> Result<Flock<fs::File>, SourceError> {
         let wait = async {
             loop {
-                match disk::io::lock_dir(&self.folder) {
+                match disk::lock_dir(&self.folder) {
                     Ok(Some(lock)) => return Ok(lock),
                     Ok(None) => sleep(LOCK_RETRY_DELAY).await,
                     Err(error) => {
@@ -95,7 +90,7 @@ impl LocalCa {
         let (certificate_path, key_path) = self.paths();
         let (certificate_file, key_file) = (certificate_path.display(), key_path.display());
         let public = match small_file::read(&certificate_path) {
-            Ok(bytes) => chain::parse_public_pem(&bytes).map_err(invalid_certificate(&certificate_path))?,
+            Ok(bytes) => pki::parse_public_pem(&bytes).map_err(invalid_certificate(&certificate_path))?,
             Err(SmallFileError::Missing) => Vec::new(),
             Err(error) => return Err(error.at(&certificate_path)),
         };
@@ -110,7 +105,7 @@ impl LocalCa {
         };
         let key = PrivateKey::from_pem(&secret)
             .map_err(|error| error.context(format!("{key_file} contains no usable key")))?;
-        let beside_key = chain::parse_optional_pem(&secret).map_err(invalid_certificate(&key_path))?;
+        let beside_key = pki::parse_optional_pem(&secret).map_err(invalid_certificate(&key_path))?;
         let certificate = match (beside_key.into_iter().next(), public.first()) {
             (None, None) => {
                 let found = format!("{key_file} contains no certificate and {certificate_file} does not exist");
@@ -132,15 +127,15 @@ impl LocalCa {
     }
 
     fn create(&self, now: SystemTime) -> Result<LoadedCa, SourceError> {
-        let key = pki::io::generate_key(KeyAlgorithm::default()).map_err(|error| self.cannot_issue(error))?;
-        let serial = pki::io::random_serial().map_err(|error| self.cannot_issue(error))?;
+        let key = pki::generate_key(KeyAlgorithm::default()).map_err(|error| self.cannot_issue(error))?;
+        let serial = pki::random_serial().map_err(|error| self.cannot_issue(error))?;
         // A unique name: verifiers find a CA by name first, and would report an invalid signature if another CA had
         // the same name.
         let name = format!("kraftlet CA {}", serial.short());
         let ca = CertificateAuthority::self_signed(&name, key, serial, CA_LIFETIME, now)
             .map_err(|error| self.cannot_sign(error))?;
         let (_, key_path) = self.paths();
-        let mut secret = stores::keystore_pem(ca.key(), [ca.certificate()]);
+        let mut secret = pki::keystore_pem(ca.key(), [ca.certificate()]);
         write(&[DiskStep::replace(key_path, std::mem::take(&mut *secret), 0o600)])?;
         let anchors = vec![ca.certificate().clone()];
         Ok((ca, anchors))
@@ -170,15 +165,15 @@ impl BundleSource for LocalCa {
 
     fn fetch(&self, spec: &LeafSpec, now: SystemTime) -> Result<CertificateBundle, SourceError> {
         let (ca, anchors) = self.load_or_create(now)?;
-        let key = pki::io::generate_key(spec.key_algorithm()).map_err(|error| self.cannot_issue(error))?;
+        let key = pki::generate_key(spec.key_algorithm()).map_err(|error| self.cannot_issue(error))?;
         let leaf_request = LeafRequest {
-            public_key_info: &sign::public_key_info(&key).map_err(|error| self.cannot_sign(error))?,
+            public_key_info: &pki::public_key_info(&key).map_err(|error| self.cannot_sign(error))?,
             common_name: spec.common_name(),
             hosts: spec.hosts(),
             lifetime: spec.lifetime(),
-            backdated_by: sign::MAX_BACKDATED_BY,
+            backdated_by: MAX_BACKDATED_BY,
         };
-        let serial = pki::io::random_serial().map_err(|error| self.cannot_issue(error))?;
+        let serial = pki::random_serial().map_err(|error| self.cannot_issue(error))?;
         let leaf = ca.sign(&leaf_request, serial, now).map_err(|error| self.cannot_sign(error))?;
         Ok(CertificateBundle::new(key, leaf, Vec::new(), spec.all_anchors(anchors)))
     }
@@ -206,7 +201,7 @@ fn invalid_certificate(path: &Path) -> impl FnOnce(ReportedError) -> SourceError
 }
 
 fn write(steps: &[DiskStep]) -> Result<(), SourceError> {
-    disk::io::apply(steps).map_err(|error| disk_error(error, "the CA cannot be stored"))
+    disk::apply(steps).map_err(|error| disk_error(error, "the CA cannot be stored"))
 }
 
 #[cfg(test)]
@@ -214,8 +209,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::pki::certificate::ExtendedKeyUsage;
-    use crate::pki::testing;
+    use crate::pki::{ExtendedKeyUsage, testing};
 
     fn spec() -> LeafSpec {
         let hosts = ["kafka-0.kafka", "10.0.0.1"].map(|host| host.parse().unwrap());
@@ -233,7 +227,7 @@ mod tests {
     }
 
     fn write(path: PathBuf, content: &str) {
-        disk::io::apply([&DiskStep::replace(path, content, 0o644)]).unwrap();
+        disk::apply([&DiskStep::replace(path, content, 0o644)]).unwrap();
     }
 
     fn set_aside(path: &Path) {
@@ -253,7 +247,7 @@ mod tests {
         assert_ne!(first.key().public_key(), second.key().public_key());
         for bundle in [&first, &second] {
             for usage in [ExtendedKeyUsage::ServerAuth, ExtendedKeyUsage::ClientAuth] {
-                chain::verify_chain(bundle.leaf(), &[], bundle.anchors(), testing::now(), Some(usage)).unwrap();
+                pki::verify_chain(bundle.leaf(), &[], bundle.anchors(), testing::now(), Some(usage)).unwrap();
             }
             assert!(bundle.key().matches(bundle.leaf()));
             assert_eq!(bundle.leaf().subject(), "CN=demo-node");
@@ -316,7 +310,7 @@ mod tests {
         assert!(!certificate.exists());
 
         write(key.clone(), &whole_key);
-        write(certificate.clone(), &stores::certificate_pem(&testing::root("other").certificate));
+        write(certificate.clone(), &pki::certificate_pem(&testing::root("other").certificate));
         assert_eq!(fetch_error(&source), ("CaFilesMismatch", false));
 
         write(key.clone(), key_alone);
@@ -333,7 +327,7 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let root = testing::root("existing root");
         let middle = root.sign(testing::ca_params("existing CA"));
-        let both = [&middle, &root].map(|issued| stores::certificate_pem(&issued.certificate)).concat();
+        let both = [&middle, &root].map(|issued| pki::certificate_pem(&issued.certificate)).concat();
         write(home.path().join("ca.crt"), &both);
         write(home.path().join("ca.key"), &middle.key_pair.serialize_pem());
         let bundle = fetch(&LocalCa::new(home.path()));
@@ -345,7 +339,7 @@ mod tests {
     fn leaf_certificate_cannot_be_the_ca() {
         let home = tempfile::tempdir().unwrap();
         let leaf = testing::root("ca").sign(testing::leaf_params("node", &["a"]));
-        write(home.path().join("ca.crt"), &stores::certificate_pem(&leaf.certificate));
+        write(home.path().join("ca.crt"), &pki::certificate_pem(&leaf.certificate));
         write(home.path().join("ca.key"), &leaf.key_pair.serialize_pem());
         assert_eq!(fetch_error(&LocalCa::new(home.path())), ("CaCertificateInvalid", false));
     }

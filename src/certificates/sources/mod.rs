@@ -1,31 +1,26 @@
 //! The sources of certificates, one file for each.
 
-pub mod small_file;
-pub mod mounted;
-pub mod local_ca;
-pub mod signer;
-pub mod cert_manager;
+pub(super) mod small_file;
+pub(super) mod mounted;
+pub(super) mod local_ca;
+pub(super) mod signer;
+pub(super) mod cert_manager;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use crate::base::disk;
-use crate::base::disk::io::{DiskError, SymlinkHandling};
-use crate::base::disk::step::DiskStep;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::disk::{DiskError, DiskStep, SymlinkHandling};
+use crate::base::{Reason, ReportedError, disk};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api::SignerApiResponse;
-use crate::pki::certificate::Certificate;
-use crate::pki::io::PkiError;
-use crate::pki::sign::SignError;
+use crate::pki::{Certificate, PkiError, SignError};
 
 /// Why a source provides no certificate.
 pub type SourceError = ReportedError;
 
-pub const STORE_FOLDER_MODE: u32 = 0o750;
+pub(crate) const STORE_FOLDER_MODE: u32 = 0o750;
 
 pub trait BundleSource: Send + Sync {
     /// Describes what [`fetch`](Self::fetch) would do, for `kraftlet explain`. Has no side effects.
@@ -90,7 +85,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> io::Result<T> {
 fn cached_anchors(folder: &Path, name: &str) -> (Option<SignerApiResponse>, Option<Duration>) {
     let path = folder.join(name);
     let written_at = fs::metadata(&path).and_then(|metadata| metadata.modified()).ok();
-    let bytes = disk::io::read(&path, SymlinkHandling::Refuse, small_file::MAX_BYTES).ok();
+    let bytes = disk::read(&path, SymlinkHandling::Refuse, small_file::MAX_BYTES).ok();
     let cached = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     (cached, written_at.and_then(|at| SystemTime::now().duration_since(at).ok()))
 }
@@ -101,6 +96,6 @@ fn cached_anchors(folder: &Path, name: &str) -> (Option<SignerApiResponse>, Opti
 fn cache_anchors(folder: &Path, name: &str, signed: SignerApiResponse) {
     let cached = SignerApiResponse { certificate_chain: String::new(), ..signed };
     if let (true, Ok(bytes)) = (folder.is_dir(), serde_json::to_vec(&cached)) {
-        let _ = disk::io::apply([&DiskStep::replace(folder.join(name), bytes, 0o644)]);
+        let _ = disk::apply([&DiskStep::replace(folder.join(name), bytes, 0o644)]);
     }
 }

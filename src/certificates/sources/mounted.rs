@@ -4,15 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError, error_chain};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::sources::small_file::{MAX_READS, ReadFile, SmallFileError, SmallFileResult};
 use crate::certificates::sources::{BundleSource, SourceError, small_file};
-use crate::pki::chain;
-use crate::pki::private_key::PrivateKey;
+use crate::pki;
+use crate::pki::PrivateKey;
 
 /// The additional trust anchors of a specification are added to those in `ca.crt`.
 #[derive(Debug, Clone)]
@@ -48,7 +46,7 @@ impl MountedFolder {
     fn read_files(&self, spec: &LeafSpec, read: &mut ReadFile<'_>) -> Result<CertificateBundle, SourceError> {
         let [chain, key, ca] = [self.chain, self.key, self.anchors].map(|name| self.folder.join(name));
         let mut errors = Vec::new();
-        let chain = parse(&chain, read(&chain), chain::parse_pem).map_err(|error| errors.push(error)).ok();
+        let chain = parse(&chain, read(&chain), pki::parse_pem).map_err(|error| errors.push(error)).ok();
         let key = parse(&key, read(&key), PrivateKey::from_pem).map_err(|error| errors.push(error)).ok();
         let anchors = match read(&ca) {
             Err(SmallFileError::Missing | SmallFileError::Empty) if !spec.further_anchors.is_empty() => Ok(Vec::new()),
@@ -62,7 +60,7 @@ impl MountedFolder {
                 );
                 Err(SourceError::retryable(error.reason(), message))
             }
-            content => parse(&ca, content, chain::parse_public_pem),
+            content => parse(&ca, content, pki::parse_public_pem),
         };
         let anchors = spec.all_anchors(anchors.map_err(|error| errors.push(error)).unwrap_or_default());
         // Key and chain may be in one file, whose error is reported once.
@@ -121,12 +119,9 @@ mod tests {
     use std::thread;
 
     use super::*;
-    use crate::base::disk::io::apply;
-    use crate::base::disk::step::DiskStep;
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::stores::{certificate_pem, keystore_pem};
-    use crate::pki::testing;
+    use crate::base::disk::{DiskStep, apply};
     use crate::pki::testing::TestCertificate;
+    use crate::pki::{KeyAlgorithm, certificate_pem, keystore_pem, testing};
 
     fn spec() -> LeafSpec {
         let hosts = ["a".parse().unwrap()];
@@ -275,7 +270,7 @@ mod tests {
                     match source.fetch(&spec(), testing::now()) {
                         Ok(bundle) => {
                             assert!(bundle.key().matches(bundle.leaf()));
-                            let order = chain::check_chain_order(bundle.chain().chain(bundle.anchors()));
+                            let order = pki::check_chain_order(bundle.chain().chain(bundle.anchors()));
                             assert_eq!(order, Ok(()));
                             read += 1;
                         }

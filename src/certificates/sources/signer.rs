@@ -24,12 +24,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
-use crate::base::error_chain::error_chain;
-use crate::base::lock::lock;
-use crate::base::named_enum::NamedEnum;
-use crate::base::network::http_client;
-use crate::base::network::io::{connect_tcp, host_and_port};
-use crate::base::reason::Reason;
+use crate::base::network::{connect_tcp, host_and_port};
+use crate::base::{NamedEnum, Reason, error_chain, lock, network};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api;
@@ -38,8 +34,7 @@ use crate::certificates::sources::{
     BundleSource, SourceError, block_on, cache_anchors, cached_anchors, csr_error, key_error, runtime_error, small_file,
 };
 use crate::pki;
-use crate::pki::certificate::Certificate;
-use crate::pki::{chain, csr};
+use crate::pki::Certificate;
 
 /// The signer as the source for one certificate of the settings.
 #[derive(Debug, Clone)]
@@ -67,7 +62,7 @@ pub const TOKEN_FILE: &str = "token";
 /// The file that caches the trust anchors, beside the stores.
 const CACHE_FILE: &str = "signer.json";
 
-pub const MAX_ANCHORS_AGE: Duration = Duration::from_secs(10 * 60);
+pub(crate) const MAX_ANCHORS_AGE: Duration = Duration::from_secs(10 * 60);
 
 /// A failed leader is replaced within 15 s, and the renewal state machine limits a fetch to 30 s.
 pub const FETCH_RETRY_TIMEOUT: Duration = Duration::from_secs(17);
@@ -135,7 +130,7 @@ impl SignerClient {
         let name = ServerName::try_from(host.to_owned()).map_err(|error| self.invalid_response(&error))?;
         let stream = connect_tcp(&self.address, deadline).await.map_err(unreachable)?;
         let stream = TlsConnector::from(config).connect(name, stream).await.map_err(|error| self.no_tls(&error))?;
-        let response = http_client::exchange(Box::new(stream), request, signer_api::MAX_RESPONSE_BYTES).await;
+        let response = network::exchange(Box::new(stream), request, signer_api::MAX_RESPONSE_BYTES).await;
         response.map(|(status, body)| (status.as_u16(), body)).map_err(|error| self.invalid_response(&error))
     }
 
@@ -173,7 +168,7 @@ impl SignerClient {
                 format!("{SIGNER_CA} is not set; want the CA of the signer's certificate, which injection sets");
             return Err(SourceError::new(Reason::SignerCaMissing, message));
         }
-        let config = ClientConfig::builder_with_provider(pki::io::crypto_provider())
+        let config = ClientConfig::builder_with_provider(pki::crypto_provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(|error| self.no_tls(&error))?;
         Ok(Arc::new(config.with_root_certificates(roots).with_no_client_auth()))
@@ -198,8 +193,8 @@ impl BundleSource for SignerClient {
     }
 
     fn fetch(&self, spec: &LeafSpec, _now: SystemTime) -> Result<CertificateBundle, SourceError> {
-        let key = pki::io::generate_key(spec.key_algorithm()).map_err(key_error)?;
-        let csr = Bytes::from(csr::create_key_only_csr(&key).map_err(csr_error)?);
+        let key = pki::generate_key(spec.key_algorithm()).map_err(key_error)?;
+        let csr = Bytes::from(pki::create_key_only_csr(&key).map_err(csr_error)?);
         let signed = block_on(async {
             let deadline = Instant::now() + self.retry_within;
             let mut delay = FIRST_RETRY_DELAY;
@@ -275,7 +270,7 @@ fn trust_anchors(response: &SignerApiResponse) -> Result<Vec<Certificate>, Sourc
 }
 
 fn certificates(pem: &str, what: &str) -> Result<Vec<Certificate>, SourceError> {
-    chain::parse_public_pem(pem.as_bytes()).map_err(|error| error.context(format!("{what} cannot be read")))
+    pki::parse_public_pem(pem.as_bytes()).map_err(|error| error.context(format!("{what} cannot be read")))
 }
 
 #[cfg(test)]
@@ -283,15 +278,14 @@ mod tests {
     use std::fs::File;
 
     use super::*;
-    use crate::pki::key_kind::KeyAlgorithm;
-    use crate::pki::{stores, testing};
+    use crate::pki::{KeyAlgorithm, testing};
 
     #[test]
     fn use_of_old_trust_anchors_is_logged_once() {
         let home = tempfile::tempdir().unwrap();
         let folder = home.path();
         let root = testing::root("ca").certificate;
-        let trust_anchors = stores::certificate_pem(&root);
+        let trust_anchors = pki::certificate_pem(&root);
         cache_anchors(folder, CACHE_FILE, SignerApiResponse { trust_anchors, ..Default::default() });
         let cache = File::options().write(true).open(folder.join(CACHE_FILE)).unwrap();
         cache.set_modified(SystemTime::now() - 2 * MAX_ANCHORS_AGE).unwrap();

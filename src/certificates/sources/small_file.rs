@@ -6,11 +6,9 @@ use std::{fs, io};
 
 use zeroize::Zeroizing;
 
-use crate::base::disk;
-use crate::base::disk::io::SymlinkHandling;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::pki::certificate::Fingerprint;
+use crate::base::disk::SymlinkHandling;
+use crate::base::{Reason, ReportedError, disk};
+use crate::pki::Fingerprint;
 
 /// A Secret or ConfigMap has at most 1 MiB. A larger file does not come from one.
 pub(crate) const MAX_BYTES: u64 = 1024 * 1024;
@@ -36,7 +34,7 @@ pub enum SmallFileError {
 }
 
 /// The content of a file, which is wiped on drop, or why it cannot be used.
-pub type SmallFileResult = Result<Zeroizing<Vec<u8>>, SmallFileError>;
+pub(crate) type SmallFileResult = Result<Zeroizing<Vec<u8>>, SmallFileError>;
 
 pub type ReadFile<'a> = dyn FnMut(&Path) -> SmallFileResult + 'a;
 
@@ -67,7 +65,7 @@ impl SmallFileError {
         match self {
             Self::Missing | Self::Empty => true,
             Self::NotAFile | Self::TooLarge => false,
-            Self::Io(error) => disk::io::is_transient(error),
+            Self::Io(error) => disk::is_transient(error),
         }
     }
 
@@ -78,7 +76,7 @@ impl SmallFileError {
 
 /// The content of a file that may be a symbolic link in a mounted volume. At least one byte.
 pub(crate) fn read(path: &Path) -> SmallFileResult {
-    let bytes = disk::io::read(path, SymlinkHandling::Follow, MAX_BYTES).map_err(|error| match error.kind() {
+    let bytes = disk::read(path, SymlinkHandling::Follow, MAX_BYTES).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => SmallFileError::Missing,
         io::ErrorKind::InvalidInput => SmallFileError::NotAFile,
         io::ErrorKind::FileTooLarge => SmallFileError::TooLarge,

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::base::reporting::text::quoted;
+use crate::base::reporting::quoted;
 use crate::cluster::image::profile::ImageProfile;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
-use crate::kubernetes::fields::text;
+use crate::kubernetes::text;
 
 /// What the image uses a variable for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -240,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    use crate::base::named_enum::NamedEnum;
+    use crate::base::NamedEnum;
     use crate::cluster::parse;
 
     const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: kafka\n\

@@ -1,4 +1,4 @@
 //! Kafka's container images, and the properties that their entry points take from variables.
 
-pub mod profile;
-pub mod entry_point;
+pub(super) mod profile;
+pub(super) mod entry_point;

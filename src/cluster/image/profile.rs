@@ -5,7 +5,7 @@
 
 use std::str::FromStr;
 
-use crate::base::named_enum::{NamedEnum, named_enum};
+use crate::base::{NamedEnum, named_enum};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImageProfile {

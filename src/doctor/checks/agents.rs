@@ -5,18 +5,15 @@
 
 use std::time::SystemTime;
 
-use crate::agent_api::client::AgentError;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::{BoundedText, rfc3339};
+use crate::agent_api::AgentError;
+use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
+use crate::base::{Reason, error_chain};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
 use crate::doctor::checks::{expired_ca, recovery, unfinished};
-use crate::health::node_health::NodeHealth;
-use crate::health::snapshot::{ChannelSnapshot, Snapshot};
-use crate::kafka::node_id::NodeId;
-use crate::quorum::status::QuorumState;
+use crate::health::{ChannelSnapshot, NodeHealth, Snapshot};
+use crate::kafka::NodeId;
+use crate::quorum::QuorumState;
 
 #[derive(Debug)]
 pub struct AgentReport {
@@ -197,10 +194,10 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::reporting::text::BoundedText;
+    use crate::base::reporting::BoundedText;
     use crate::doctor::checks::next_command::DoctorLocation;
-    use crate::health::snapshot::{LeafInUse, RenewalOutcome};
     use crate::health::testing::{at, full_snapshot};
+    use crate::health::{LeafInUse, RenewalOutcome};
 
     fn agent_report(pod: &str, change: impl FnOnce(&mut Snapshot)) -> AgentReport {
         let mut snapshot = full_snapshot();

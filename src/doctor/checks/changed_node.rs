@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::snapshot::Snapshot;
+use crate::health::Snapshot;
 
 /// A node that does not start.
 pub struct DownNode {
@@ -21,7 +21,7 @@ pub struct DownNode {
 const START_DURATION: Duration = Duration::from_secs(30);
 
 /// The nodes that have not opened a listener in time, for a doctor that cannot see the states of containers.
-pub fn nodes_without_listeners(known: &[DoctorFinding], snapshots: &[&Snapshot]) -> Vec<DownNode> {
+pub(crate) fn nodes_without_listeners(known: &[DoctorFinding], snapshots: &[&Snapshot]) -> Vec<DownNode> {
     let down_node = |finding: &DoctorFinding| {
         let snapshot = snapshots.iter().find(|snapshot| finding.pod() == Some(snapshot.node.pod.as_str()))?;
         let uptime = snapshot.taken_at.duration_since(snapshot.agent.started_at).unwrap_or_default();

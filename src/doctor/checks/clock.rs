@@ -5,13 +5,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::rfc3339;
+use crate::base::Reason;
+use crate::base::reporting::rfc3339;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 
 /// A query to the leader. Two times are by this machine's clock.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClockSample {
+pub(crate) struct ClockSample {
     pub sent_at: SystemTime,
     pub received_at: SystemTime,
     /// The leader's time in the response.
@@ -30,7 +30,7 @@ const HARMFUL_DIFFERENCE: Duration = Duration::from_secs(60);
 const RESOLUTION: Duration = Duration::from_millis(1);
 
 /// The finding if the clocks of `pod` and `leader` differ.
-pub fn evaluate(pod: &str, leader: &str, sample: &ClockSample) -> Option<DoctorFinding> {
+pub(crate) fn evaluate(pod: &str, leader: &str, sample: &ClockSample) -> Option<DoctorFinding> {
     // `None` if this clock was set back meanwhile.
     let round_trip = sample.received_at.duration_since(sample.sent_at).ok()?;
     let middle = sample.sent_at.checked_add(round_trip / 2)?;

@@ -2,17 +2,14 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::{BoundedText, pluralize, rfc3339};
-use crate::cluster::pods::ClusterPod;
+use crate::base::reporting::{BoundedText, pluralize, rfc3339};
+use crate::base::{Reason, error_chain};
+use crate::cluster::ClusterPod;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::kafka_log;
 use crate::doctor::checks::kafka_log::{LoggedError, without_secrets};
-use crate::health::snapshot::Snapshot;
-use crate::kubernetes::annotations::{INIT_CONTAINER, SIDECAR_CONTAINER};
-use crate::kubernetes::container_exit::{ContainerExit, ExitSequel};
-use crate::kubernetes::error::ApiError;
+use crate::health::Snapshot;
+use crate::kubernetes::{ApiError, ContainerExit, ExitSequel, INIT_CONTAINER, SIDECAR_CONTAINER};
 
 /// What is wrong with the containers of a pod. The log of one container has the details.
 #[derive(Debug, Clone, PartialEq, Eq)]

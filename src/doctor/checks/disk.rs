@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::health::log_dir_condition::MIN_FREE_BYTES;
-use crate::storage::desired::DesiredStorage;
-use crate::storage::inspect::{LogDirStatus, StorageCheck};
-use crate::storage::observed::{DirectoryAccess, LogDirState, ObservedLogDir, ObservedStorage};
+use crate::health::MIN_FREE_BYTES;
+use crate::storage::{
+    DesiredStorage, DirectoryAccess, LogDirState, LogDirStatus, ObservedLogDir, ObservedStorage, StorageCheck,
+};
 
 /// Half of a segment with the default `log.segment.bytes`. Retention deletes only whole segments, maybe too late.
 const LOW_FREE_BYTES: u64 = 512 * 1024 * 1024;
@@ -17,7 +17,7 @@ const LOW_FREE_FILES: u64 = 1000;
 
 /// Checks all log directories. The file systems of `read_only_devices` are read-only. The mount of this process alone
 /// may be read-only as well, which is no finding.
-pub fn evaluate(
+pub(crate) fn evaluate(
     pod: &str,
     wanted: &DesiredStorage,
     found: &ObservedStorage,
@@ -86,11 +86,12 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::base::disk::step::FileContent;
-    use crate::cluster::pool::ProcessRoles;
-    use crate::kafka::node_id::NodeId;
-    use crate::storage::desired::ClusterFormation;
-    use crate::storage::observed::{LogDirContents, MetadataLog, NameSummary, ObservedFile, ProcessUser, WriteAccess};
+    use crate::base::disk::FileContent;
+    use crate::cluster::ProcessRoles;
+    use crate::kafka::NodeId;
+    use crate::storage::{
+        ClusterFormation, LogDirContents, MetadataLog, NameSummary, ObservedFile, ProcessUser, WriteAccess,
+    };
 
     const CLUSTER_ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
 

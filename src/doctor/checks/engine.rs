@@ -3,21 +3,24 @@
 
 use std::path::Path;
 
-use crate::base::disk::step::FileContent;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::base::reporting::text::rfc3339;
-use crate::certificates::bundle::CertificateBundle;
+use crate::base::disk::FileContent;
+use crate::base::reporting::rfc3339;
+use crate::base::{Reason, ReportedError, error_chain};
+use crate::certificates::CertificateBundle;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::CheckedFile;
-use crate::reload::engine::EngineState;
+use crate::reload::EngineState;
 
 /// The states that the engines of a node have reported; `None` if there is no report.
-pub type EngineReport = Result<Option<Vec<EngineState>>, ReportedError>;
+pub(crate) type EngineReport = Result<Option<Vec<EngineState>>, ReportedError>;
 
 /// Checks the jar at `path`. `image` is the jar of this kraftlet release, if it can be read.
-pub fn evaluate_jar(pod: &str, path: &Path, found: &CheckedFile, image: Option<&FileContent>) -> Option<DoctorFinding> {
+pub(crate) fn evaluate_jar(
+    pod: &str,
+    path: &Path,
+    found: &CheckedFile,
+    image: Option<&FileContent>,
+) -> Option<DoctorFinding> {
     let jar = CheckedObject::of_pod(DoctorArea::Engine, pod, path.display());
     let found = match found {
         CheckedFile::Missing => jar
@@ -35,7 +38,7 @@ pub fn evaluate_jar(pod: &str, path: &Path, found: &CheckedFile, image: Option<&
 }
 
 /// Checks what the engines of a running Kafka have loaded. `installed` has their listeners, with their certificates.
-pub fn evaluate_loaded(
+pub(crate) fn evaluate_loaded(
     pod: &str,
     installed: &[(&str, &CertificateBundle)],
     report: &EngineReport,
@@ -85,10 +88,8 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
-    use crate::pki::certificate::Fingerprint;
-    use crate::pki::testing;
-    use crate::reload::engine::EngineUsage;
-    use crate::reload::start_note::StoreFingerprint;
+    use crate::pki::{Fingerprint, testing};
+    use crate::reload::{EngineUsage, StoreFingerprint};
 
     #[test]
     fn jar_must_exist_and_match() {

@@ -2,12 +2,12 @@
 
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::rfc3339;
+use crate::base::Reason;
+use crate::base::reporting::rfc3339;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::snapshot::{AnchorSnapshot, CertificateSnapshot};
+use crate::health::{AnchorSnapshot, CertificateSnapshot};
 
-pub fn evaluate(pod: &str, certificate: &CertificateSnapshot, now: SystemTime) -> Option<DoctorFinding> {
+pub(crate) fn evaluate(pod: &str, certificate: &CertificateSnapshot, now: SystemTime) -> Option<DoctorFinding> {
     let anchors = &certificate.trust.anchors;
     let fingerprint = certificate.installed.as_ref()?.anchor?;
     let AnchorSnapshot { subject, not_after, .. } = anchors.iter().find(|anchor| anchor.fingerprint == fingerprint)?;

@@ -4,12 +4,12 @@ use FaultStage::{
     Absent, Agent, Certificates, Changed, Cluster, Disk, Down, Ended, Engine, Files, Isolated, Leaf, NotReady, Renewal,
 };
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::doctor::checks::finding::DoctorArea;
 
 /// Findings with the same causes and the same consequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FaultStage {
+pub(crate) enum FaultStage {
     Disk,
     /// `init` writes these files, unless it refuses the disk. Kafka does not start without them.
     Files,
@@ -35,7 +35,7 @@ pub enum FaultStage {
 
 /// Each chain leads from causes to consequences. A finding explains those of all later stages about the same pod, and
 /// those of the stage `Cluster` about any pod.
-pub const CHAINS: [&[FaultStage]; 4] = [
+pub(crate) const CHAINS: [&[FaultStage]; 4] = [
     &[Disk, Files, Down, Isolated, NotReady, Absent, Cluster],
     &[Disk, Files, Down, NotReady, Agent],
     &[Renewal, Certificates, Engine, Leaf, Down, Isolated, NotReady, Absent, Cluster],
@@ -43,7 +43,7 @@ pub const CHAINS: [&[FaultStage]; 4] = [
 ];
 
 /// Whether `cause` explains `consequence` about the same pod, although their stages do not.
-pub fn is_direct_cause(cause: Reason, consequence: Reason) -> bool {
+pub(crate) fn is_direct_cause(cause: Reason, consequence: Reason) -> bool {
     use Reason::*;
     match cause {
         // Without an agent, nothing renews or reloads a leaf.
@@ -56,7 +56,7 @@ pub fn is_direct_cause(cause: Reason, consequence: Reason) -> bool {
 }
 
 impl FaultStage {
-    pub fn of_area(area: DoctorArea) -> Option<Self> {
+    pub(crate) fn of_area(area: DoctorArea) -> Option<Self> {
         match area {
             DoctorArea::Disk => Some(Disk),
             DoctorArea::Renewal => Some(Renewal),
@@ -67,7 +67,7 @@ impl FaultStage {
 
     /// A finding without a stage explains nothing, and is always shown.
     #[rustfmt::skip]
-    pub fn of_reason(reason: Reason) -> Option<Self> {
+    pub(crate) fn of_reason(reason: Reason) -> Option<Self> {
         use Reason::*;
         Some(match reason {
             EngineJarMissing | PropertiesInvalid | PropertiesMismatch | PropertiesMissing | PropertiesTooLarge

@@ -7,9 +7,8 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::base::named_enum::named_enum;
-use crate::base::reporting::json_format;
-use crate::base::reporting::text::{BoundedText, ReasonText};
+use crate::base::named_enum;
+use crate::base::reporting::{BoundedText, ReasonText, json_format};
 
 /// Ordered from the most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,7 +85,7 @@ pub enum NextCommand {
 }
 
 /// An object that a check examines. It creates the findings about the object.
-pub struct CheckedObject {
+pub(crate) struct CheckedObject {
     area: DoctorArea,
     pod: Option<BoundedText>,
     name: BoundedText,
@@ -113,27 +112,27 @@ pub struct DoctorFinding {
 
 impl CheckedObject {
     /// An object that belongs to no single pod.
-    pub fn new(area: DoctorArea, name: impl fmt::Display) -> Self {
+    pub(crate) fn new(area: DoctorArea, name: impl fmt::Display) -> Self {
         Self { area, pod: None, name: BoundedText::new(name) }
     }
 
-    pub fn of_pod(area: DoctorArea, pod: &str, name: impl fmt::Display) -> Self {
+    pub(crate) fn of_pod(area: DoctorArea, pod: &str, name: impl fmt::Display) -> Self {
         Self { pod: Some(BoundedText::new(pod)), ..Self::new(area, format_args!("{pod}: {name}")) }
     }
 
-    pub fn critical(&self, reason: impl Into<ReasonText>, cause: impl fmt::Display) -> DoctorFinding {
+    pub(crate) fn critical(&self, reason: impl Into<ReasonText>, cause: impl fmt::Display) -> DoctorFinding {
         self.finding(DoctorSeverity::Critical, reason, cause)
     }
 
-    pub fn unknown(&self, reason: impl Into<ReasonText>, cause: impl fmt::Display) -> DoctorFinding {
+    pub(crate) fn unknown(&self, reason: impl Into<ReasonText>, cause: impl fmt::Display) -> DoctorFinding {
         self.finding(DoctorSeverity::Unknown, reason, cause)
     }
 
-    pub fn warning(&self, reason: impl Into<ReasonText>, cause: impl fmt::Display) -> DoctorFinding {
+    pub(crate) fn warning(&self, reason: impl Into<ReasonText>, cause: impl fmt::Display) -> DoctorFinding {
         self.finding(DoctorSeverity::Warning, reason, cause)
     }
 
-    pub fn finding(
+    pub(crate) fn finding(
         &self,
         severity: DoctorSeverity,
         reason: impl Into<ReasonText>,
@@ -190,7 +189,7 @@ impl DoctorFinding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::reason::Reason;
+    use crate::base::Reason;
 
     #[test]
     fn evidence_is_limited_and_counts_omitted_lines() {

@@ -2,18 +2,18 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
-use crate::health::snapshot::Snapshot;
-use crate::quorum::status::QuorumState;
-use crate::storage::desired::ClusterFormation;
+use crate::health::Snapshot;
+use crate::quorum::QuorumState;
+use crate::storage::ClusterFormation;
 
 /// A new cluster must have `formed: false`, and a trial does not need the protection.
 const NEW_CLUSTER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// `formation` is that of the settings.
-pub fn evaluate(formation: ClusterFormation, agents: &[AgentReport], now: SystemTime) -> Option<DoctorFinding> {
+pub(crate) fn evaluate(formation: ClusterFormation, agents: &[AgentReport], now: SystemTime) -> Option<DoctorFinding> {
     if formation != ClusterFormation::NeverFormed && !formation.is_shown_by_peer() {
         return None;
     }

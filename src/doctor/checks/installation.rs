@@ -9,13 +9,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::cluster::pods::ClusterPod;
+use crate::base::{Reason, error_chain};
+use crate::cluster::ClusterPod;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::kubernetes::error::{ApiError, ApiResult};
-use crate::kubernetes::fields::{list, object_name, text};
-use crate::pki::chain;
+use crate::kubernetes::{ApiError, ApiResult, list, object_name, text};
+use crate::pki;
 
 /// The Deployments in manifests/chart.
 pub const WEBHOOK: &str = "kraftlet-webhook";
@@ -175,5 +173,5 @@ pub fn check_signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFindi
 }
 
 fn has_valid_ca(pem: &[u8], now: SystemTime) -> bool {
-    chain::parse_pem(pem).unwrap_or_default().iter().any(|ca| ca.validity().is_valid_at(now))
+    pki::parse_pem(pem).unwrap_or_default().iter().any(|ca| ca.validity().is_valid_at(now))
 }

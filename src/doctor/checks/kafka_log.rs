@@ -3,9 +3,9 @@
 //! An entry of the log begins with a line that has a level. The stack trace of an exception follows it. Kafka logs many
 //! lines while it shuts down, and errors that it survives, so the last fatal entry counts.
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::property_keys;
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::cluster;
 
 /// The error with which Kafka has ended. Its texts have no passwords.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,10 +107,10 @@ pub fn own_denied_request(log: &str) -> Option<BoundedText> {
 }
 
 /// A line of a log up to the first place where a password or a key may follow. People paste findings into tickets.
-pub fn without_secrets(line: &str) -> BoundedText {
+pub(crate) fn without_secrets(line: &str) -> BoundedText {
     if let Some((before, rest)) = line.split_once("Invalid value ")
         && let Some((_, after)) = rest.rsplit_once(" for configuration ")
-        && let Some(key) = after.split([':', ' ']).next().filter(|key| property_keys::is_secret(key))
+        && let Some(key) = after.split([':', ' ']).next().filter(|key| cluster::is_secret(key))
     {
         return BoundedText::new(format_args!("{before}Invalid value <redacted> for configuration {key}"));
     }
@@ -118,7 +118,7 @@ pub fn without_secrets(line: &str) -> BoundedText {
         let before = line.get(..*position).unwrap_or_default().trim_end();
         let key = before.rsplit([' ', ',', '(']).next().unwrap_or_default();
         // `PlainLoginModule` has the password of each user in `user_<name>`.
-        property_keys::is_secret(key) || key.starts_with("user_")
+        cluster::is_secret(key) || key.starts_with("user_")
     };
     let value = line.match_indices('=').map(|(position, _)| position).find(is_secret_value);
     // `JaasConfig` quotes the word that it cannot parse, which may be a part of a password.

@@ -8,15 +8,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::stores::describe_leaf;
-use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::reload::verify::{HandshakeOutcome, ListenerHandshake};
+use crate::pki::{Certificate, Fingerprint};
+use crate::reload::{HandshakeOutcome, ListenerHandshake};
 
 /// The result of one handshake, with a listener of another node or of the same one.
 #[derive(Debug, Clone)]
-pub struct HandshakeResult {
+pub(crate) struct HandshakeResult {
     /// The pod that made the handshake, with its own leaf and trust anchors.
     pub client_pod: String,
     pub pod: String,
@@ -48,7 +48,7 @@ type HandshakeFinding<'a> = (&'a HandshakeResult, ListenerFinding, String);
 /// made the handshakes. Each group results in one finding.
 type HandshakeGroups<'a> = BTreeMap<(&'a str, ListenerFinding, bool), Vec<(&'a HandshakeResult, &'a str)>>;
 
-pub fn evaluate(all: &[HandshakeResult], now: SystemTime) -> Vec<DoctorFinding> {
+pub(crate) fn evaluate(all: &[HandshakeResult], now: SystemTime) -> Vec<DoctorFinding> {
     let failed: Vec<HandshakeFinding<'_>> = all.iter().filter_map(|one| failure(one, now)).collect();
     let mut groups = HandshakeGroups::new();
     for (one, kind, message) in &failed {
@@ -63,12 +63,12 @@ pub fn evaluate(all: &[HandshakeResult], now: SystemTime) -> Vec<DoctorFinding> 
 }
 
 /// Whether any listener of a node responds.
-pub fn is_running(all: &[HandshakeResult], pod: &str) -> bool {
+pub(crate) fn is_running(all: &[HandshakeResult], pod: &str) -> bool {
     all.iter().filter(|one| one.pod == pod).any(has_responded)
 }
 
 /// Whether a listener was checked and did not respond. Its name is compared case-insensitively.
-pub fn is_closed(all: &[HandshakeResult], pod: &str, listener: &str) -> bool {
+pub(crate) fn is_closed(all: &[HandshakeResult], pod: &str, listener: &str) -> bool {
     let of_listener = || all.iter().filter(|one| one.pod == pod && one.listener.eq_ignore_ascii_case(listener));
     of_listener().count() > 0 && !of_listener().any(has_responded)
 }

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use crate::base::reporting::text::BoundedText;
+use crate::base::reporting::BoundedText;
 use crate::doctor::checks::finding::NextCommand;
 
 /// Where the doctor runs. The commands depend on it.

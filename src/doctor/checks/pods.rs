@@ -3,18 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use crate::agent_api::cluster_health;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::pods::ClusterPod;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::cluster::ClusterPod;
 use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::difference_reason;
-use crate::health::probe;
-use crate::health::snapshot::{NodeInfo, Snapshot};
-use crate::kubernetes::error::ApiError;
+use crate::health::{NodeInfo, Snapshot};
+use crate::kubernetes::ApiError;
+use crate::{agent_api, health};
 
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.
 const START_DURATION: Duration = Duration::from_mins(5);
@@ -63,7 +61,7 @@ fn not_ready(pod: &ClusterPod, snapshots: &[&Snapshot], now: SystemTime) -> Opti
     let starting =
         is_new.then_some("the pod is less than five minutes old; if it is still starting, check again later");
     let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == pod.name());
-    let failed = snapshot.map(|snapshot| probe::readyz(snapshot, now).failures()).unwrap_or_default();
+    let failed = snapshot.map(|snapshot| health::readyz(snapshot, now).failures()).unwrap_or_default();
     let found = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "pod").critical(Reason::PodNotReady, cause);
     Some(found.with_evidence_lines(starting).with_evidence_lines(failed).with_next(NextCommand::Describe))
 }
@@ -85,7 +83,7 @@ pub fn template_unknown(message: &str) -> DoctorFinding {
 pub fn different_reports(snapshots: &[&Snapshot]) -> impl Iterator<Item = DoctorFinding> {
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
     let evidence = "during an election, reports can differ for about a second";
-    cluster_health::disagreements(snapshots).into_iter().map(move |message| {
+    agent_api::disagreements(snapshots).into_iter().map(move |message| {
         quorum.critical(Reason::QuorumReportsMismatch, message).with_evidence(evidence).with_next(NextCommand::Status)
     })
 }

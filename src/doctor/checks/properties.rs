@@ -3,23 +3,22 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::base::disk::step::FileContent;
-use crate::base::reason::Reason;
-use crate::cluster::property_line;
-use crate::cluster::property_line::PropertyDifference;
+use crate::base::Reason;
+use crate::base::disk::FileContent;
+use crate::cluster::PropertyDifference;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::snapshot::Snapshot;
-use crate::kafka::formats::properties;
+use crate::health::Snapshot;
+use crate::{cluster, kafka};
 
 /// The result of reading a file. `Debug` does not print the content.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum CheckedFile {
+pub(crate) enum CheckedFile {
     Missing,
     Unreadable(String),
     Present { content: FileContent, mode: u32 },
 }
 
-pub struct PropertiesFile {
+pub(crate) struct PropertiesFile {
     pub path: PathBuf,
     /// The keys and values that `init` would write.
     pub wanted: Vec<(String, String)>,
@@ -42,7 +41,7 @@ const IDENTITY_KEYS: [&str; 6] = [
 const ENGINE_KEY: &str = ".ssl.engine.factory.class";
 
 /// `agent` is the status of the pod's agent, which has the keys that a restart would not change.
-pub fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> Vec<DoctorFinding> {
+pub(crate) fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> Vec<DoctorFinding> {
     let checked = CheckedObject::of_pod(DoctorArea::Files, pod, file.path.display());
     let (content, mode) = match &file.found {
         CheckedFile::Missing => {
@@ -56,7 +55,7 @@ pub fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> V
         CheckedFile::Present { content, mode } => (content, *mode),
     };
     let mut findings = Vec::from_iter(exposed_secret(pod, file.path.display(), mode).filter(|_| file.holds_passwords));
-    let current = match properties::parse_properties(content.bytes()) {
+    let current = match kafka::parse_properties(content.bytes()) {
         Ok(current) => current,
         Err(error) => {
             let cause = format!("the next start of Kafka fails, because the file is invalid: {error}");
@@ -64,7 +63,7 @@ pub fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> V
             return findings;
         }
     };
-    let mut differences = property_line::property_differences(&current, &file.wanted);
+    let mut differences = cluster::property_differences(&current, &file.wanted);
     differences.retain(|difference| agent.is_none_or(|snapshot| !snapshot.is_overridden(&difference.key)));
     if differences.is_empty() {
         return findings;
@@ -91,12 +90,12 @@ pub fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> V
 }
 
 /// The reason for properties that differ from those that `init` would write. Some differences keep Kafka from working.
-pub fn difference_reason<'a>(mut keys: impl Iterator<Item = &'a str>) -> Reason {
+pub(crate) fn difference_reason<'a>(mut keys: impl Iterator<Item = &'a str>) -> Reason {
     if keys.any(|key| IDENTITY_KEYS.contains(&key)) { Reason::PropertiesMismatch } else { Reason::RestartPending }
 }
 
 /// The finding if all users have a permission for a file with a key or a password.
-pub fn exposed_secret(pod: &str, file: impl fmt::Display, mode: u32) -> Option<DoctorFinding> {
+pub(crate) fn exposed_secret(pod: &str, file: impl fmt::Display, mode: u32) -> Option<DoctorFinding> {
     let is_accessible_by_others = mode & 0o007 != 0;
     is_accessible_by_others.then(|| {
         CheckedObject::of_pod(DoctorArea::Files, pod, file)

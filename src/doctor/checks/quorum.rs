@@ -10,20 +10,17 @@
 
 use std::time::Duration;
 
-use crate::base::named_enum::NamedEnum;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::ReasonText;
+use crate::base::reporting::ReasonText;
+use crate::base::{NamedEnum, Reason};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::quorum::evaluator::QuorumEvaluator;
-use crate::quorum::history::RejectingController;
-use crate::quorum::observation::ListenerState;
-use crate::quorum::quorum_state::describe_voter;
-use crate::quorum::status::{ControllerEvaluation, ControllerStatus, QuorumState};
-use crate::quorum::voters::majority;
+use crate::quorum::{
+    ControllerEvaluation, ControllerStatus, ListenerState, QuorumEvaluator, QuorumState, RejectingController,
+    describe_voter, majority,
+};
 
 /// Whether a further observation would add nothing. `first` is the high watermark of the first response, `elapsed` the
 /// time since the first observation.
-pub fn is_observation_complete(observer: &QuorumEvaluator, first: Option<i64>, elapsed: Duration) -> bool {
+pub(crate) fn is_observation_complete(observer: &QuorumEvaluator, first: Option<i64>, elapsed: Duration) -> bool {
     let QuorumEvaluator { config, history, .. } = observer;
     let Some(quorum) = &observer.quorum else { return true };
     if let Some(since) = history.leaderless_since {
@@ -36,12 +33,12 @@ pub fn is_observation_complete(observer: &QuorumEvaluator, first: Option<i64>, e
 }
 
 /// The state of the quorum that a finding or an agent's condition reports; `None` if it is about something else.
-pub fn reported_state(reason: &ReasonText) -> Option<QuorumState> {
+pub(crate) fn reported_state(reason: &ReasonText) -> Option<QuorumState> {
     QuorumState::ALL.iter().copied().find(|state| *reason == state.reason())
 }
 
 /// The finding about the quorum; `None` if it is healthy.
-pub fn evaluate(observer: &QuorumEvaluator) -> Option<DoctorFinding> {
+pub(crate) fn evaluate(observer: &QuorumEvaluator) -> Option<DoctorFinding> {
     let QuorumEvaluator { config, history, .. } = observer;
     let quorum = observer.quorum.as_ref()?;
     let reachability = &history.reachability;
@@ -82,7 +79,7 @@ fn is_majority_down(observer: &QuorumEvaluator) -> bool {
 }
 
 /// The finding about one controller, as the leader reports it; `None` if its state is good or unknown.
-pub fn evaluate_controller(pod: &str, member: &ControllerEvaluation) -> Option<DoctorFinding> {
+pub(crate) fn evaluate_controller(pod: &str, member: &ControllerEvaluation) -> Option<DoctorFinding> {
     let reason = member.status.reason()?;
     let severity =
         if member.status == ControllerStatus::Behind { DoctorSeverity::Warning } else { DoctorSeverity::Critical };
@@ -91,7 +88,7 @@ pub fn evaluate_controller(pod: &str, member: &ControllerEvaluation) -> Option<D
 }
 
 /// The finding about a controller that rejects queries of `pod`. If a leader responds, this is only a warning.
-pub fn evaluate_rejection(pod: &str, rejection: &RejectingController, has_leader: bool) -> DoctorFinding {
+pub(crate) fn evaluate_rejection(pod: &str, rejection: &RejectingController, has_leader: bool) -> DoctorFinding {
     let severity = if has_leader { DoctorSeverity::Warning } else { DoctorSeverity::Unknown };
     CheckedObject::of_pod(DoctorArea::Quorum, pod, format_args!("query to controller {}", rejection.name))
         .finding(severity, Reason::ControllerRequestRejected, &rejection.message)
@@ -103,11 +100,10 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
-    use crate::quorum::history::QuorumHistory;
-    use crate::quorum::node_config::NodeConfig;
-    use crate::quorum::observation::{ControllerResponse, QueriedController, QuorumObservation};
-    use crate::quorum::status::QuorumEvaluation;
     use crate::quorum::testing::{at, info, node, node_config, observed_controllers};
+    use crate::quorum::{
+        ControllerResponse, NodeConfig, QueriedController, QuorumEvaluation, QuorumHistory, QuorumObservation,
+    };
 
     /// An observer with this evaluation and history.
     fn observer(quorum: QuorumEvaluation, history: QuorumHistory, config: NodeConfig) -> QuorumEvaluator {

@@ -1,10 +1,10 @@
 //! Tells a broker that recovers its logs from one that is down. Both refuse connections, but a restart would begin
 //! the recovery again.
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::snapshot::Snapshot;
-use crate::quorum::status::LogRecovery;
+use crate::health::Snapshot;
+use crate::quorum::LogRecovery;
 
 /// What every broker shows until it has recovered its logs.
 const EXPECTED: [Reason; 9] = [
@@ -35,7 +35,7 @@ pub fn check_recovery(snapshots: &[&Snapshot], findings: &mut Vec<DoctorFinding>
 }
 
 /// A recovery that has begun and is not complete. Before and after it, a broker may wait for the quorum for ever.
-pub fn ongoing(snapshot: &Snapshot) -> Option<LogRecovery> {
+pub(crate) fn ongoing(snapshot: &Snapshot) -> Option<LogRecovery> {
     let recovery = snapshot.startup.as_ref()?.recovery?;
     (1..recovery.all_partitions).contains(&recovery.recovered_partitions).then_some(recovery)
 }

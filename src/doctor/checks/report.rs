@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text::{BoundedText, ReasonText};
+use crate::base::Reason;
+use crate::base::reporting::{BoundedText, ReasonText};
 use crate::doctor::checks::fault_stage::{CHAINS, FaultStage, is_direct_cause};
 use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
 
@@ -132,7 +132,7 @@ fn fold(reason: &ReasonText, group: &[&DoctorFinding]) -> Option<DoctorFinding> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::named_enum::NamedEnum;
+    use crate::base::NamedEnum;
     use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
 
     fn report(lines: &[&str]) -> DoctorReport {

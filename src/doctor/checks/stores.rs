@@ -4,20 +4,16 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::rfc3339;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::ca_rotation::verifying_anchors;
-use crate::certificates::requirements::PreflightFinding;
-use crate::certificates::schedule::RenewalSchedule;
-use crate::certificates::truststore_check::subject_or_fingerprint;
+use crate::base::reporting::rfc3339;
+use crate::base::{Reason, error_chain};
+use crate::certificates::{
+    CertificateBundle, PreflightFinding, RenewalSchedule, subject_or_fingerprint, verifying_anchors,
+};
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::properties::{CheckedFile, exposed_secret};
-use crate::pki::certificate::Certificate;
-use crate::pki::handshake::TlsClient;
+use crate::pki::{Certificate, TlsClient};
 
-pub struct CheckedStores {
+pub(crate) struct CheckedStores {
     pub name: String,
     /// The paths of keystore and truststore, and what was found there.
     pub files: [(PathBuf, CheckedFile); 2],
@@ -35,7 +31,7 @@ pub struct CheckedStores {
 /// A failing renewal is retried. It counts as late after this fraction of the remaining lifetime.
 const LATE_FRACTION: u32 = 4;
 
-pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<DoctorFinding> {
+pub(crate) fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<DoctorFinding> {
     let CheckedStores { name, files, bundle, preflight, schedule, .. } = stores;
     let certificate = CheckedObject::of_pod(DoctorArea::Certificates, pod, format_args!("certificate {name}"));
     let mut findings = Vec::new();
@@ -88,7 +84,7 @@ pub fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Vec<Docto
 }
 
 /// The findings about `certificate`, from the results of the preflight check of its `bundle`.
-pub fn evaluate_preflight(
+pub(crate) fn evaluate_preflight(
     certificate: &CheckedObject,
     bundle: &CertificateBundle,
     results: &[PreflightFinding],
@@ -109,7 +105,7 @@ pub fn evaluate_preflight(
     findings
 }
 
-pub fn describe_leaf(leaf: &Certificate) -> String {
+pub(crate) fn describe_leaf(leaf: &Certificate) -> String {
     let (from, until) = (rfc3339(leaf.not_before()), rfc3339(leaf.not_after()));
     format!("leaf {} of {}, valid from {from:.0} until {until:.0}", leaf.fingerprint().short(), leaf.subject())
 }
@@ -119,11 +115,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::base::disk::step::FileContent;
-    use crate::certificates::preflight;
-    use crate::certificates::requirements::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
-    use crate::pki::testing;
-    use crate::pki::validity::RenewPoint;
+    use crate::base::disk::FileContent;
+    use crate::certificates;
+    use crate::certificates::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
+    use crate::pki::{RenewPoint, testing};
 
     fn present_file(mode: u32) -> CheckedFile {
         CheckedFile::Present { content: FileContent::new(*b"x"), mode }
@@ -146,7 +141,7 @@ mod tests {
             warn_within: testing::days(1),
         };
         let now = testing::now() + testing::days(after_days) - Duration::from_secs(3600);
-        let preflight = preflight::preflight(&bundle, &requirements, now);
+        let preflight = certificates::preflight(&bundle, &requirements, now);
         let schedule = RenewalSchedule::new(RenewPoint::from_percent(66).unwrap(), "c", "demo-0", 0, 3);
         let stores = CheckedStores {
             name: "node".to_owned(),

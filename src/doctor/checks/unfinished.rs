@@ -1,12 +1,12 @@
 //! Names the changes of a cluster that were begun and are not finished. Kafka still serves, so each is a warning.
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::snapshot::{CertificateSnapshot, Snapshot, UnfinishedChanges};
-use crate::quorum::voters::join_ids;
+use crate::health::{CertificateSnapshot, Snapshot, UnfinishedChanges};
+use crate::quorum::join_ids;
 
 /// The findings in the status of the agent of `pod`.
-pub fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
+pub(crate) fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
     let UnfinishedChanges { removed_controllers, removed_brokers, feature_upgrade, quorum_migration, rebalance } =
         &snapshot.unfinished;
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");

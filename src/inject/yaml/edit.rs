@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::base::yaml::tree::{YamlError, YamlNode, YamlValue};
-use crate::base::yaml::{tree, write};
+use crate::base::yaml;
+use crate::base::yaml::{YamlError, YamlNode, YamlValue};
 use crate::inject::pod_patch;
 use crate::inject::pod_patch::{PatchOperation, unescaped};
 
@@ -19,7 +19,7 @@ pub enum EditError {
 /// Applies the operations in order. Their paths are relative to `root`, a JSON pointer. The result is parsed again
 /// and has to be the value that the operations produce; otherwise it is an error.
 pub fn edit_yaml(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
-    let mut wanted = tree::parse(text)?.map(|tree| tree.value()).unwrap_or_default();
+    let mut wanted = yaml::parse(text)?.map(|tree| tree.value()).unwrap_or_default();
     pod_patch::apply_patch(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;
     let mut text = text.to_owned();
     for operation in operations {
@@ -30,7 +30,7 @@ pub fn edit_yaml(text: &str, root: &str, operations: &[PatchOperation]) -> Resul
 }
 
 pub(super) fn read(text: &str) -> Result<YamlNode, EditError> {
-    tree::parse(text).ok().flatten().ok_or(EditError::NotEditable)
+    yaml::parse(text).ok().flatten().ok_or(EditError::NotEditable)
 }
 
 /// Adds or replaces the value at `path`. Of a collection that keeps all its keys or items, only those that differ are
@@ -78,7 +78,7 @@ fn replace(text: &str, old: &YamlNode, value: &Value) -> (std::ops::Range<usize>
     }
     // The range of a block scalar includes its last line break.
     let end = if text.get(at.clone()).is_some_and(|old| old.ends_with('\n')) { "\n" } else { "" };
-    (at, format!("{space}{}{end}", write::render_inline(value)))
+    (at, format!("{space}{}{end}", yaml::render_inline(value)))
 }
 
 /// The range to replace, and the new text.
@@ -92,19 +92,19 @@ fn plan_edit(text: &str, parent: &YamlNode, last: &str, value: &Value) -> (std::
         YamlValue::Scalar { .. } => return (parent.bytes.clone(), added),
         YamlValue::Mapping(entries) => {
             if let Some(first) = entries.first().filter(|_| !parent.is_flow) {
-                write::write_entry(&mut added, first.start - line_start(text, first.start), last, value);
+                yaml::write_entry(&mut added, first.start - line_start(text, first.start), last, value);
                 insert_after_line(text, parent.bytes.end, added)
             } else {
-                let added = format!("{}: {}", Value::from(last), write::render_json(value));
+                let added = format!("{}: {}", Value::from(last), yaml::render_json(value));
                 insert_before_bracket(text, parent, entries.last().map(|one| &one.value), &added)
             }
         }
         YamlValue::Sequence(items) => {
             if let Some(first) = items.first().filter(|_| !parent.is_flow) {
-                write::write_item(&mut added, dash_column(text, first.bytes.start), value);
+                yaml::write_item(&mut added, dash_column(text, first.bytes.start), value);
                 insert_after_line(text, parent.bytes.end, added)
             } else {
-                insert_before_bracket(text, parent, items.last(), &write::render_json(value))
+                insert_before_bracket(text, parent, items.last(), &yaml::render_json(value))
             }
         }
     };
@@ -158,7 +158,7 @@ mod tests {
 
     /// The operations have the same effect on the text as on the value.
     fn check(text: &str, change: impl FnOnce(&mut PodPatch<'_>), want: &str) {
-        let mut value = tree::parse(text).unwrap().unwrap().value();
+        let mut value = yaml::parse(text).unwrap().unwrap().value();
         let mut pod_patch = PodPatch::new(&value);
         change(&mut pod_patch);
         let operations = pod_patch.operations;
@@ -166,7 +166,7 @@ mod tests {
         json_patch::patch(&mut value, &patch).unwrap();
         let found = edit_yaml(text, "", &operations).unwrap();
         assert_eq!(found, want);
-        assert_eq!(tree::parse(&found).unwrap().unwrap().value(), value, "{found}");
+        assert_eq!(yaml::parse(&found).unwrap().unwrap().value(), value, "{found}");
     }
 
     #[test]
@@ -297,7 +297,7 @@ mod tests {
     fn an_ambiguous_document_is_refused() {
         // Of two keys with the same name, JSON keeps the last.
         let text = "a:\n  b: 1\na:\n  c: 1\n";
-        let value = tree::parse(text).unwrap().unwrap().value();
+        let value = yaml::parse(text).unwrap().unwrap().value();
         let mut pod_patch = PodPatch::new(&value);
         pod_patch.set("/a", "d", json!(1));
         let error = edit_yaml(text, "", &pod_patch.operations).unwrap_err();
@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn unsupported_yaml_is_reported() {
-        let error = |text: &str| tree::parse(text).unwrap_err().to_string();
+        let error = |text: &str| yaml::parse(text).unwrap_err().to_string();
         assert_eq!(error("a: &x 1\nb: *x\n"), "line 1: anchors and aliases are not supported; write the value out");
         assert_eq!(error("a: !!int 1\n"), "line 1: tags are not supported");
         assert!(error("a: [1").starts_with("line 1: not YAML"), "{}", error("a: [1"));

@@ -8,6 +8,6 @@
 //! - nondestructive 0.0.29 does the same, writes a list without brackets inside braces, which is not YAML
 //!   (`flow_style_is_kept`), and mixes line breaks (`line_breaks_are_kept`).
 
-pub mod edit;
-pub mod remove;
-pub mod rewrite;
+pub(super) mod edit;
+pub(super) mod remove;
+pub(super) mod rewrite;

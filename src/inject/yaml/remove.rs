@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde_json::Value;
 
-use crate::base::yaml::tree::{YamlNode, YamlValue};
+use crate::base::yaml::{YamlNode, YamlValue};
 use crate::inject::pod_patch::unescaped;
 use crate::inject::yaml::edit::{EditError, line_start, read};
 

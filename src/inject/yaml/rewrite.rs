@@ -12,7 +12,7 @@ use crate::inject::yaml::{edit, remove};
 use crate::inject::{pod_patch, repair};
 
 /// As [`edit::edit_yaml`], but it first removes the keys and items that the result does not have.
-pub fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
+pub(crate) fn apply(text: &str, root: &str, operations: &[PatchOperation]) -> Result<String, EditError> {
     let present = edit::read(text)?.value();
     let mut wanted = present.clone();
     pod_patch::apply_patch(&mut wanted, root, operations).ok_or(EditError::NotEditable)?;

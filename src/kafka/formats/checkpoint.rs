@@ -8,8 +8,7 @@
 use std::error::Error;
 use std::fmt;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::kafka::formats::metadata_records::{ControlRecord, InitialVoter, MetadataRecord, MetadataRecordError};
 use crate::kafka::formats::record_batch::{BatchKind, Record, RecordBatch, RecordBatchError};
 use crate::kafka::wire::WireReader;
@@ -24,7 +23,7 @@ pub const FIRST_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
 pub const METADATA_PARTITION: &str = "__cluster_metadata-0";
 
 /// Three batches, each of at most 8 MiB (`KafkaRaftClient.MAX_BATCH_SIZE_BYTES`).
-pub const MAX_BYTES: usize = 24 * 1024 * 1024;
+pub(crate) const MAX_BYTES: usize = 24 * 1024 * 1024;
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Checkpoint {

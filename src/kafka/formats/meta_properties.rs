@@ -7,8 +7,7 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::kafka::formats::properties;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::uuid::Uuid;
@@ -91,7 +90,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::base::error_chain::error_chain;
+    use crate::base::error_chain;
 
     const WRITTEN_BY_KAFKA: &str = "#\n#Sun Nov 22 10:31:03 UTC 2026\nnode.id=1\ndirectory.id=JEXY6aqzQY-32P5TStzaFg\n\
          version=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\n";

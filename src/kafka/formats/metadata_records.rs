@@ -21,7 +21,7 @@ pub enum MetadataRecord {
 
 /// A record of a control batch: about the log or the snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ControlRecord {
+pub(crate) enum ControlRecord {
     /// `lastContainedLogTimestamp`, in milliseconds since 1970: the time of the last record that the snapshot replaces.
     SnapshotHeader(i64),
     SnapshotFooter,
@@ -125,7 +125,7 @@ fn decode_credential(value: &mut WireReader<'_>) -> Result<ScramCredential, Meta
 
 impl ControlRecord {
     /// Returns `None` for a type that kraftlet does not write.
-    pub fn encode(&self) -> Option<Record> {
+    pub(crate) fn encode(&self) -> Option<Record> {
         let mut value = WireWriter::new();
         // The body begins with its own version.
         value.i16(0);
@@ -154,7 +154,7 @@ impl ControlRecord {
         Some(Record { key: Some(key.into_bytes()), value: Some(value.into_bytes()) })
     }
 
-    pub fn decode(record: &Record) -> Result<Self, MetadataRecordError> {
+    pub(crate) fn decode(record: &Record) -> Result<Self, MetadataRecordError> {
         let mut key = WireReader::new(record.key.as_deref().ok_or(WireError::NoLength)?);
         let version = key.i16()?;
         if version < 0 {

@@ -1,9 +1,9 @@
 //! The files that Kafka reads and writes: properties, `meta.properties`, and the checkpoints with their records.
 
-pub mod config_names;
-pub mod properties;
-pub mod meta_properties;
-pub mod record_batch;
-pub mod metadata_records;
-pub mod features;
-pub mod checkpoint;
+pub(super) mod config_names;
+pub(super) mod properties;
+pub(super) mod meta_properties;
+pub(super) mod record_batch;
+pub(super) mod metadata_records;
+pub(super) mod features;
+pub(super) mod checkpoint;

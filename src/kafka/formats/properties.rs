@@ -6,11 +6,10 @@
 use std::fmt::Write;
 use std::iter::Peekable;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 
 /// Far above any real configuration file. The limit keeps a mounted file from filling the memory.
-pub const MAX_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_BYTES: usize = 1024 * 1024;
 
 /// Returns all pairs in the order of the file. Kafka uses the last value of a key, but a message may mention all.
 ///

@@ -4,11 +4,11 @@ use std::fmt;
 
 use crate::kafka::protocol::endpoint::Endpoint;
 use crate::kafka::protocol::requests::{ErrorCode, KafkaApi, ResponseError};
-use crate::pki::handshake::PresentedCertificates;
+use crate::pki::PresentedCertificates;
 
 /// The principal of a connection, by the rules of `DefaultKafkaPrincipalBuilder`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum KafkaPrincipal {
+pub(crate) enum KafkaPrincipal {
     Login(String),
     /// The subject of the client's leaf. Kafka may map it to another name.
     Subject(String),
@@ -20,7 +20,7 @@ const CLUSTER_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(31);
 
 impl KafkaPrincipal {
     /// `presented` is the result of the handshake with `endpoint`.
-    pub fn of(endpoint: &Endpoint, presented: &PresentedCertificates) -> Self {
+    pub(crate) fn of(endpoint: &Endpoint, presented: &PresentedCertificates) -> Self {
         match (&endpoint.login, &endpoint.tls) {
             (Some(login), _) => Self::Login(login.username().to_owned()),
             (None, Some(tls)) if presented.requests_client_leaf => Self::Subject(tls.client.subject().to_owned()),
@@ -29,7 +29,7 @@ impl KafkaPrincipal {
     }
 
     /// Replaces Kafka's message in a denial of `api`. Other errors are returned as they are.
-    pub fn explain_denial(&self, api: KafkaApi, error: ResponseError) -> ResponseError {
+    pub(crate) fn explain_denial(&self, api: KafkaApi, error: ResponseError) -> ResponseError {
         match error {
             ResponseError::Rejected { code, .. } if is_denial(&error) => {
                 let resource = if code == TOPIC_AUTHORIZATION_FAILED { "the topics" } else { "the cluster" };

@@ -25,7 +25,7 @@ pub const THROTTLED_REPLICAS_KEYS: [&str; 2] =
 pub const THROTTLE_RATE_KEYS: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 
 /// A response has up to 400 bytes for each, and the lists of throttled replicas.
-pub const MAX_RESOURCES_PER_REQUEST: usize = 500;
+pub(crate) const MAX_RESOURCES_PER_REQUEST: usize = 500;
 
 /// `ConfigResource.Type`.
 const TOPIC: i8 = 2;
@@ -35,7 +35,7 @@ const BROKER: i8 = 4;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-pub fn encode_describe(resources: &[ConfigResource<'_>], keys: &[&str]) -> WireWriter {
+pub(crate) fn encode_describe(resources: &[ConfigResource<'_>], keys: &[&str]) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(resources.len());
     for resource in resources {
@@ -64,7 +64,7 @@ pub fn decode_describe(
     Ok(results.into_iter().flatten().collect())
 }
 
-pub fn encode_alter(updates: &[ConfigUpdate<'_>]) -> WireWriter {
+pub(crate) fn encode_alter(updates: &[ConfigUpdate<'_>]) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(updates.len());
     for update in updates {
@@ -83,7 +83,7 @@ pub fn encode_alter(updates: &[ConfigUpdate<'_>]) -> WireWriter {
 }
 
 /// Returns the first error. The other updates are applied nevertheless. A topic that no longer exists is no error.
-pub fn decode_alter(mut reader: WireReader<'_>, requested: usize) -> Result<(), ResponseError> {
+pub(crate) fn decode_alter(mut reader: WireReader<'_>, requested: usize) -> Result<(), ResponseError> {
     let _throttle_time_ms = reader.i32()?;
     check_count(reader.compact_structs(decode_outcome)?.len(), requested)
 }

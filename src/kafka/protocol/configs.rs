@@ -35,7 +35,7 @@ const DYNAMIC_BROKER_CONFIG: i8 = 2;
 pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// Topics in one request. The response has about 60 bytes and the name for each, and the longest name has 249 bytes.
-pub const MAX_TOPICS_PER_REQUEST: usize = 1000;
+pub(crate) const MAX_TOPICS_PER_REQUEST: usize = 1000;
 
 impl ConfigResource<'_> {
     fn type_and_name(self) -> (i8, String) {
@@ -47,7 +47,7 @@ impl ConfigResource<'_> {
 }
 
 /// Without a `value`, the key is deleted.
-pub fn encode_alter_config(resource: ConfigResource<'_>, key: &str, value: Option<&str>) -> WireWriter {
+pub(crate) fn encode_alter_config(resource: ConfigResource<'_>, key: &str, value: Option<&str>) -> WireWriter {
     let (resource_type, name) = resource.type_and_name();
     let mut body = WireWriter::new();
     body.compact_length(1).i8(resource_type).compact_string(&name).compact_length(1).compact_string(key);
@@ -72,7 +72,7 @@ pub fn decode_alter_config(mut reader: WireReader<'_>, wanted: ConfigResource<'_
     outcome.ok_or_else(|| ResponseError::missing("the requested resource"))?.1
 }
 
-pub fn encode_topic_configs(topics: &[&str], key: &str) -> WireWriter {
+pub(crate) fn encode_topic_configs(topics: &[&str], key: &str) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(topics.len());
     for topic in topics {
@@ -109,7 +109,7 @@ pub fn decode_topic_configs<T>(
     Ok(found)
 }
 
-pub fn encode_dynamic_config(broker: NodeId, key: &str) -> WireWriter {
+pub(crate) fn encode_dynamic_config(broker: NodeId, key: &str) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(1).i8(BROKER).compact_string(&broker.to_string()).compact_length(1).compact_string(key);
     // `includeSynonyms` yes, `includeDocumentation` no.

@@ -2,11 +2,10 @@
 
 use std::io;
 
-use crate::base::network::dial_error::DialError;
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::network::DialError;
+use crate::base::{Reason, ReportedError};
 use crate::kafka::protocol::requests::{ErrorCode, ResponseError};
-use crate::pki::handshake::PresentedCertificates;
+use crate::pki::PresentedCertificates;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {

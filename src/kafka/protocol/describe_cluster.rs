@@ -26,7 +26,7 @@ pub struct ListedBroker {
     pub is_fenced: bool,
 }
 
-pub fn encode_describe_cluster(version: i16, nodes: EndpointType) -> WireWriter {
+pub(crate) fn encode_describe_cluster(version: i16, nodes: EndpointType) -> WireWriter {
     let mut body = WireWriter::new();
     // `includeClusterAuthorizedOperations`: no.
     body.i8(0);

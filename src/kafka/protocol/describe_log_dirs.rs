@@ -33,7 +33,7 @@ pub struct LogDirSpace {
 const KAFKA_STORAGE_ERROR: ErrorCode = ErrorCode(56);
 
 /// `None` requests all partitions.
-pub fn encode_describe_log_dirs(partitions: Option<&PartitionSet>) -> WireWriter {
+pub(crate) fn encode_describe_log_dirs(partitions: Option<&PartitionSet>) -> WireWriter {
     let mut body = WireWriter::new();
     let Some(partitions) = partitions else { return body.null().end_body() };
     body.compact_length(partitions.len());

@@ -59,7 +59,7 @@ impl QuorumInfo {
     }
 }
 
-pub fn encode_describe_quorum() -> WireWriter {
+pub(crate) fn encode_describe_quorum() -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(1).compact_string(METADATA_TOPIC);
     body.compact_length(1).i32(0).no_tagged_fields();

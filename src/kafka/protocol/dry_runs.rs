@@ -20,7 +20,7 @@ const NOT_REGISTERED: &str = "no such broker is registered";
 const TIMEOUT_MS: i32 = 5_000;
 
 /// Validates a topic with one replica on `broker`.
-pub fn encode_registration_check(broker: NodeId) -> WireWriter {
+pub(crate) fn encode_registration_check(broker: NodeId) -> WireWriter {
     let mut body = WireWriter::new();
     // With an assignment, the numbers of partitions and replicas must be -1.
     body.compact_length(1).compact_string(TOPIC).i32(-1).i16(-1);
@@ -32,7 +32,7 @@ pub fn encode_registration_check(broker: NodeId) -> WireWriter {
 }
 
 /// Whether the broker may be registered. Only `false` is certain.
-pub fn decode_registration_check(mut reader: WireReader<'_>) -> Result<bool, ResponseError> {
+pub(crate) fn decode_registration_check(mut reader: WireReader<'_>) -> Result<bool, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
     if reader.compact_length()? != Some(1) || reader.compact_string()? != TOPIC {
         return Err(ResponseError::missing("the requested topic"));
@@ -46,12 +46,12 @@ pub fn decode_registration_check(mut reader: WireReader<'_>) -> Result<bool, Res
     check_error_code(code, message).map(|()| true)
 }
 
-pub fn encode_visibility_check() -> WireWriter {
+pub(crate) fn encode_visibility_check() -> WireWriter {
     encode_metadata_of(&[TopicReference::Name(TOPIC)])
 }
 
 /// Succeeds if the principal may describe a topic with any name.
-pub fn decode_visibility_check(reader: WireReader<'_>) -> Result<(), ResponseError> {
+pub(crate) fn decode_visibility_check(reader: WireReader<'_>) -> Result<(), ResponseError> {
     match decode_metadata(reader) {
         Err(ResponseError::Rejected { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => Ok(()),
         Err(error) => Err(error),

@@ -17,7 +17,7 @@ const TIMEOUT_MS: i32 = 4000;
 const OUTDATED: [ErrorCode; 3] =
     [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::ELECTION_NOT_NEEDED, ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE];
 
-pub fn encode_elect_leaders(partitions: &PartitionSet) -> WireWriter {
+pub(crate) fn encode_elect_leaders(partitions: &PartitionSet) -> WireWriter {
     let mut body = WireWriter::new();
     body.i8(PREFERRED).compact_length(partitions.len());
     for (topic, index) in partitions {
@@ -28,7 +28,7 @@ pub fn encode_elect_leaders(partitions: &PartitionSet) -> WireWriter {
 }
 
 /// Returns the first error of a partition. The others have their leaders nevertheless.
-pub fn decode_elect_leaders(mut reader: WireReader<'_>) -> Result<(), ResponseError> {
+pub(crate) fn decode_elect_leaders(mut reader: WireReader<'_>) -> Result<(), ResponseError> {
     let _throttle_time_ms = reader.i32()?;
     check_error_code(reader.i16()?, None)?;
     reader.compact_structs(|reader| {

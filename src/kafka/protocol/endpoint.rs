@@ -2,9 +2,9 @@
 
 use rustls_pki_types::ServerName;
 
-use crate::base::network::io::host_and_port;
+use crate::base::network::host_and_port;
 use crate::kafka::protocol::sasl::SaslLogin;
-use crate::pki::handshake::TlsClient;
+use crate::pki::TlsClient;
 
 #[derive(Debug, Clone)]
 pub struct Endpoint {
@@ -45,8 +45,7 @@ impl EndpointTls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pki::io::tls_client;
-    use crate::pki::testing;
+    use crate::pki::{testing, tls_client};
 
     #[test]
     fn server_name_is_a_dns_name_or_an_ip_address() {

@@ -13,10 +13,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use crate::base::error_chain::error_chain;
-use crate::base::network::io::{ByteStream, connect_tcp};
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::network::{ByteStream, connect_tcp};
+use crate::base::{Reason, ReportedError, error_chain};
 use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::access::KafkaPrincipal;
@@ -46,7 +44,7 @@ use crate::kafka::protocol::{
 use crate::kafka::scram::ScramClientFirst;
 use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
 use crate::kafka::wire::{WireReader, WireWriter};
-use crate::pki::handshake::PresentedCertificates;
+use crate::pki::PresentedCertificates;
 
 pub struct KafkaConnection {
     address: String,

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use crate::base::error_chain::error_chain;
+use crate::base::error_chain;
 use crate::kafka::formats::record_batch::{BatchKind, RecordBatch, RecordBatchError};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::requests::{ResponseError, check_error_code, read_node_id};
@@ -69,7 +69,7 @@ const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 
 /// Requests the records from `offset` on, from the leader of `epoch`.
-pub fn encode_fetch(epoch: i32, offset: i64) -> WireWriter {
+pub(crate) fn encode_fetch(epoch: i32, offset: i64) -> WireWriter {
     let mut body = WireWriter::new();
     // No replica id, no wait and no minimum size. Then the isolation level, and no fetch session.
     body.i32(-1).i32(0).i32(0).i32(FETCH_BYTES).i8(0).i32(0).i32(-1);

@@ -3,23 +3,23 @@
 //! The crate `kafka-protocol` is only the oracle of the tests. It allocates by a length that the peer sends, so one
 //! response could end the agent. These decoders never allocate more than the bytes that they have received.
 
-pub mod requests;
-pub mod describe_quorum;
-pub mod raft_voters;
-pub mod update_features;
-pub mod describe_cluster;
-pub mod configs;
-pub mod node_configs;
-pub mod config_batches;
-pub mod topics;
-pub mod metadata_changes;
-pub mod dry_runs;
-pub mod reassignments;
-pub mod describe_log_dirs;
-pub mod elect_leaders;
-pub mod registrations;
-pub mod sasl;
-pub mod endpoint;
-pub mod access;
-pub mod connection_error;
-pub mod io;
+pub(super) mod requests;
+pub(super) mod describe_quorum;
+pub(super) mod raft_voters;
+pub(super) mod update_features;
+pub(super) mod describe_cluster;
+pub(super) mod configs;
+pub(super) mod node_configs;
+pub(super) mod config_batches;
+pub(super) mod topics;
+pub(super) mod metadata_changes;
+pub(super) mod dry_runs;
+pub(super) mod reassignments;
+pub(super) mod describe_log_dirs;
+pub(super) mod elect_leaders;
+pub(super) mod registrations;
+pub(super) mod sasl;
+pub(super) mod endpoint;
+pub(super) mod access;
+pub(super) mod connection_error;
+pub(super) mod io;

@@ -39,7 +39,7 @@ pub enum ConfigSource {
 const BROKER: i8 = 4;
 
 /// Without `keys`, all are requested.
-pub fn encode_node_configs(node_id: NodeId, keys: &[&str]) -> WireWriter {
+pub(crate) fn encode_node_configs(node_id: NodeId, keys: &[&str]) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(1).i8(BROKER).compact_string(&node_id.to_string());
     if keys.is_empty() {
@@ -54,7 +54,7 @@ pub fn encode_node_configs(node_id: NodeId, keys: &[&str]) -> WireWriter {
     body.no_tagged_fields().i8(1).i8(0).end_body()
 }
 
-pub fn decode_node_configs(mut reader: WireReader<'_>) -> Result<Vec<NodeConfig>, ResponseError> {
+pub(crate) fn decode_node_configs(mut reader: WireReader<'_>) -> Result<Vec<NodeConfig>, ResponseError> {
     let _throttle_time_ms = reader.i32()?;
     let resources = reader.compact_structs(|reader| {
         check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;

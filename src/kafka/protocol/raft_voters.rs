@@ -13,7 +13,7 @@ use crate::kafka::wire::{WireReader, WireWriter};
 const TIMEOUT_MS: i32 = 2000;
 
 /// The listener must be the first of `controller.listener.names`, with the address that the controller advertises.
-pub fn encode_add_raft_voter(version: i16, cluster_id: &ClusterId, voter: &InitialVoter) -> WireWriter {
+pub(crate) fn encode_add_raft_voter(version: i16, cluster_id: &ClusterId, voter: &InitialVoter) -> WireWriter {
     let InitialVoter { node_id, directory_id, listener_name, host, port } = voter;
     let mut body = WireWriter::new();
     body.compact_string(cluster_id.as_str()).i32(TIMEOUT_MS).i32(node_id.get()).uuid(*directory_id);
@@ -25,7 +25,7 @@ pub fn encode_add_raft_voter(version: i16, cluster_id: &ClusterId, voter: &Initi
     body.end_body()
 }
 
-pub fn encode_remove_raft_voter(cluster_id: &ClusterId, voter_id: NodeId, directory_id: Uuid) -> WireWriter {
+pub(crate) fn encode_remove_raft_voter(cluster_id: &ClusterId, voter_id: NodeId, directory_id: Uuid) -> WireWriter {
     WireWriter::new().compact_string(cluster_id.as_str()).i32(voter_id.get()).uuid(directory_id).end_body()
 }
 

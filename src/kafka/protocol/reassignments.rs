@@ -30,7 +30,7 @@ pub struct OngoingReassignment {
 pub type OngoingReassignments = BTreeMap<(String, i32), OngoingReassignment>;
 
 /// Selects partitions by topic, index and replicas.
-pub type PartitionFilter<'a> = &'a (dyn Fn(&str, i32, &[NodeId]) -> bool + Sync);
+pub(crate) type PartitionFilter<'a> = &'a (dyn Fn(&str, i32, &[NodeId]) -> bool + Sync);
 
 /// Shorter than the deadlines of the callers. The controller drops a request that it cannot start within this time.
 const TIMEOUT_MS: i32 = 4000;
@@ -43,7 +43,7 @@ const MAX_TOPIC_BYTES: usize = 249;
 
 /// In version 1, Kafka rejects another number of replicas than before. So a partition keeps its number even if the caller
 /// has outdated metadata.
-pub fn encode_alter_reassignments(version: i16, assignments: &[ReplicaAssignment]) -> WireWriter {
+pub(crate) fn encode_alter_reassignments(version: i16, assignments: &[ReplicaAssignment]) -> WireWriter {
     let mut body = WireWriter::new();
     body.i32(TIMEOUT_MS);
     if version >= 1 {
@@ -88,7 +88,7 @@ pub fn decode_alter_reassignments(mut reader: WireReader<'_>, version: i16) -> R
 }
 
 /// Requests the reassignments of all topics.
-pub fn encode_list_reassignments() -> WireWriter {
+pub(crate) fn encode_list_reassignments() -> WireWriter {
     WireWriter::new().i32(TIMEOUT_MS).null().end_body()
 }
 

@@ -27,11 +27,14 @@ pub struct UnlimitedRegistration<'a> {
 const SSL: i16 = 1;
 
 /// The body of UnregisterBroker and of UnregisterController.
-pub fn encode_unregister(node_id: NodeId) -> WireWriter {
+pub(crate) fn encode_unregister(node_id: NodeId) -> WireWriter {
     WireWriter::new().i32(node_id.get()).end_body()
 }
 
-pub fn encode_controller_registration(registration: &UnlimitedRegistration<'_>, incarnation_id: Uuid) -> WireWriter {
+pub(crate) fn encode_controller_registration(
+    registration: &UnlimitedRegistration<'_>,
+    incarnation_id: Uuid,
+) -> WireWriter {
     let UnlimitedRegistration { node_id, listener_name, host, port, features } = registration;
     let mut body = WireWriter::new();
     // `zkMigrationReady`: no.

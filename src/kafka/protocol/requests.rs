@@ -7,12 +7,12 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
+use crate::base::Reason;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
 
 /// The longest response that is read. DescribeQuorum has about 60 bytes for each node.
-pub const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 
 /// For responses that grow with the number of partitions and have no pages. Metadata has about 45 bytes for each partition
 /// with three replicas, and a batch of the metadata log up to 8 MiB. The sidecar's memory is limited to 64 MiB.
@@ -206,12 +206,12 @@ impl ApiVersions {
     }
 }
 
-pub fn read_node_id(reader: &mut WireReader<'_>, field: &str) -> Result<NodeId, ResponseError> {
+pub(crate) fn read_node_id(reader: &mut WireReader<'_>, field: &str) -> Result<NodeId, ResponseError> {
     let id = reader.i32()?;
     NodeId::try_from(id).map_err(|_| ResponseError::invalid_field(field, id))
 }
 
-pub fn encode_api_versions() -> WireWriter {
+pub(crate) fn encode_api_versions() -> WireWriter {
     WireWriter::new().compact_string(env!("CARGO_PKG_NAME")).compact_string(env!("CARGO_PKG_VERSION")).end_body()
 }
 

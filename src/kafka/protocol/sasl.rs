@@ -9,8 +9,7 @@ use std::str::FromStr;
 
 use zeroize::Zeroizing;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::scram::ScramMechanism;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
@@ -89,7 +88,7 @@ impl fmt::Display for LoginMechanism {
     }
 }
 
-pub fn encode_sasl_handshake(mechanism: LoginMechanism) -> WireWriter {
+pub(crate) fn encode_sasl_handshake(mechanism: LoginMechanism) -> WireWriter {
     let mut body = WireWriter::new();
     body.string(&mechanism.to_string());
     body
@@ -106,7 +105,7 @@ pub fn decode_sasl_handshake(mut reader: WireReader<'_>) -> Result<Option<String
     Ok(Some(if names.is_empty() { "none".to_owned() } else { sanitize_peer_text(&names.join(", ")) }))
 }
 
-pub fn encode_sasl_authenticate(message: &[u8]) -> WireWriter {
+pub(crate) fn encode_sasl_authenticate(message: &[u8]) -> WireWriter {
     // With capacity for the longest varint, so that the buffer never grows and the only copy of the message is wiped.
     let mut body = WireWriter::with_capacity(message.len() + 6);
     body.compact_bytes(message).end_body()
@@ -120,7 +119,7 @@ pub fn decode_sasl_authenticate(mut reader: WireReader<'_>) -> Result<Vec<u8>, R
 }
 
 /// The message of PLAIN (RFC 4616): no authorization identity, user name, password.
-pub fn plain_message(login: &SaslLogin) -> Zeroizing<Vec<u8>> {
+pub(crate) fn plain_message(login: &SaslLogin) -> Zeroizing<Vec<u8>> {
     // The vector has its full size from the beginning, so there is only one copy of the password.
     Zeroizing::new([b"\0", login.username.as_bytes(), b"\0", login.password.as_bytes()].concat())
 }

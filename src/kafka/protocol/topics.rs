@@ -15,7 +15,7 @@ use crate::kafka::wire::{WireReader, WireWriter};
 const PAGE_PARTITIONS: i32 = 2000;
 
 /// Single topics in one request. The response fits its limit if they have 1,800 partitions on average.
-pub const MAX_TOPICS_PER_REQUEST: usize = 200;
+pub(crate) const MAX_TOPICS_PER_REQUEST: usize = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TopicReference<'a> {
@@ -55,7 +55,7 @@ pub struct TopicCursor {
     index: i32,
 }
 
-pub fn encode_describe_topic_partitions(cursor: Option<&TopicCursor>) -> WireWriter {
+pub(crate) fn encode_describe_topic_partitions(cursor: Option<&TopicCursor>) -> WireWriter {
     let mut body = WireWriter::new();
     // An empty list means all topics.
     body.compact_length(0).i32(PAGE_PARTITIONS);
@@ -83,13 +83,13 @@ pub fn decode_describe_topic_partitions(
     Ok(TopicPage { topics, next })
 }
 
-pub fn encode_metadata() -> WireWriter {
+pub(crate) fn encode_metadata() -> WireWriter {
     // All topics, `allowAutoTopicCreation` no, `includeTopicAuthorizedOperations` no.
     WireWriter::new().null().i8(0).i8(0).end_body()
 }
 
 /// Kafka ignores the names in a request that also has ids.
-pub fn encode_metadata_of(topics: &[TopicReference<'_>]) -> WireWriter {
+pub(crate) fn encode_metadata_of(topics: &[TopicReference<'_>]) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(topics.len());
     for topic in topics {

@@ -13,7 +13,7 @@ const TIMEOUT_MS: i32 = 4000;
 const UPGRADE: i8 = 1;
 
 /// With `validate_only`, Kafka makes the same checks and changes nothing.
-pub fn encode_update_features(levels: &[(&str, i16)], validate_only: bool) -> WireWriter {
+pub(crate) fn encode_update_features(levels: &[(&str, i16)], validate_only: bool) -> WireWriter {
     let mut body = WireWriter::new();
     body.i32(TIMEOUT_MS).compact_length(levels.len());
     for (name, level) in levels {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use crate::base::disk;
-use crate::base::disk::io::SymlinkHandling;
+use crate::base::disk::SymlinkHandling;
 
 /// A label value has at most 63 characters and a name 253 (Kubernetes, "Labels and Selectors", "Object Names"). A
 /// larger file does not come from the downward API.
@@ -28,7 +28,7 @@ pub fn read_environment() -> (BTreeMap<String, String>, Vec<String>) {
 pub fn read_downward_api(folder: &Path) -> io::Result<BTreeMap<String, String>> {
     let mut files = BTreeMap::new();
     for name in ["name", "namespace", "ip", "node", "zone"] {
-        match disk::io::read(&folder.join(name), SymlinkHandling::Follow, MAX_FILE_BYTES) {
+        match disk::read(&folder.join(name), SymlinkHandling::Follow, MAX_FILE_BYTES) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             text => drop(files.insert(name.to_owned(), String::from_utf8_lossy(&text?).into_owned())),
         }

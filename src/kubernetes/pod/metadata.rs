@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
+use crate::base::{Reason, ReportedError};
 use crate::kubernetes::pod::name::PodName;
 
 /// The metadata of one pod. Only the name is always present: outside Kubernetes there is no namespace.

@@ -1,5 +1,5 @@
 //! The identity of this pod: its name, its ordinal, and the metadata from the downward API.
 
-pub mod name;
-pub mod metadata;
-pub mod io;
+pub(super) mod name;
+pub(super) mod metadata;
+pub(super) mod io;

@@ -5,19 +5,15 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::cluster::derived_properties::{host_port, super_users};
-use crate::cluster::listener::Listener;
-use crate::cluster::model::Cluster;
-use crate::cluster::pods::ClusterPod;
-use crate::cluster::settings::{Authorizer, ClientAuth};
-use crate::cluster::source::{ConfiguredSource, Issuer};
-use crate::cluster::template::TemplateError;
-use crate::kubernetes::pod::metadata;
+use crate::base::{Reason, ReportedError};
+use crate::cluster::{
+    Authorizer, ClientAuth, Cluster, ClusterPod, ConfiguredSource, Issuer, Listener, TemplateError, host_port,
+    super_users,
+};
+use crate::kubernetes;
 
 /// The first listener that takes certificates from clients.
-pub fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {
+pub(crate) fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {
     let for_clients = || cluster.listeners.iter().filter(|one| one.is_for_clients());
     for_clients().find(|one| one.client_auth != ClientAuth::None).ok_or_else(|| {
         let describe =
@@ -31,7 +27,7 @@ pub fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedErro
 }
 
 /// The addresses of the brokers. The pods are needed for `{podIp}` and `{nodeName}`, which the settings cannot know.
-pub fn bootstrap_servers(
+pub(crate) fn bootstrap_servers(
     pods: &[ClusterPod],
     namespace: &str,
     cluster: &Cluster,
@@ -39,7 +35,7 @@ pub fn bootstrap_servers(
 ) -> Result<Vec<String>, TemplateError> {
     let brokers = pods.iter().filter_map(|pod| {
         let (environment, _) = pod.environment(namespace);
-        let facts = metadata::parse_pod_metadata(&environment, "", &BTreeMap::new()).ok()?;
+        let facts = kubernetes::parse_pod_metadata(&environment, "", &BTreeMap::new()).ok()?;
         // A pod that the settings do not have will be removed.
         cluster.node(&facts).ok().filter(|node| node.pool.roles.is_broker())
     });
@@ -47,26 +43,26 @@ pub fn bootstrap_servers(
 }
 
 /// The first lines of the configuration of each client.
-pub fn connection_lines(listener: &Listener, servers: &[String]) -> String {
+pub(crate) fn connection_lines(listener: &Listener, servers: &[String]) -> String {
     format!("bootstrap.servers={}\nsecurity.protocol={}\n", servers.join(","), listener.security_protocol)
 }
 
 /// The configuration of librdkafka, for a client that runs in the folder with the files of its Secret. Before 2.0,
 /// librdkafka does not verify the names of brokers by default.
-pub fn librdkafka_config(listener: &Listener, servers: &[String]) -> String {
+pub(crate) fn librdkafka_config(listener: &Listener, servers: &[String]) -> String {
     connection_lines(listener, servers)
         + "ssl.ca.location=ca.crt\nssl.certificate.location=tls.crt\nssl.key.location=tls.key\n\
            ssl.endpoint.identification.algorithm=https\n"
 }
 
 /// The issuer of the listener's certificate, if that is from cert-manager.
-pub fn cert_manager_issuer<'a>(cluster: &'a Cluster, listener: &Listener) -> Option<&'a Issuer> {
+pub(crate) fn cert_manager_issuer<'a>(cluster: &'a Cluster, listener: &Listener) -> Option<&'a Issuer> {
     let source = &cluster.certificates.get(listener.certificate.as_ref()?)?.source;
     if let ConfiguredSource::CertManager(issuer) = source { Some(issuer) } else { None }
 }
 
 /// A client whose certificate cert-manager issues and renews.
-pub struct CertManagerClient<'a> {
+pub(crate) struct CertManagerClient<'a> {
     pub name: &'a str,
     pub namespace: &'a str,
     /// The name of its Certificate, Secret and ConfigMap.
@@ -78,7 +74,7 @@ pub struct CertManagerClient<'a> {
 impl CertManagerClient<'_> {
     /// The Certificate, and a ConfigMap with the configuration for the files of its Secret. Java reads key and chain
     /// from one file, and the key only as PKCS #8 (KIP-651).
-    pub fn objects(&self, listener: &Listener, servers: &[String]) -> [Value; 2] {
+    pub(crate) fn objects(&self, listener: &Listener, servers: &[String]) -> [Value; 2] {
         let metadata = json!({"name": self.object_name, "namespace": self.namespace});
         let Issuer { name, kind, group } = self.issuer;
         let spec = json!({
@@ -102,7 +98,7 @@ impl CertManagerClient<'_> {
 }
 
 /// The client's principal, and what it still needs.
-pub fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &str) -> String {
+pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &str) -> String {
     let principal = format!("User:CN={name}");
     if listener.security_protocol.has_sasl() {
         let needs = "needs a login too, which determines the principal";
@@ -124,7 +120,7 @@ pub fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::parse;
+    use crate::cluster;
 
     fn cluster(listener: &str, more: &str) -> Cluster {
         let settings = format!(
@@ -134,7 +130,7 @@ mod tests {
              - {{name: INTERNAL, port: 9091, for: [brokers]}}\n\
              - {{name: CLIENT, port: 9092, for: [clients]{listener}}}\n{more}"
         );
-        parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap()
+        cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap()
     }
 
     #[test]

@@ -3,17 +3,17 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::kubernetes::pod::name::PodName;
+use crate::kubernetes::PodName;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ObjectName {
+pub(crate) enum ObjectName {
     Pod(String),
     StatefulSet(String),
 }
 
 impl ObjectName {
     /// Whether this is the pod, or its StatefulSet.
-    pub fn includes(&self, pod: &str) -> bool {
+    pub(crate) fn includes(&self, pod: &str) -> bool {
         match self {
             Self::Pod(name) => name == pod,
             Self::StatefulSet(name) => pod.parse::<PodName>().is_ok_and(|pod| pod.stateful_set() == name),
@@ -21,7 +21,7 @@ impl ObjectName {
     }
 
     /// Parses `NAME` or `pod/NAME`.
-    pub fn parse_pod(text: &str) -> Result<String, String> {
+    pub(crate) fn parse_pod(text: &str) -> Result<String, String> {
         match text.parse()? {
             Self::Pod(name) => Ok(name),
             Self::StatefulSet(_) => Err("want one pod".to_owned()),
@@ -29,7 +29,7 @@ impl ObjectName {
     }
 
     /// Parses `NAME` or `statefulset/NAME`.
-    pub fn parse_stateful_set(text: &str) -> Result<String, String> {
+    pub(crate) fn parse_stateful_set(text: &str) -> Result<String, String> {
         match text.parse()? {
             Self::Pod(_) if text.contains('/') => Err("want a StatefulSet".to_owned()),
             Self::Pod(name) | Self::StatefulSet(name) => Ok(name),

@@ -2,12 +2,12 @@
 
 use serde::Deserialize;
 
-use crate::cluster::pods::ClusterPod;
-use crate::kubernetes::object_meta::OwnerReference;
+use crate::cluster::ClusterPod;
+use crate::kubernetes::OwnerReference;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct PodOwner {
+pub(crate) struct PodOwner {
     /// As in its pods.
     #[serde(skip)]
     pub reference: OwnerReference,
@@ -18,13 +18,13 @@ pub struct PodOwner {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct PodOwnerMetadata {
+pub(crate) struct PodOwnerMetadata {
     generation: u64,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct PodOwnerSpec {
+pub(crate) struct PodOwnerSpec {
     replicas: usize,
     update_strategy: UpdateStrategy,
 }
@@ -37,7 +37,7 @@ struct UpdateStrategy {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct PodOwnerStatus {
+pub(crate) struct PodOwnerStatus {
     observed_generation: u64,
     update_revision: String,
 }
@@ -47,7 +47,7 @@ const REVISION_LABEL: &str = "controller-revision-hash";
 
 impl PodOwner {
     /// A message if it has fewer of these pods than replicas.
-    pub fn missing_pods(&self, pods: &[ClusterPod]) -> Option<String> {
+    pub(crate) fn missing_pods(&self, pods: &[ClusterPod]) -> Option<String> {
         let OwnerReference { kind, name, .. } = &self.reference;
         let (count, replicas) = (pods.iter().filter(|pod| self.owns(pod)).count(), self.spec.replicas);
         (count < replicas).then(|| format!("{kind} {name} has {count} pods; want {replicas}"))
@@ -55,7 +55,7 @@ impl PodOwner {
 
     /// The names of the pods that get a changed template, such as a new image, only when a person restarts them. The
     /// error is what to wait for.
-    pub fn outdated_pods<'a>(&self, pods: &'a [ClusterPod]) -> Result<Vec<&'a str>, String> {
+    pub(crate) fn outdated_pods<'a>(&self, pods: &'a [ClusterPod]) -> Result<Vec<&'a str>, String> {
         let OwnerReference { kind, name, .. } = &self.reference;
         if self.spec.update_strategy.r#type != "OnDelete" {
             return Ok(Vec::new());

@@ -10,15 +10,13 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::pods::ClusterPod;
-use crate::health::probe;
-use crate::health::snapshot::{AgentMode, Snapshot};
-use crate::kubernetes::error::ApiError;
-use crate::kubernetes::fields::{list, text};
-use crate::quorum::status::{ControllerStatus, QuorumState};
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::cluster::ClusterPod;
+use crate::health;
+use crate::health::{AgentMode, Snapshot};
+use crate::kubernetes::{ApiError, list, text};
+use crate::quorum::{ControllerStatus, QuorumState};
 
 /// A pod, and the status that its agent reports.
 #[derive(Debug, Clone)]
@@ -30,7 +28,7 @@ pub struct ObservedPod {
 
 /// The next pods of `remaining`: one, or with `is_parallel` all brokers of a rack that may stop together. Empty if none
 /// is left. The error is what the restart has to wait for.
-pub fn next_pods(
+pub(crate) fn next_pods(
     remaining: &BTreeSet<String>,
     found: &[ObservedPod],
     is_parallel: bool,
@@ -47,7 +45,7 @@ pub fn next_pods(
 }
 
 /// The pods of `names` with a pending restart. The error names an agent that does not report that yet.
-pub fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) -> Result<BTreeSet<String>, String> {
+pub(crate) fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) -> Result<BTreeSet<String>, String> {
     let mut pending = BTreeSet::new();
     for (one, snapshot) in reported_snapshots(names, found)? {
         let name = one.pod.name();
@@ -66,7 +64,7 @@ const MAX_SETTINGS_DELAY: Duration = Duration::from_secs(130);
 
 /// Checks that a pod that reports no pending restart has the present settings. `config_map` is their object, in which
 /// the API server records the time of each change.
-pub fn check_settings_arrived(pod: &ClusterPod, config_map: &Value, now: SystemTime) -> Result<(), String> {
+pub(crate) fn check_settings_arrived(pod: &ClusterPod, config_map: &Value, now: SystemTime) -> Result<(), String> {
     let managers = list(config_map.get("metadata"), "managedFields").iter();
     let changed_at = managers.filter_map(|one| text(one, "time")?.parse::<Timestamp>().ok()).max();
     let Some(changed_at) = changed_at.filter(|at| pod.created_at().is_some_and(|created| created < *at)) else {
@@ -80,7 +78,11 @@ pub fn check_settings_arrived(pod: &ClusterPod, config_map: &Value, now: SystemT
 }
 
 /// Checks that all pods except those `stopping` exist and are ready. `before` are the pods when the restart began.
-pub fn check_other_pods(stopping: &[ClusterPod], before: &[ClusterPod], pods: &[ClusterPod]) -> Result<(), String> {
+pub(crate) fn check_other_pods(
+    stopping: &[ClusterPod],
+    before: &[ClusterPod],
+    pods: &[ClusterPod],
+) -> Result<(), String> {
     for other in before.iter().map(ClusterPod::name).filter(|other| stopping.iter().all(|one| one.name() != *other)) {
         let pod = pods.iter().find(|pod| pod.name() == other).ok_or_else(|| not_replaced(other))?;
         if let Some(message) = pod.not_ready_reason() {
@@ -92,7 +94,7 @@ pub fn check_other_pods(stopping: &[ClusterPod], before: &[ClusterPod], pods: &[
 
 /// Checks that no pod is missing. If that is unknown, a transient error is one to wait for. Without permission to read
 /// StatefulSets, missing pods are detected only by the agents, which observe the quorum and the partitions.
-pub fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<(), String> {
+pub(crate) fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<(), String> {
     match missing {
         Ok(missing) if missing.is_empty() => Ok(()),
         Ok(missing) => Err(missing.join("; ")),
@@ -102,7 +104,7 @@ pub fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<(), Strin
 }
 
 /// The message of the agent's condition that a new pod would not start with the mounted settings or certificates.
-pub fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
+pub(crate) fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
     let reasons = [Reason::SettingsRefused, Reason::MountedCertificateRefused];
     let refused = snapshot.conditions.iter().find(|condition| reasons.iter().any(|reason| condition.reason == *reason));
     refused.map(|condition| &condition.message)
@@ -125,7 +127,7 @@ pub fn check_restarted(found: &ObservedPod, uid: &str, accepts_unknown: bool, no
         Some(quorum) => return Err(format!("the quorum is {}: {}", quorum.state, quorum.message)),
     }
     // The kubelet reports a pod as ready until several probes have failed.
-    let failures = probe::readyz(snapshot, now).failures();
+    let failures = health::readyz(snapshot, now).failures();
     if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
 }
 
@@ -169,12 +171,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::base::reporting::condition::HealthCondition;
-    use crate::base::reporting::text::ReasonText;
-    use crate::cluster::pool::ProcessRoles;
+    use crate::base::reporting::{HealthCondition, ReasonText};
+    use crate::cluster::ProcessRoles;
     use crate::cluster::testing::{pod, ready};
     use crate::health::testing::{at, full_snapshot};
-    use crate::quorum::status::BrokerStatus;
+    use crate::quorum::BrokerStatus;
     use crate::quorum::testing::node;
 
     fn found(name: &str, node_id: i32, roles: ProcessRoles, is_leader: bool) -> ObservedPod {

@@ -1,18 +1,14 @@
 //! Plans another number of replicas for a pool: the new text of the settings, and when a node is complete.
 
-use crate::base::reason::Reason;
-use crate::base::yaml::tree;
-use crate::cluster::model::{Cluster, QuorumVoters};
-use crate::cluster::parse;
-use crate::cluster::pool::Pool;
-use crate::cluster::settings::MembershipMode;
-use crate::health::probe;
-use crate::health::snapshot::Snapshot;
-use crate::inject::admission::check_voters;
-use crate::quorum::status::ControllerStatus;
+use crate::base::{Reason, yaml};
+use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
+use crate::health::Snapshot;
+use crate::inject::check_voters;
+use crate::quorum::ControllerStatus;
+use crate::{cluster, health};
 
 #[derive(Debug)]
-pub struct ScalePlan {
+pub(crate) struct ScalePlan {
     /// With the new number of replicas.
     pub pool: Pool,
     /// The text with only this number changed; `None` if it allows the number already.
@@ -21,10 +17,10 @@ pub struct ScalePlan {
 
 /// Why the settings are not changed.
 #[derive(Debug, PartialEq, Eq)]
-pub struct ScaleRefusal(pub Reason, pub String);
+pub(crate) struct ScaleRefusal(pub Reason, pub String);
 
 /// `cluster` was parsed from `text`. `stateful_set` is needed if it has several pools.
-pub fn plan(
+pub(crate) fn plan(
     cluster: &Cluster,
     text: &str,
     stateful_set: Option<&str>,
@@ -42,7 +38,7 @@ pub fn plan(
     let invalid = |message: String| ScaleRefusal(Reason::SettingsInvalid, message);
     let not_found = || invalid(format!("the settings have no replicas for pool {}", pool.stateful_set));
     let settings = with_replicas(text, index, replicas).ok_or_else(not_found)?;
-    let changed = parse::parse_settings("the new settings", settings.as_bytes())
+    let changed = cluster::parse_settings("the new settings", settings.as_bytes())
         .map_err(|error| invalid(error.without_snippets()))?;
     check_voters(&changed, cluster).map_err(|refusal| ScaleRefusal(refusal.reason(), refusal.to_string()))?;
     Ok(ScalePlan { pool: changed.pools.get(index).ok_or_else(not_found)?.clone(), settings: Some(settings) })
@@ -68,14 +64,14 @@ fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Res
 
 /// Keeps comments and format, because the settings are probably in git too.
 fn with_replicas(text: &str, pool: usize, replicas: u32) -> Option<String> {
-    let tree = tree::parse(text).ok()??;
+    let tree = yaml::parse(text).ok()??;
     let bytes = &tree.child("pools")?.child(&pool.to_string())?.child("replicas")?.bytes;
     Some(format!("{}{replicas}{}", text.get(..bytes.start)?, text.get(bytes.end..)?))
 }
 
 /// Checks that a broker is not drained any more, and that a controller has its vote. Its pod may be ready before.
 pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
-    if let Some(outdated) = probe::outdated_observation(snapshot) {
+    if let Some(outdated) = health::outdated_observation(snapshot) {
         return Err(outdated.message);
     }
     if snapshot.stop.is_none() || snapshot.is_being_removed() {
@@ -126,7 +122,7 @@ mod tests {
                 let settings = |(controllers, brokers)| settings(controllers, brokers, more).replace('\n', line_end);
                 let text = settings((3, 3));
                 let found =
-                    plan(&parse::parse_settings("cluster.yaml", text.as_bytes()).unwrap(), &text, name, replicas);
+                    plan(&cluster::parse_settings("cluster.yaml", text.as_bytes()).unwrap(), &text, name, replicas);
                 let found = found.map(|plan| plan.settings).map_err(|refusal| refusal.0);
                 assert_eq!(found, want.map(|counts| counts.map(settings)), "{name:?} {replicas}");
             }

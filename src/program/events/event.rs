@@ -5,17 +5,18 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::text;
-use crate::health::pod_events::EventType;
-use crate::kubernetes::{annotations, fair_share};
+use crate::base::reporting::ReasonText;
+use crate::base::{Reason, reporting};
+use crate::health::EventType;
+use crate::kubernetes;
+use crate::kubernetes::{SIGNER_LEASE, TRUST_CONFIG_MAP};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewEvent {
     pub namespace: String,
     pub regarding: InvolvedObject,
     pub kind: EventType,
-    pub reason: text::ReasonText,
+    pub reason: ReasonText,
     pub note: String,
 }
 
@@ -43,7 +44,7 @@ pub struct EventReporter {
 
 /// For each namespace, object and reason: until when no further Event is written, and how many were suppressed.
 #[derive(Debug, Default)]
-pub struct EventThrottle(BTreeMap<(String, InvolvedObject, text::ReasonText), (SystemTime, u32)>);
+pub(crate) struct EventThrottle(BTreeMap<(String, InvolvedObject, ReasonText), (SystemTime, u32)>);
 
 /// The same Event is written again after this time. A pod whose request is refused repeats it every few seconds.
 const REPEAT_AFTER: Duration = Duration::from_secs(10 * 60);
@@ -66,8 +67,8 @@ impl InvolvedObject {
         match self {
             Self::Pod { name, .. } | Self::PodCertificateRequest { name, .. } => name,
             Self::Certificate { pod, .. } => pod,
-            Self::SignerLease => annotations::SIGNER_LEASE,
-            Self::TrustConfigMap { .. } => annotations::TRUST_CONFIG_MAP,
+            Self::SignerLease => SIGNER_LEASE,
+            Self::TrustConfigMap { .. } => TRUST_CONFIG_MAP,
         }
     }
 
@@ -89,7 +90,7 @@ impl InvolvedObject {
 
 impl EventThrottle {
     /// `Some` if the Event is to be written now, with the number of suppressed Events since the last one.
-    pub fn admit(&mut self, event: &NewEvent, now: SystemTime) -> Option<u32> {
+    pub(crate) fn admit(&mut self, event: &NewEvent, now: SystemTime) -> Option<u32> {
         let mut regarding = event.regarding.clone();
         if let InvolvedObject::PodCertificateRequest { name, uid } = &mut regarding {
             // They share one entry. Otherwise a client could fill the table with requests for invented pods.
@@ -116,14 +117,20 @@ impl EventThrottle {
     /// Forgets an Event of the namespace with the most, so that it does not suppress those of others.
     fn make_room(&mut self, namespace: &str) -> bool {
         let namespaces = self.0.keys().map(|(namespace, ..)| namespace.as_str());
-        let Some(largest) = fair_share::namespace_to_reduce(namespaces, namespace) else { return false };
+        let Some(largest) = kubernetes::namespace_to_reduce(namespaces, namespace) else { return false };
         let forgotten = self.0.keys().find(|(namespace, ..)| namespace == largest).cloned();
         forgotten.is_some_and(|key| self.0.remove(&key).is_some())
     }
 }
 
 /// The Event as JSON. `name` must be unique in the namespace.
-pub fn to_json(event: &NewEvent, suppressed: u32, name: &str, reporter: &EventReporter, now: SystemTime) -> Value {
+pub(crate) fn to_json(
+    event: &NewEvent,
+    suppressed: u32,
+    name: &str,
+    reporter: &EventReporter,
+    now: SystemTime,
+) -> Value {
     let mut note = event.note.clone();
     if suppressed > 0 {
         note.push_str(&format!(" (and {suppressed} times before)"));
@@ -134,7 +141,7 @@ pub fn to_json(event: &NewEvent, suppressed: u32, name: &str, reporter: &EventRe
         "kind": "Event",
         "metadata": {"namespace": event.namespace, "name": name},
         // `metav1.MicroTime`: exactly six decimal places.
-        "eventTime": format!("{:.6}", text::rfc3339(now)),
+        "eventTime": format!("{:.6}", reporting::rfc3339(now)),
         "reportingController": reporter.controller,
         "reportingInstance": reporter.instance.chars().take(128).collect::<String>(),
         "action": reporter.action,
@@ -147,7 +154,7 @@ pub fn to_json(event: &NewEvent, suppressed: u32, name: &str, reporter: &EventRe
 
 /// `metav1.Time`: whole seconds.
 pub fn whole_time(at: SystemTime) -> String {
-    format!("{:.0}", text::rfc3339(at))
+    format!("{:.0}", reporting::rfc3339(at))
 }
 
 #[cfg(test)]

@@ -6,10 +6,9 @@ use std::time::SystemTime;
 use serde::de::IgnoredAny;
 use tokio::sync::mpsc;
 
-use crate::base::error_chain::error_chain;
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::ApiResource;
-use crate::pki::io::random_hex;
+use crate::base::error_chain;
+use crate::kubernetes::{ApiClient, ApiResource};
+use crate::pki::random_hex;
 use crate::program::events::event;
 use crate::program::events::event::{EventReporter, EventThrottle, NewEvent};
 

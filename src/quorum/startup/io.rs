@@ -10,7 +10,8 @@ use std::time::SystemTime;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 
-use crate::base::disk::io as disk_io;
+use crate::base::disk;
+use crate::base::disk::SymlinkHandling;
 use crate::quorum::startup::tracker::{LogDir, LogDirLock, OngoingRecovery};
 use crate::quorum::status::LogRecovery;
 
@@ -43,7 +44,7 @@ pub fn observe_log_dirs(log_dirs: &[PathBuf]) -> Vec<LogDir> {
 
 /// Whether a process has locked the file as Java's `FileChannel.tryLock` does. `F_GETLK` of fcntl(2) takes no lock.
 fn observe_lock(path: &Path) -> LogDirLock {
-    let file = match disk_io::open_regular(path, disk_io::SymlinkHandling::Refuse) {
+    let file = match disk::open_regular(path, SymlinkHandling::Refuse) {
         Ok(Some(file)) => file,
         // Kafka creates the file, and removes it when it stops.
         Err(error) if error.kind() == ErrorKind::NotFound => return LogDirLock::Free,

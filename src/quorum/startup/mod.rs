@@ -4,5 +4,5 @@
 //! kernel reports whether a file is locked, also by a process in another container. So before each start there is a
 //! time at which the lock was free, and every file that was modified after that time was modified by this start.
 
-pub mod tracker;
-pub mod io;
+pub(super) mod tracker;
+pub(super) mod io;

@@ -12,19 +12,12 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
-use crate::health::order::{OrderState, RebalanceStep};
-use crate::health::snapshot::UnfinishedChanges;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::topics::TopicPage;
-use crate::membership::broker_removal::{DrainPlan, StoppedBrokers};
-use crate::membership::drain_progress::DrainProgress;
-use crate::quorum::status::BrokerStatus;
+use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::base::{Reason, error_chain};
+use crate::health::{OrderState, RebalanceStep, UnfinishedChanges};
+use crate::kafka::{ConnectionError, Endpoint, NodeId, TopicPage};
+use crate::membership::{DrainPlan, DrainProgress, StoppedBrokers};
+use crate::quorum::BrokerStatus;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
 use crate::sidecar::membership::removed_nodes::has_stopped;
@@ -71,7 +64,7 @@ struct FailureLog {
 }
 
 /// Never returns.
-pub async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<RebalanceOrder>) {
+pub(crate) async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<RebalanceOrder>) {
     if !context.channels.roles.is_broker() || context.inputs.is_none() {
         while let Some(RebalanceOrder { progress, .. }) = orders.recv().await {
             progress.report(OrderState::Refused, Reason::RebalanceBlocked, "the node is not a broker, or is attached");
@@ -301,7 +294,7 @@ async fn unregister_stopped(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::network::dial_error::DialError;
+    use crate::base::network::DialError;
     use crate::health::testing::full_snapshot;
     use crate::quorum::testing::node;
 

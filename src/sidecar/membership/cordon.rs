@@ -3,14 +3,11 @@
 //! The cordon is a dynamic configuration, which outlives the agent and even the registration of the broker. So every
 //! agent checks once for a cordon that an earlier drain has left.
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::configs::ConfigResource;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::io::KafkaConnection;
+use crate::kafka::{ConfigResource, ConnectionError, KafkaConnection, NodeId};
 
 /// What this agent has found or configured in Kafka.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum BrokerCordon {
+pub(crate) enum BrokerCordon {
     #[default]
     Unknown,
     Set,
@@ -28,7 +25,7 @@ const SUPPORTED_SINCE: i16 = 30;
 
 impl BrokerCordon {
     /// Sets or removes the cordon. `connection` is to that `broker`.
-    pub async fn update(
+    pub(crate) async fn update(
         &mut self,
         connection: &mut KafkaConnection,
         broker: NodeId,

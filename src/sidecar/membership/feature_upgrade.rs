@@ -9,16 +9,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::health::order::{FeatureUpgrade, OrderResult, OrderState};
-use crate::kafka::formats::features::default_levels;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::requests::{ErrorCode, NodeFeatures, ResponseError};
-use crate::kafka::version::{KafkaVersion, MetadataVersion};
+use crate::base::{Reason, error_chain};
+use crate::health::{FeatureUpgrade, OrderResult, OrderState};
+use crate::kafka::{
+    ConnectionError, Endpoint, ErrorCode, KafkaConnection, KafkaVersion, MetadataVersion, NodeFeatures, NodeId,
+    ResponseError, default_levels,
+};
 use crate::program::run_concurrently;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::config_loop::config_tool;
@@ -46,7 +42,7 @@ const KRAFT_VERSION_SINCE: MetadataVersion = MetadataVersion::from_level(21);
 const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 
 /// Executes the order, and reports its result.
-pub async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> OrderResult {
+pub(crate) async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> OrderResult {
     let mut endpoints = ClusterEndpoints::default();
     endpoints.refresh(context);
     let nodes = endpoints.by_node(context.channels.node_id);

@@ -6,18 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::dynamic_configs::{ConfigTool, config_number};
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::configs::MIN_INSYNC_REPLICAS;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
+use crate::cluster::{ConfigTool, config_number};
+use crate::kafka::{ConfigSource, ConfigSynonym, ConnectionError, Endpoint, MIN_INSYNC_REPLICAS, NodeConfig, NodeId};
 use crate::program::run_concurrently;
 use crate::sidecar::config_loop::read_configs;
 use crate::sidecar::context::SidecarContext;
 
 /// The responses of the nodes.
-pub struct MinIsrReports {
+pub(crate) struct MinIsrReports {
     by_node: BTreeMap<NodeId, Vec<NodeConfig>>,
     leader: Option<NodeId>,
 }
@@ -25,7 +21,7 @@ pub struct MinIsrReports {
 const ROLES_KEY: &str = "process.roles";
 
 /// Fails if a node does not respond.
-pub async fn query_min_isr(
+pub(crate) async fn query_min_isr(
     context: &SidecarContext,
     nodes: &BTreeMap<NodeId, Endpoint>,
 ) -> Result<MinIsrReports, ConnectionError> {
@@ -37,7 +33,7 @@ pub async fn query_min_isr(
 }
 
 /// Why the value of a broker would change, or why that is unknown; `None` if all keep their value.
-pub fn min_isr_change(reports: &MinIsrReports, tool: &ConfigTool) -> Option<String> {
+pub(crate) fn min_isr_change(reports: &MinIsrReports, tool: &ConfigTool) -> Option<String> {
     let unknown = |cause: &str| Some(format!("it is unknown whether {MIN_INSYNC_REPLICAS} would change: {cause}"));
     let of_leader = reports.leader.and_then(|leader| reports.by_node.get(&leader));
     let stored = of_leader.and_then(|configs| {

@@ -1,12 +1,12 @@
 //! Changes voters, brokers and features, and moves replicas.
 
-pub mod removed_nodes;
-pub mod min_isr_check;
-pub mod feature_upgrade;
-pub mod voter_changes;
-pub mod upgrade_check;
-pub mod replication_throttle;
-pub mod cordon;
-pub mod replica_mover;
-pub mod optional_broker;
-pub mod broker_loop;
+pub(super) mod removed_nodes;
+pub(super) mod min_isr_check;
+pub(super) mod feature_upgrade;
+pub(super) mod voter_changes;
+pub(super) mod upgrade_check;
+pub(super) mod replication_throttle;
+pub(super) mod cordon;
+pub(super) mod replica_mover;
+pub(super) mod optional_broker;
+pub(super) mod broker_loop;

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::health::order::{OrderResult, OrderState};
+use crate::base::Reason;
+use crate::base::reporting::HealthCondition;
+use crate::health::{OrderResult, OrderState};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub enum AutomaticRebalance {
+pub(crate) enum AutomaticRebalance {
     #[default]
     Unknown,
     /// Since this time, steps have failed or replicas are moved. With the number of failures in a row.
@@ -20,10 +20,10 @@ pub enum AutomaticRebalance {
 }
 
 /// An election or the restart of another broker ends within this number of idle iterations of the broker loop.
-pub const MAX_FAILURES: u32 = 5;
+pub(crate) const MAX_FAILURES: u32 = 5;
 
 /// Moves from or to a broker are expected to end within this time.
-pub const MOVE_TIME: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const MOVE_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The load of a drain can make an autoscaler withdraw its request for some minutes. If the broker took replicas again
 /// at once, drain and rebalance could alternate without end. And an admitted removal may wait for other pods.
@@ -34,7 +34,7 @@ const PAUSE_AFTER_DRAIN: Duration = Duration::from_secs(30 * 60);
 const MAX_PAUSE_AFTER_COMPLETION: Duration = Duration::from_secs(6 * 60 * 60);
 
 impl AutomaticRebalance {
-    pub fn is_paused(&self, now: Instant) -> bool {
+    pub(crate) fn is_paused(&self, now: Instant) -> bool {
         match self {
             Self::Drained(until) => now.duration_since(*until) < PAUSE_AFTER_DRAIN,
             Self::Complete { since, checked_at } => {
@@ -45,7 +45,7 @@ impl AutomaticRebalance {
     }
 
     /// Takes the result of a step. Logs the end, and returns the condition until then.
-    pub fn record(&mut self, publisher: &SnapshotPublisher, result: OrderResult) -> Option<HealthCondition> {
+    pub(crate) fn record(&mut self, publisher: &SnapshotPublisher, result: OrderResult) -> Option<HealthCondition> {
         let ((state, reason, message), now) = (result, SystemTime::now());
         let (since, failures) = match *self {
             Self::Incomplete(since, failures) => (since, failures),
@@ -70,7 +70,7 @@ impl AutomaticRebalance {
         is_reported.then(|| HealthCondition::new(reason, &message, since, since + MOVE_TIME))
     }
 
-    pub fn is_moving(&self) -> bool {
+    pub(crate) fn is_moving(&self) -> bool {
         matches!(self, Self::Incomplete(_, 0))
     }
 }

@@ -9,22 +9,18 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::network::io::{connect_tcp, host_and_port};
-use crate::kafka::formats::features::default_levels;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::describe_cluster::{EndpointType, ListedBroker};
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::registrations::UnlimitedRegistration;
-use crate::kafka::version::MetadataVersion;
-use crate::membership::removed_controllers;
-use crate::membership::removed_controllers::{RELEASED_HOST, is_released};
+use crate::base::network::{connect_tcp, host_and_port};
+use crate::kafka::{
+    ConnectionError, Endpoint, EndpointType, KafkaConnection, ListedBroker, MetadataVersion, NodeId,
+    UnlimitedRegistration, default_levels,
+};
+use crate::membership;
+use crate::membership::{RELEASED_HOST, is_released};
 use crate::sidecar::context::SidecarContext;
 
 /// What [`release_controllers`] has found and done, in one sentence for each controller.
 #[derive(Debug, Default)]
-pub struct ReleasedControllers {
+pub(crate) struct ReleasedControllers {
     pub released: Vec<String>,
     /// They were not changed, because their addresses accept connections or do not respond.
     pub not_stopped: Vec<String>,
@@ -42,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const UNREGISTRATION_SINCE: i16 = 33;
 
 /// Removes or replaces the registrations of controllers that were removed and have stopped.
-pub async fn release_controllers(
+pub(crate) async fn release_controllers(
     context: &SidecarContext,
     leader: &Endpoint,
 ) -> Result<ReleasedControllers, ConnectionError> {
@@ -77,24 +73,20 @@ pub async fn release_controllers(
 }
 
 /// The controllers that were removed and are still registered.
-pub async fn find_removed(
+pub(crate) async fn find_removed(
     context: &SidecarContext,
     leader: &mut KafkaConnection,
 ) -> Result<Vec<ListedBroker>, ConnectionError> {
     let registered = leader.registered_nodes(EndpointType::Controllers).await?;
     let quorum = leader.describe_quorum().await?;
-    Ok(removed_controllers::find_removed_controllers(
-        registered,
-        &quorum,
-        &context.controllers().node_config.controllers,
-    ))
+    Ok(membership::find_removed_controllers(registered, &quorum, &context.controllers().node_config.controllers))
 }
 
 /// Whether nothing listens at the address of a node, nor at the port of its agent.
 ///
 /// A broker that is starting or is cut off from the controllers is fenced as well. Without its registration it could
 /// neither serve nor stop (`STALE_BROKER_EPOCH`). While Kafka starts, only the agent listens.
-pub async fn has_stopped(context: &SidecarContext, address: &str) -> bool {
+pub(crate) async fn has_stopped(context: &SidecarContext, address: &str) -> bool {
     let (Some((host, _)), Some(inputs)) = (address.rsplit_once(':'), &context.inputs) else { return false };
     for address in [address.to_owned(), format!("{host}:{}", inputs.cluster.agent.port)] {
         let connected = connect_tcp(&address, Instant::now() + CONNECT_TIMEOUT).await;

@@ -7,29 +7,21 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::pluralize;
-use crate::health::order::{OrderResult, OrderState, RebalanceStep};
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_log_dirs::PartitionSet;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::{KafkaConnection, describe_log_dirs};
-use crate::kafka::protocol::reassignments::ReplicaAssignment;
-use crate::kafka::protocol::topics::{TopicPage, TopicReference};
-use crate::membership::broker_removal::{DrainPlan, DrainPlanner};
-use crate::membership::disk_space::DiskSpace;
-use crate::membership::preferred_leaders::PreferredElections;
-use crate::membership::rebalance::RebalancePlanner;
+use crate::base::reporting::pluralize;
+use crate::base::{Reason, error_chain};
+use crate::health::{OrderResult, OrderState, RebalanceStep};
+use crate::kafka::{
+    ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicPage,
+    TopicReference, describe_log_dirs,
+};
+use crate::membership::{DiskSpace, DrainPlan, DrainPlanner, PreferredElections, RebalancePlanner};
 use crate::program::run_concurrently;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::cordon::BrokerCordon;
 use crate::sidecar::membership::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
 
-pub struct ReplicaMover {
+pub(crate) struct ReplicaMover {
     context: Rc<SidecarContext>,
     pub endpoints: ClusterEndpoints,
     throttle: ReplicationThrottle,
@@ -59,13 +51,17 @@ const MAX_CONNECTIONS: usize = 8;
 const METADATA_DELAY: Duration = Duration::from_secs(1);
 
 impl ReplicaMover {
-    pub fn new(context: Rc<SidecarContext>) -> Self {
+    pub(crate) fn new(context: Rc<SidecarContext>) -> Self {
         let (endpoints, throttle, cordon) = Default::default();
         Self { context, endpoints, throttle, cordon, last_drain: None }
     }
 
     /// Starts the next moves of the replicas of this node's broker, whose endpoint this is.
-    pub async fn drain(&mut self, own: &Endpoint, wanted: &BTreeSet<NodeId>) -> Result<DrainPlan, ConnectionError> {
+    pub(crate) async fn drain(
+        &mut self,
+        own: &Endpoint,
+        wanted: &BTreeSet<NodeId>,
+    ) -> Result<DrainPlan, ConnectionError> {
         let broker = self.context.channels.node_id;
         let mut connection = connect(own).await?;
         let listed = connection.describe_cluster().await?;
@@ -99,7 +95,7 @@ impl ReplicaMover {
     }
 
     /// One step towards the share of this node's broker. `own` is its endpoint.
-    pub async fn rebalance(&mut self, own: &Endpoint, step: RebalanceStep) -> OrderResult {
+    pub(crate) async fn rebalance(&mut self, own: &Endpoint, step: RebalanceStep) -> OrderResult {
         let result = match step {
             RebalanceStep::Check | RebalanceStep::Move => self.take_replicas(own, step).await,
             RebalanceStep::ElectLeaders => elect_leaders(own, self.context.channels.node_id).await,
@@ -187,7 +183,7 @@ impl ReplicaMover {
     }
 
     /// For a broker that is not drained: removes the cordon, and the throttle when the last moves have ended.
-    pub async fn clean_up(&mut self, own: &Endpoint) -> Result<(), ConnectionError> {
+    pub(crate) async fn clean_up(&mut self, own: &Endpoint) -> Result<(), ConnectionError> {
         let (broker, controllers) = (self.context.channels.node_id, self.context.controllers());
         // A drain also pauses while the settings have errors.
         let is_cordoned = self.cordon != BrokerCordon::Removed && controllers.node_config.brokers.contains(&broker);
@@ -261,13 +257,13 @@ async fn elect_leaders(own: &Endpoint, broker: NodeId) -> Result<OrderResult, Co
     Ok((OrderState::Done, reason, message))
 }
 
-pub async fn connect(broker: &Endpoint) -> Result<KafkaConnection, ConnectionError> {
+pub(crate) async fn connect(broker: &Endpoint) -> Result<KafkaConnection, ConnectionError> {
     let mut connection = KafkaConnection::open(broker, Instant::now() + REQUEST_TIMEOUT).await?;
     begin_step(&mut connection);
     Ok(connection)
 }
 
 /// The size of all replicas of a broker.
-pub async fn replica_bytes(broker: &Endpoint) -> Result<u64, ConnectionError> {
+pub(crate) async fn replica_bytes(broker: &Endpoint) -> Result<u64, ConnectionError> {
     Ok(describe_log_dirs(broker, None, Instant::now() + LOG_DIRS_TIMEOUT).await?.replica_bytes)
 }

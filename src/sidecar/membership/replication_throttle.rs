@@ -8,16 +8,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::reason::Reason;
-use crate::base::reported_error::ReportedError;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::config_batches::{ConfigUpdate, ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
-use crate::kafka::protocol::configs::ConfigResource;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::reassignments::{OngoingReassignment, OngoingReassignments, ReplicaAssignment};
-use crate::kafka::protocol::topics::{TopicDescription, TopicReference};
-use crate::membership::throttled_replicas;
+use crate::base::{Reason, ReportedError};
+use crate::kafka::{
+    ConfigResource, ConfigUpdate, ConfigValues, ConnectionError, KafkaConnection, NodeId, OngoingReassignment,
+    OngoingReassignments, ReplicaAssignment, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, TopicDescription,
+    TopicReference,
+};
+use crate::membership;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 
@@ -26,7 +23,7 @@ type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;
 
 /// What one agent has configured in Kafka.
 #[derive(Debug, Default)]
-pub struct ReplicationThrottle {
+pub(crate) struct ReplicationThrottle {
     state: ThrottleState,
     /// The topics whose lists may have the marker of an agent; `None` until the lists of all topics were read.
     marked_topics: Option<BTreeSet<String>>,
@@ -46,17 +43,17 @@ enum ThrottleState {
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// For one request, which a broker may forward to the controller.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Gives the next requests their own deadline, so that a slow step does not use up the time of the following ones.
-pub fn begin_step(connection: &mut KafkaConnection) -> &mut KafkaConnection {
+pub(crate) fn begin_step(connection: &mut KafkaConnection) -> &mut KafkaConnection {
     connection.allow(STEP_TIMEOUT, REQUEST_TIMEOUT);
     connection
 }
 
 impl ReplicationThrottle {
     /// Whether [`Self::update`] may have something to do. Without a `rate`, a throttle of other tools is never changed.
-    pub fn needs_update(&self, rate: Option<u32>, has_moves: bool) -> bool {
+    pub(crate) fn needs_update(&self, rate: Option<u32>, has_moves: bool) -> bool {
         match self.state {
             ThrottleState::Unknown => rate.is_some(),
             ThrottleState::Removed => rate.is_some() && has_moves,
@@ -65,7 +62,7 @@ impl ReplicationThrottle {
     }
 
     /// For the agent of a drained broker. Before it started, it may have removed the lists but not the rates.
-    pub fn assume_in_use(&mut self) {
+    pub(crate) fn assume_in_use(&mut self) {
         if self.state == ThrottleState::Unknown {
             self.state = ThrottleState::InUse(None);
         }
@@ -74,7 +71,7 @@ impl ReplicationThrottle {
     /// Throttles the moves in progress and the `next` ones. Reads the lists from the node's own `broker`: those of all
     /// topics only at the first call and before the rates are removed. Changes go to the active controller, which accepts
     /// the configuration of every broker.
-    pub async fn update(
+    pub(crate) async fn update(
         &mut self,
         context: &SidecarContext,
         endpoints: &ClusterEndpoints,
@@ -154,8 +151,8 @@ impl ReplicationThrottle {
             let mut values = Vec::new();
             for key in THROTTLED_REPLICAS_KEYS {
                 let present = present.get(key).map_or("", String::as_str);
-                let planned = throttled_replicas::plan_throttle(present, own_id, moving.get(topic).unwrap_or(&none));
-                if throttled_replicas::is_throttle_marked(planned.as_deref().unwrap_or(present)) {
+                let planned = membership::plan_throttle(present, own_id, moving.get(topic).unwrap_or(&none));
+                if membership::is_throttle_marked(planned.as_deref().unwrap_or(present)) {
                     marked.insert(topic.clone());
                 }
                 if let Some(list) = planned {
@@ -211,7 +208,7 @@ async fn find_marked_topics(broker: &mut KafkaConnection) -> Result<BTreeSet<Str
     begin_step(broker).read_all_topics(|page| all.extend(page.topics.iter().map(|topic| topic.name.clone()))).await?;
     let mut marked = BTreeSet::new();
     let add = |topic, lists: ConfigValues| {
-        if lists.values().any(|list| throttled_replicas::is_throttle_marked(list)) {
+        if lists.values().any(|list| membership::is_throttle_marked(list)) {
             marked.insert(topic);
         }
     };

@@ -10,22 +10,16 @@ use std::time::Duration;
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 
-use crate::base::reason::Reason;
-use crate::health::snapshot::UnfinishedChanges;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::describe_quorum::QuorumInfo;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::requests::NodeFeatures;
-use crate::kafka::version::MetadataVersion;
-use crate::membership::removed_controllers::is_released;
+use crate::base::Reason;
+use crate::health::UnfinishedChanges;
+use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, MetadataVersion, NodeFeatures, NodeId, QuorumInfo};
+use crate::membership::is_released;
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::removed_nodes::{find_removed, release_controllers};
 
 #[derive(Default)]
-pub struct UpgradeCheck {
+pub(crate) struct UpgradeCheck {
     task: BackgroundTask<Result<UpgradeState, ConnectionError>>,
     was_rejected: bool,
     /// As last observed.
@@ -33,7 +27,7 @@ pub struct UpgradeCheck {
 }
 
 #[derive(Default)]
-pub struct UpgradeState {
+pub(crate) struct UpgradeState {
     /// Those that may block an upgrade.
     pub removed_controllers: Vec<NodeId>,
     pub is_unfinalized: bool,
@@ -50,7 +44,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl UpgradeCheck {
     /// `leader` has the response and the endpoint of this node's own controller, if that is the leader.
-    pub async fn advance(&mut self, context: &Rc<SidecarContext>, leader: Option<(&QuorumInfo, &Endpoint)>) {
+    pub(crate) async fn advance(&mut self, context: &Rc<SidecarContext>, leader: Option<(&QuorumInfo, &Endpoint)>) {
         if let Some(result) = self.task.take_result().await {
             self.was_rejected = result.as_ref().is_err_and(ConnectionError::is_rejection);
             self.state = result.unwrap_or_default();

@@ -9,25 +9,18 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tokio::task::spawn_local;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::kafka::formats::metadata_records::InitialVoter;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::describe_quorum::QuorumInfo;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::uuid::ClusterId;
-use crate::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
-use crate::node::inputs::NodeInputs;
-use crate::quorum::conditions::{STATUS, condition_with_remedy};
+use crate::base::reporting::HealthCondition;
+use crate::base::{Reason, error_chain};
+use crate::kafka::{ClusterId, ConnectionError, Endpoint, InitialVoter, KafkaConnection, NodeId, QuorumInfo};
+use crate::membership::{VoterChange, VoterPlan, VoterPlanner};
+use crate::node::NodeInputs;
+use crate::quorum::{STATUS, condition_with_remedy};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Default)]
-pub struct VoterChanges {
+pub(crate) struct VoterChanges {
     planner: VoterPlanner,
     /// The controllers that the settings have listed since this agent started, and the voters that are pods of a pool.
     known: BTreeSet<NodeId>,
@@ -51,7 +44,7 @@ const MAX_WAIT: Duration = Duration::from_secs(10 * 60);
 impl VoterChanges {
     /// Starts the next change if one is due. `leader` has the response and the endpoint of this node's own controller,
     /// if that is the leader.
-    pub async fn advance(&mut self, context: &SidecarContext, leader: Option<(&QuorumInfo, &Endpoint)>) {
+    pub(crate) async fn advance(&mut self, context: &SidecarContext, leader: Option<(&QuorumInfo, &Endpoint)>) {
         if let Some((change, result)) = self.task.take_result().await {
             self.log(&context.publisher, &change, result);
         }
@@ -91,7 +84,7 @@ impl VoterChanges {
     }
 
     /// The condition that a change has been waiting for too long.
-    pub fn condition(&self, now: SystemTime) -> Option<HealthCondition> {
+    pub(crate) fn condition(&self, now: SystemTime) -> Option<HealthCondition> {
         let (since, message) = self.waiting.as_ref()?;
         let is_blocked = now.duration_since(*since).is_ok_and(|waited| waited >= MAX_WAIT);
         let messages: Vec<&str> = once(message).chain(self.last_failures.values()).map(String::as_str).collect();
@@ -155,7 +148,7 @@ async fn send(endpoint: &Endpoint, cluster_id: &ClusterId, change: &VoterChange)
 mod tests {
     use super::*;
     use crate::health::testing::full_snapshot;
-    use crate::kafka::protocol::requests::{ErrorCode, ResponseError};
+    use crate::kafka::{ErrorCode, ResponseError};
     use crate::quorum::testing::{at, directory, info, node};
     use crate::sidecar::testing::node_inputs;
 

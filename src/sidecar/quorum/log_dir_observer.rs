@@ -11,15 +11,13 @@ use nix::errno::Errno;
 use nix::sys::statvfs::statvfs;
 use tokio::task::spawn_blocking;
 
-use crate::base::disk::io as disk_io;
-use crate::base::disk::io::device_name;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::{BoundedText, ReasonText};
-use crate::health::log_dir_condition::{FreeSpaceHistory, is_read_only};
-use crate::health::snapshot::LogDirSnapshot;
+use crate::base::disk::{SymlinkHandling, device_name};
+use crate::base::reporting::{BoundedText, ReasonText};
+use crate::base::{Reason, disk};
+use crate::health::{FreeSpaceHistory, LogDirSnapshot, is_read_only};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-use crate::storage::topic_sizes::TopicSizes;
+use crate::storage::TopicSizes;
 
 type ObservedLogDirs = Vec<(PathBuf, io::Result<LogDirSnapshot>)>;
 
@@ -27,7 +25,7 @@ type ObservedLogDirs = Vec<(PathBuf, io::Result<LogDirSnapshot>)>;
 type LargestTopics = BTreeMap<PathBuf, Option<String>>;
 
 #[derive(Default)]
-pub struct LogDirObserver {
+pub(crate) struct LogDirObserver {
     task: BackgroundTask<(ObservedLogDirs, LargestTopics)>,
     largest_topics: LargestTopics,
     rounds: u32,
@@ -43,7 +41,7 @@ const MEASURE_ROUNDS: u32 = 20;
 
 impl LogDirObserver {
     /// Publishes a finished observation, and starts the next one when it is due. Does not wait for the disks.
-    pub async fn advance(&mut self, publisher: &SnapshotPublisher, log_dirs: &Arc<[PathBuf]>) {
+    pub(crate) async fn advance(&mut self, publisher: &SnapshotPublisher, log_dirs: &Arc<[PathBuf]>) {
         if let Some((found, largest_topics)) = self.task.take_result().await {
             self.largest_topics.extend(largest_topics);
             self.publish(publisher, found);
@@ -116,7 +114,7 @@ fn largest_topics(log_dir: &Path) -> Option<String> {
 #[allow(clippy::unnecessary_cast, reason = "the counters have other widths on other systems")]
 fn observe_log_dir(log_dir: &Path, mounts: &str) -> io::Result<LogDirSnapshot> {
     // Without this file it is no log directory of Kafka, or it is not mounted here.
-    let file = disk_io::open_regular(&log_dir.join("meta.properties"), disk_io::SymlinkHandling::Refuse)?;
+    let file = disk::open_regular(&log_dir.join("meta.properties"), SymlinkHandling::Refuse)?;
     let device = file.ok_or(io::ErrorKind::NotFound)?.metadata()?.dev();
     // Of the directory, because ext4 and XFS report a project quota only for directories.
     let space = statvfs(log_dir)?;

@@ -6,16 +6,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::text::BoundedText;
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::metadata_changes::MetadataChange;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, MetadataChange};
 
 #[derive(Default)]
-pub struct MetadataFollower {
+pub(crate) struct MetadataFollower {
     /// The offset of the first record that was not read; `None` if changes were missed.
     next_offset: Option<i64>,
     /// With the address of its controller.
@@ -34,7 +30,7 @@ pub struct ObservedLeader {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FollowOutcome {
+pub(crate) enum FollowOutcome {
     /// All changes since the last call were passed on.
     Followed,
     /// Changes were missed. The next call passes on those after the present high watermark.
@@ -52,7 +48,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(60 * 60);
 
 impl MetadataFollower {
     /// Passes the changes up to the leader's high watermark to `add`.
-    pub async fn advance(
+    pub(crate) async fn advance(
         &mut self,
         leader: Option<&ObservedLeader>,
         now: Instant,

@@ -1,10 +1,10 @@
 //! Observes the quorum, and the start, the partitions and the disks of this node.
 
-pub mod log_dir_observer;
-pub mod startup_loop;
-pub mod metadata_follower;
-pub mod partition_reader;
-pub mod partition_watch;
-pub mod peer_queries;
-pub mod port_checks;
-pub mod quorum_loop;
+pub(super) mod log_dir_observer;
+pub(super) mod startup_loop;
+pub(super) mod metadata_follower;
+pub(super) mod partition_reader;
+pub(super) mod partition_watch;
+pub(super) mod peer_queries;
+pub(super) mod port_checks;
+pub(super) mod quorum_loop;

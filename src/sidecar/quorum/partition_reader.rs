@@ -13,21 +13,14 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::error_chain::error_chain;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::config_batches::{ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
-use crate::kafka::protocol::configs::{ConfigResource, MIN_INSYNC_REPLICAS};
-use crate::kafka::protocol::connection_error::ConnectionError;
-use crate::kafka::protocol::describe_cluster::ListedBroker;
-use crate::kafka::protocol::describe_log_dirs::PartitionSet;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::kafka::protocol::requests::{ErrorCode, KafkaApi, ResponseError};
-use crate::kafka::protocol::topics::TopicReference;
+use crate::base::error_chain;
+use crate::kafka::{
+    ConfigResource, ConfigValues, ConnectionError, Endpoint, ErrorCode, KafkaApi, KafkaConnection, ListedBroker,
+    MIN_INSYNC_REPLICAS, NodeId, PartitionSet, ResponseError, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS,
+    TopicReference,
+};
 use crate::program::run_concurrently;
-use crate::quorum::own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
-use crate::quorum::partitions::BrokerPartitions;
-use crate::quorum::replication::ReplicationObservation;
+use crate::quorum::{BrokerPartitions, OwnTopicConfig, OwnTopics, ReplicationObservation, TopicCoverage};
 use crate::sidecar::quorum::metadata_follower::{FollowOutcome, MetadataFollower, ObservedLeader};
 
 pub struct PartitionReader {

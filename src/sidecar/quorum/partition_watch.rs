@@ -6,17 +6,12 @@ use std::time::{Duration, SystemTime};
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::{BoundedText, ReasonText};
-use crate::quorum::conditions::{STATUS, condition_with_remedy};
-use crate::quorum::evaluator::QuorumEvaluator;
-use crate::quorum::io::ControllerEndpoint;
-use crate::quorum::observation::QuorumObservation;
-use crate::quorum::replication::{ReplicationHistory, may_serve};
-use crate::quorum::status::BrokerStatus;
-use crate::quorum::stop::MAX_OBSERVATION_AGE;
+use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
+use crate::base::{Reason, error_chain};
+use crate::quorum::{
+    BrokerStatus, ControllerEndpoint, MAX_OBSERVATION_AGE, QuorumEvaluator, QuorumObservation, ReplicationHistory,
+    STATUS, condition_with_remedy, may_serve,
+};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::quorum::metadata_follower::ObservedLeader;
@@ -24,7 +19,7 @@ use crate::sidecar::quorum::partition_reader::{PartitionQuery, PartitionReadErro
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Default)]
-pub struct PartitionWatch {
+pub(crate) struct PartitionWatch {
     /// `None` while the task has it.
     reader: Option<PartitionReader>,
     task: BackgroundTask<FinishedRead>,
@@ -61,7 +56,7 @@ const STOP_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PartitionWatch {
     /// `controllers` are the endpoints that were observed, in the same order.
-    pub fn record_quorum(&mut self, observation: &QuorumObservation, controllers: &[ControllerEndpoint]) {
+    pub(crate) fn record_quorum(&mut self, observation: &QuorumObservation, controllers: &[ControllerEndpoint]) {
         let responses = observation.controllers.iter().enumerate();
         let leaders = responses.filter_map(|(index, queried)| Some((index, queried.response.leader_info()?)));
         let leader = leaders.max_by_key(|(_, info)| info.leader_epoch).and_then(|(index, info)| {
@@ -72,7 +67,7 @@ impl PartitionWatch {
     }
 
     /// Passes the result of a finished read to `evaluator`, and starts the next read when it is due. Does not wait.
-    pub async fn advance(
+    pub(crate) async fn advance(
         &mut self,
         publisher: &SnapshotPublisher,
         endpoints: &ClusterEndpoints,

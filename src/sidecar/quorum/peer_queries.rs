@@ -5,19 +5,15 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-use crate::agent_api::agent_target::AgentTarget;
-use crate::agent_api::client;
-use crate::agent_api::client::AgentError;
-use crate::base::error_chain::error_chain;
-use crate::base::network::dial_error::DialError;
-use crate::cluster::model::ClusterNode;
-use crate::cluster::pool::ProcessRoles;
-use crate::health::peer_status::PeerStatus;
-use crate::kafka::node_id::NodeId;
+use crate::agent_api;
+use crate::agent_api::{AgentError, AgentTarget};
+use crate::base::error_chain;
+use crate::base::network::DialError;
+use crate::cluster::{ClusterNode, ProcessRoles};
+use crate::health::PeerStatus;
+use crate::kafka::NodeId;
 use crate::program::run_concurrently;
-use crate::quorum::status::QuorumEvaluation;
-use crate::quorum::stop::PeerShutdown;
-use crate::quorum::visibility::UnknownPeer;
+use crate::quorum::{PeerShutdown, QuorumEvaluation, UnknownPeer};
 use crate::sidecar::context::{SidecarContext, agent_tls_client};
 
 /// The result of one query of all peers. A peer on which no agent runs is in none of the lists.
@@ -32,7 +28,7 @@ pub struct PeerReports {
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An attached agent has no peers, because the properties do not name the other agents.
-pub async fn query_peer_agents(context: Rc<SidecarContext>) -> PeerReports {
+pub(crate) async fn query_peer_agents(context: Rc<SidecarContext>) -> PeerReports {
     let mut reports = PeerReports::default();
     let Some(inputs) = &context.inputs else { return reports };
     let client = match agent_tls_client(&context) {
@@ -46,7 +42,7 @@ pub async fn query_peer_agents(context: Rc<SidecarContext>) -> PeerReports {
         let (node_id, roles) = (node.node_id, node.pool.roles);
         match AgentTarget::between_nodes(&inputs.cluster, &node, client.as_ref()) {
             Some(target) => {
-                queries.push(async move { (node_id, roles, client::fetch_peer_status(&target, deadline).await) });
+                queries.push(async move { (node_id, roles, agent_api::fetch_peer_status(&target, deadline).await) });
             }
             None => reports.unknown.push(unknown_peer(&node, "the settings give its agent no valid address")),
         }
@@ -58,7 +54,7 @@ pub async fn query_peer_agents(context: Rc<SidecarContext>) -> PeerReports {
 }
 
 /// All peers, with the same cause.
-pub fn unknown_peers(context: &SidecarContext, cause: &str) -> Vec<UnknownPeer> {
+pub(crate) fn unknown_peers(context: &SidecarContext, cause: &str) -> Vec<UnknownPeer> {
     peers(context).iter().map(|node| unknown_peer(node, cause)).collect()
 }
 

@@ -4,20 +4,18 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::error_chain::error_chain;
-use crate::base::network::io::connect_tcp;
-use crate::base::reporting::text::BoundedText;
-use crate::cluster::settings::SecurityProtocol;
+use crate::base::error_chain;
+use crate::base::network::connect_tcp;
+use crate::base::reporting::BoundedText;
+use crate::cluster::SecurityProtocol;
 use crate::program::run_concurrently;
-use crate::quorum::status::ListenerPort;
-use crate::quorum::visibility::AccessObstacles;
-use crate::reload::listener::{ListenerPurpose, NodeListener};
-use crate::reload::node_properties::ListenerName;
+use crate::quorum::{AccessObstacles, ListenerPort};
+use crate::reload::{ListenerName, ListenerPurpose, NodeListener};
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
 
 /// Why the agent cannot query the controllers or its broker at `endpoints`; `None` unless it is attached.
-pub fn access_obstacles(context: &SidecarContext, endpoints: &ClusterEndpoints) -> Option<AccessObstacles> {
+pub(crate) fn access_obstacles(context: &SidecarContext, endpoints: &ClusterEndpoints) -> Option<AccessObstacles> {
     if context.inputs.is_some() {
         return None;
     }
@@ -44,7 +42,7 @@ pub fn access_obstacles(context: &SidecarContext, endpoints: &ClusterEndpoints) 
 }
 
 /// Connects to each listener of this node, and sends nothing. Ends `within` that time.
-pub async fn check_ports(listeners: &[NodeListener], within: Duration) -> Vec<ListenerPort> {
+pub(crate) async fn check_ports(listeners: &[NodeListener], within: Duration) -> Vec<ListenerPort> {
     let deadline = Instant::now() + within;
     let checks = listeners.iter().map(|listener| {
         let name = BoundedText::new(&listener.name);

@@ -11,24 +11,15 @@ use tokio::sync::Notify;
 use tokio::task::{spawn_blocking, spawn_local};
 use tokio::time::{sleep_until, timeout_at};
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::ReasonText;
-use crate::cluster::io as cluster_io;
-use crate::kafka::formats::meta_properties::MetaProperties;
-use crate::kafka::node_id::NodeId;
-use crate::kafka::uuid::Uuid;
-use crate::membership::removed_controllers;
-use crate::node::controllers::QuorumClientConfig;
-use crate::quorum::conditions::quorum_conditions;
-use crate::quorum::evaluator::QuorumEvaluator;
-use crate::quorum::io::{BrokerPoller, QuorumPoller, dial_controllers};
-use crate::quorum::node_config::NodeConfig;
-use crate::quorum::observation::{ListenerState, QuorumObservation};
-use crate::quorum::shutdown::{DualClockTime, ShutdownPhase};
-use crate::quorum::startup::tracker::OwnListenerObservation;
-use crate::quorum::status::{BrokerStatus, ListenerPort, QuorumEvaluation, QuorumState, StopDecision, StopFinding};
-use crate::quorum::stop::{PeerShutdown, StopInputs};
+use crate::base::Reason;
+use crate::base::reporting::{HealthCondition, ReasonText};
+use crate::kafka::{MetaProperties, NodeId, Uuid};
+use crate::node::QuorumClientConfig;
+use crate::quorum::{
+    BrokerPoller, BrokerStatus, DualClockTime, ListenerPort, ListenerState, NodeConfig, OwnListenerObservation,
+    PeerShutdown, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller, QuorumState, ShutdownPhase,
+    StopDecision, StopFinding, StopInputs, dial_controllers, quorum_conditions,
+};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
@@ -38,7 +29,7 @@ use crate::sidecar::quorum::partition_watch::PartitionWatch;
 use crate::sidecar::quorum::peer_queries::{PeerReports, query_peer_agents, unknown_peers};
 use crate::sidecar::quorum::port_checks::{access_obstacles, check_ports};
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-use crate::storage::io as storage_io;
+use crate::{cluster, membership, storage};
 
 /// The interval between observations. Each node adds its own offset, so that the agents of a cluster do not query
 /// all at once.
@@ -104,7 +95,7 @@ impl LoggedConditions {
 }
 
 /// Never returns. `prestop_calls` is notified by each preStop call.
-pub async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
+pub(crate) async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
     let heartbeat = context.state.watchdog.watch_loop("quorum", HEARTBEAT_TIMEOUT, Instant::now());
     let offset = OFFSET_STEP * (context.channels.node_id.get().unsigned_abs() % OFFSETS);
     let mut logged = LoggedConditions::default();
@@ -165,7 +156,7 @@ impl QuorumLoop {
         }
         if self.disk_task.is_due(IDLE_INTERVAL) {
             let log_dir = self.controllers.metadata_log_dir.clone();
-            let observe = |log_dir: PathBuf| (directory_id(&log_dir), storage_io::has_metadata_records(&log_dir));
+            let observe = |log_dir: PathBuf| (directory_id(&log_dir), storage::has_metadata_records(&log_dir));
             // In the background, because a disk may hang.
             self.disk_task.start(spawn_blocking(move || log_dir.map(observe).unwrap_or_default()));
         }
@@ -248,7 +239,7 @@ impl QuorumLoop {
         self.evaluator.record_controllers(&observation);
         self.partitions.record_quorum(&observation, &self.endpoints.controllers);
         if let Some(info) = observation.controllers.iter().find_map(|one| one.response.leader_info()) {
-            context.state.running_observers.send_replace(removed_controllers::fetching_controllers(info).collect());
+            context.state.running_observers.send_replace(membership::fetching_controllers(info).collect());
         }
         let leader = own_index.and_then(|index| {
             let info = observation.controllers.get(index)?.response.leader_info()?;
@@ -371,7 +362,7 @@ fn task_interval(is_needed: bool) -> Duration {
 
 /// The directory id of the metadata log; `None` while the directory is not formatted.
 fn directory_id(log_dir: &Path) -> Option<Uuid> {
-    let bytes = cluster_io::read_file(&log_dir.join("meta.properties")).ok()?;
+    let bytes = cluster::read_file(&log_dir.join("meta.properties")).ok()?;
     MetaProperties::decode(&bytes).ok()?.directory_id
 }
 

@@ -9,9 +9,8 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::quorum::startup::io as startup_io;
-use crate::quorum::startup::io::RecoveryScanner;
-use crate::quorum::startup::tracker::{LogDir, StartupTracker};
+use crate::quorum;
+use crate::quorum::{LogDir, RecoveryScanner, StartupTracker};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::quorum::log_dir_observer::LogDirObserver;
@@ -26,7 +25,7 @@ const RECOVERY_COUNT_INTERVAL: Duration = Duration::from_secs(2);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Never returns. A disk that hangs blocks only its own observation.
-pub async fn run(context: Rc<SidecarContext>) {
+pub(crate) async fn run(context: Rc<SidecarContext>) {
     let heartbeat = context.state.watchdog.watch_loop("startup", HEARTBEAT_TIMEOUT, Instant::now());
     let paths: Arc<[PathBuf]> = context.controllers().log_dirs.clone().into();
     let mut start = StartupTracker::default();
@@ -49,7 +48,7 @@ pub async fn run(context: Rc<SidecarContext>) {
         if lock_task.is_due(LOCK_CHECK_INTERVAL) {
             let paths = Arc::clone(&paths);
             lock_task.start(spawn_blocking(move || {
-                let log_dirs = startup_io::observe_log_dirs(&paths);
+                let log_dirs = quorum::observe_log_dirs(&paths);
                 // The time after the check: files modified before a lock was found free do not belong to the next
                 // start.
                 (SystemTime::now(), log_dirs)

@@ -8,29 +8,22 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::base::disk::io as disk_io;
-use crate::base::disk::step::DiskStep;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::ca_rotation;
-use crate::health::snapshot::{ChannelSnapshot, LeafInUse};
-use crate::kafka::protocol::io::KafkaConnection;
-use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::reload::channel::ChannelName;
-use crate::reload::channel_status::{LeafStatus, TlsChannelStatus, channel_statuses};
-use crate::reload::engine::{EngineState, EngineUsage};
-use crate::reload::io::ListenerCheck;
-use crate::reload::node_properties::ListenerName;
-use crate::reload::observations::ChannelObservations;
-use crate::reload::start_note::{InstalledFingerprints, StoreFingerprint};
-use crate::reload::verify::{ListenerReport, ListenerVerdict};
-use crate::reload::{channel_status, io as reload_io};
+use crate::base::disk::DiskStep;
+use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::base::{Reason, disk};
+use crate::certificates::CertificateBundle;
+use crate::health::{ChannelSnapshot, LeafInUse};
+use crate::kafka::KafkaConnection;
+use crate::pki::{Certificate, Fingerprint};
+use crate::reload::{
+    ChannelName, ChannelObservations, EngineState, EngineUsage, InstalledFingerprints, LeafStatus, ListenerCheck,
+    ListenerName, ListenerReport, ListenerVerdict, StoreFingerprint, TlsChannelStatus, channel_statuses,
+};
 use crate::sidecar::certificate_stores::CertificateProfile;
 use crate::sidecar::context::{LastVerification, SidecarContext};
 use crate::sidecar::tls::publish_renewal::issuing_anchor;
 use crate::sidecar::tls::reload::listener_checks;
+use crate::{certificates, reload};
 
 /// One iteration of the loop, with the certificates that were installed when it began.
 struct ChannelRound<'a> {
@@ -55,7 +48,7 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(90);
 const NOTE_MODE: u32 = 0o644;
 
 /// Never returns.
-pub async fn run(context: Rc<SidecarContext>) {
+pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut observed = ChannelObservations::new(context.read_start_note().unwrap_or_default());
     let mut written_note = Vec::new();
     let (mut verifications, mut last_number) = (context.state.verifications.subscribe(), 0);
@@ -114,7 +107,7 @@ impl ChannelRound<'_> {
         let all = self.installed.iter().map(|(profile, bundle)| listener_checks(self.context, profile, bundle, None));
         let all = all.filter_map(Result::ok).flatten();
         let checks: Vec<ListenerCheck> = all.map(|check| ListenerCheck { handshakes: 1, ..check }).collect();
-        reload_io::verify_once(&checks, Instant::now() + HANDSHAKE_TIMEOUT).await
+        reload::verify_once(&checks, Instant::now() + HANDSHAKE_TIMEOUT).await
     }
 
     fn record_handshakes(&self, reports: &[ListenerReport], observed: &mut ChannelObservations, now: SystemTime) {
@@ -150,7 +143,7 @@ impl ChannelRound<'_> {
 
     /// Records what the engines have loaded. Of several instances for the same channel, an outdated one counts.
     fn record_engine_report(&self, observed: &mut ChannelObservations) {
-        let report = self.context.engine_report.as_deref().map(reload_io::read_engine_report);
+        let report = self.context.engine_report.as_deref().map(reload::read_engine_report);
         let Some(Ok(Some(states))) = report else { return };
         for channel in &self.context.channels.channels {
             let other_side = match channel.name {
@@ -208,9 +201,9 @@ impl ChannelRound<'_> {
     fn publish_trust(&self, name: &str, bundle: &CertificateBundle, channels: &[&TlsChannelStatus<'_>]) {
         let trust = StoreFingerprint::of_trust(bundle.anchors()).map(|trust| trust.fingerprint);
         let reloaded = self.context.state.verifications.borrow().get(name).and_then(|one| one.reloaded_trust);
-        let is_current = channel_status::all_use_trust(channels, reloaded == trust);
+        let is_current = reload::all_use_trust(channels, reloaded == trust);
         let at = bundle.valid_time(SystemTime::now());
-        let issuers = ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at);
+        let issuers = certificates::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at);
         self.context.publisher.update_certificate(name, |status| {
             let anchors: Vec<Fingerprint> = bundle.anchors().iter().map(Certificate::fingerprint).collect();
             if is_current {
@@ -219,7 +212,7 @@ impl ChannelRound<'_> {
                 // While channels load added anchors, the anchors that they had before remain proven.
                 status.trust.loaded_anchors.retain(|one| anchors.contains(one));
             }
-            status.set_needed_anchors(channel_status::all_use_leaf(channels).then(|| issuers.into_iter().collect()));
+            status.set_needed_anchors(reload::all_use_leaf(channels).then(|| issuers.into_iter().collect()));
         });
     }
 }
@@ -244,7 +237,7 @@ fn is_refused(report: &ListenerReport) -> bool {
 fn write_start_note(context: &SidecarContext, observed: &ChannelObservations, written: &mut Vec<u8>) {
     let Some(path) = &context.start_note else { return };
     let bytes = observed.start_note.encode();
-    if bytes != *written && disk_io::apply(&[DiskStep::replace(path, bytes.clone(), NOTE_MODE)]).is_ok() {
+    if bytes != *written && disk::apply(&[DiskStep::replace(path, bytes.clone(), NOTE_MODE)]).is_ok() {
         *written = bytes;
     }
 }
@@ -264,7 +257,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::kafka::protocol::endpoint::Endpoint;
+    use crate::kafka::Endpoint;
 
     #[test]
     fn connection_that_ends_at_once_is_followed_by_a_pause() {

@@ -13,10 +13,10 @@ use notify::{Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use crate::base::reason::Reason;
-use crate::certificates::sources::small_file::ContentHash;
+use crate::base::Reason;
+use crate::certificates::ContentHash;
 
-pub const POLL_INTERVAL: Duration = Duration::from_secs(30);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Several files that belong together are written within this time. Waiting for it avoids reading an incomplete set.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
@@ -24,7 +24,7 @@ const SETTLE_TIME: Duration = Duration::from_millis(100);
 /// Files that never stop changing are read after this time.
 const MAX_SETTLE_TIME: Duration = Duration::from_secs(2);
 
-pub struct FileWatch {
+pub(crate) struct FileWatch {
     files: Vec<PathBuf>,
     /// The content when the watch was started.
     content: ContentHash,
@@ -38,7 +38,7 @@ pub struct FileWatch {
 
 impl FileWatch {
     /// Starts the watch. If the kernel offers none, the files are only polled.
-    pub fn new(files: Vec<PathBuf>) -> Self {
+    pub(crate) fn new(files: Vec<PathBuf>) -> Self {
         let hint = Arc::new(Notify::new());
         let watcher = start_watcher(&files, Arc::clone(&hint));
         if let Err(error) = &watcher {
@@ -52,7 +52,7 @@ impl FileWatch {
     }
 
     /// Returns when the content differs from that at the start of the watch, and no longer changes.
-    pub async fn wait_for_change(&mut self) {
+    pub(crate) async fn wait_for_change(&mut self) {
         loop {
             let _ = timeout_at(self.next_read_at, self.hint.notified()).await;
             // The hint is used up. If the caller cancels from here on, the next call reads the files at once.

@@ -1,10 +1,10 @@
 //! Renews the certificates, has Kafka reload them, and watches the TLS channels.
 
-pub mod file_watch;
-pub mod renewal_executor;
-pub mod reload;
-pub mod publish_renewal;
-pub mod rotation_planner;
-pub mod open_orders;
-pub mod renewal_loop;
-pub mod channel_loop;
+pub(super) mod file_watch;
+pub(super) mod renewal_executor;
+pub(super) mod reload;
+pub(super) mod publish_renewal;
+pub(super) mod rotation_planner;
+pub(super) mod open_orders;
+pub(super) mod renewal_loop;
+pub(super) mod channel_loop;

@@ -2,18 +2,18 @@
 
 use std::rc::Rc;
 
-use crate::base::reason::Reason;
-use crate::certificates::ca_rotation::AnchorFingerprints;
-use crate::certificates::renewal::RenewalState;
-use crate::certificates::renewal_task::{LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult};
-use crate::health::order::{OrderKind, OrderState};
+use crate::base::Reason;
+use crate::certificates::{
+    AnchorFingerprints, LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult, RenewalState,
+};
+use crate::health::{OrderKind, OrderState};
 use crate::sidecar::orders::{CertificateOrder, OrderProgress};
 use crate::sidecar::tls::publish_renewal;
 use crate::sidecar::tls::renewal_executor::RenewalExecutor;
 
 /// Accepted orders that have not ended.
 #[derive(Default)]
-pub struct OpenOrders {
+pub(crate) struct OpenOrders {
     renewals: Vec<Rc<OrderProgress>>,
     anchor_removals: Vec<Rc<OrderProgress>>,
     /// Whether the truststore had a CA that these orders remove.
@@ -25,7 +25,7 @@ const MAX_OPEN_ORDERS: usize = 32;
 
 impl OpenOrders {
     /// Accepts or refuses an order, and returns the event for the state machine.
-    pub fn accept(&mut self, executor: &RenewalExecutor, order: CertificateOrder) -> RenewalEvent {
+    pub(crate) fn accept(&mut self, executor: &RenewalExecutor, order: CertificateOrder) -> RenewalEvent {
         if MAX_OPEN_ORDERS <= self.renewals.len() + self.anchor_removals.len() {
             order.progress.report_limit_exceeded();
             return RenewalEvent::Tick;
@@ -51,7 +51,12 @@ impl OpenOrders {
 
     /// Reports the progress of all open orders, and drops those that have ended. `outcome` is that of a renewal that
     /// has just ended.
-    pub fn report_progress(&mut self, executor: &RenewalExecutor, state: &RenewalState, outcome: Option<&LastRenewal>) {
+    pub(crate) fn report_progress(
+        &mut self,
+        executor: &RenewalExecutor,
+        state: &RenewalState,
+        outcome: Option<&LastRenewal>,
+    ) {
         let (order_state, ending) = match &state.order {
             RenewalOrderState::None | RenewalOrderState::Given => (OrderState::Running, None),
             RenewalOrderState::Running | RenewalOrderState::Installed => {

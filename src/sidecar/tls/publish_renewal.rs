@@ -3,22 +3,18 @@
 use std::iter::once;
 use std::time::SystemTime;
 
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::ca_rotation;
-use crate::certificates::renewal::RenewalState;
-use crate::certificates::renewal_task::{LastRenewal, RenewalPolicy, RenewalResult, RenewalTask};
-use crate::health::pod_events;
-use crate::health::snapshot::{AnchorSnapshot, InstalledLeaf, RenewalOutcome, RenewalPhase};
-use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::program::log::LoggedReasons;
+use crate::base::Reason;
+use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::certificates::{CertificateBundle, LastRenewal, RenewalPolicy, RenewalResult, RenewalState, RenewalTask};
+use crate::health::{AnchorSnapshot, InstalledLeaf, RenewalOutcome, RenewalPhase};
+use crate::pki::{Certificate, Fingerprint};
+use crate::program::LoggedReasons;
 use crate::sidecar::tls::renewal_executor::RenewalExecutor;
+use crate::{certificates, health};
 
 /// The failures since the last successful renewal.
 #[derive(Default)]
-pub struct RenewalErrorLog {
+pub(crate) struct RenewalErrorLog {
     since: Option<SystemTime>,
     logged: LoggedReasons,
 }
@@ -28,12 +24,12 @@ impl RenewalErrorLog {
     fn add(&mut self, reason: Reason, at: SystemTime) -> bool {
         let since = *self.since.get_or_insert(at);
         let failing_for = at.duration_since(since).unwrap_or_default();
-        !pod_events::may_be_kafka_restart(reason, failing_for) && self.logged.add(reason)
+        !health::may_be_kafka_restart(reason, failing_for) && self.logged.add(reason)
     }
 }
 
 /// Publishes the state of a certificate's renewal, and its `outcome` if it has just ended.
-pub fn publish(
+pub(crate) fn publish(
     executor: &RenewalExecutor,
     policy: &RenewalPolicy,
     state: &RenewalState,
@@ -67,11 +63,11 @@ pub fn publish(
 }
 
 /// The trust anchor of the bundle that issued the leaf's chain, if there is one.
-pub fn issuing_anchor(bundle: &CertificateBundle) -> Option<Fingerprint> {
+pub(crate) fn issuing_anchor(bundle: &CertificateBundle) -> Option<Fingerprint> {
     // When the newest certificate began. The leaf may have expired, and the chain may have an old root that had expired
     // before the leaf was issued.
     let at = bundle.chain().map(Certificate::not_before).fold(SystemTime::UNIX_EPOCH, SystemTime::max);
-    ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at).first().copied()
+    certificates::verifying_anchors(bundle.leaf(), bundle.intermediates(), bundle.anchors(), at).first().copied()
 }
 
 /// Whether these trust anchors, and no others, verify the `installed` leaf and a fetched one.
@@ -83,7 +79,7 @@ fn has_only_issuers(
     let Some(installed) = installed else { return false };
     once(installed).chain(&*executor.fetched.borrow()).all(|one| {
         let at = one.valid_time(SystemTime::now());
-        ca_rotation::verifying_anchors(one.leaf(), one.intermediates(), installed.anchors(), at).iter().eq(issuers)
+        certificates::verifying_anchors(one.leaf(), one.intermediates(), installed.anchors(), at).iter().eq(issuers)
     })
 }
 
@@ -103,7 +99,7 @@ fn renewal_phase(state: &RenewalState) -> RenewalPhase {
 ///
 /// The reason `LeafRenewed` means that every channel uses the new leaf. Channels that cannot reload keep the leaf that
 /// Kafka was started with: they are named in the message, and their deadline is shown with the channels.
-pub fn reason_and_message(executor: &RenewalExecutor, ending: &RenewalResult) -> (Reason, String) {
+pub(crate) fn reason_and_message(executor: &RenewalExecutor, ending: &RenewalResult) -> (Reason, String) {
     let unreloadable = executor.unreloadable_channels().join(", ");
     let subject = if unreloadable.is_empty() { "every channel" } else { "every listener" };
     let renewed = format!("{subject} uses the new leaf");

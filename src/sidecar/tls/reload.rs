@@ -10,25 +10,20 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::reason::Reason;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::renewal_task::{RenewalError, TaskResult};
-use crate::cluster::settings::ReloadSetting;
-use crate::kafka::protocol::endpoint::Endpoint;
-use crate::node::channels::peer_tls_client;
-use crate::pki::certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
-use crate::pki::chain as pki_chain;
-use crate::pki::handshake::TlsClient;
-use crate::reload::channel::ReloadMethod;
-use crate::reload::engine::EngineState;
-use crate::reload::io as reload_io;
-use crate::reload::io::ListenerCheck;
-use crate::reload::listener::{ListenerPurpose, NodeListener};
-use crate::reload::node_properties::ListenerName;
-use crate::reload::verify::{ExpectedLeaf, ListenerReport, ListenerVerdict, first_not_served};
+use crate::base::Reason;
+use crate::certificates::{CertificateBundle, RenewalError, TaskResult};
+use crate::cluster::ReloadSetting;
+use crate::kafka::Endpoint;
+use crate::node::peer_tls_client;
+use crate::pki::{Certificate, ExtendedKeyUsage, Fingerprint, TlsClient};
+use crate::reload::{
+    EngineState, ExpectedLeaf, ListenerCheck, ListenerName, ListenerPurpose, ListenerReport, ListenerVerdict,
+    NodeListener, ReloadMethod, first_not_served,
+};
 use crate::sidecar::certificate_stores::CertificateProfile;
 use crate::sidecar::context::SidecarContext;
 use crate::sidecar::tls::renewal_executor::RenewalExecutor;
+use crate::{pki, reload};
 
 /// A request to a node that is busy reloading takes up to 7 s (observed on 4.4.0). This allows for two requests.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(14);
@@ -62,14 +57,14 @@ impl RenewalExecutor {
         let listener = listener.ok_or_else(no_reload_listener)?;
         let endpoint = self.context.endpoint(listener, Some(&reload_client(&self.context, &listener.name)?));
         let deadline = Instant::now() + RELOAD_TIMEOUT;
-        let response = reload_io::reload_broker(&endpoint, channels.node_id, &listener.name, deadline).await;
+        let response = reload::reload_broker(&endpoint, channels.node_id, &listener.name, deadline).await;
         let Err(error) = response else { return Ok(()) };
         // A broker whose leaf has expired responds with UNKNOWN_SERVER_ERROR (observed on 4.4.0). If the controller
         // rejects the request as well, the broker's error is the useful one.
         if error.is_rejection() && self.request_from_controller().await.is_ok() {
             return Ok(());
         }
-        Err(reload_io::reload_error(&error).into())
+        Err(reload::reload_error(&error).into())
     }
 
     async fn request_from_controller(&self) -> Result<(), RenewalError> {
@@ -79,7 +74,7 @@ impl RenewalExecutor {
         let endpoints = controllers.endpoints(Some(&reload_client(context, name)?));
         let endpoints: Vec<Endpoint> = endpoints.into_iter().map(|one| one.endpoint).collect();
         let (node_id, deadline) = (context.channels.node_id, Instant::now() + RELOAD_TIMEOUT);
-        Ok(reload_io::reload_controller(&endpoints, node_id, name, context.kafka_version, deadline).await?)
+        Ok(reload::reload_controller(&endpoints, node_id, name, context.kafka_version, deadline).await?)
     }
 
     /// Waits until every listener presents the installed leaf and every engine has loaded it, or until the timeout.
@@ -91,9 +86,9 @@ impl RenewalExecutor {
             // One connection has all engines of the node check their files. Until they have loaded them, handshakes
             // would only show the old leaf and cost CPU time.
             let (first, deadline) = (checks.get(..1).unwrap_or_default(), Instant::now() + ENGINE_LOAD_TIMEOUT);
-            let _ = tokio::join!(reload_io::verify_once(first, deadline), self.wait_until_loaded(&bundle, deadline));
+            let _ = tokio::join!(reload::verify_once(first, deadline), self.wait_until_loaded(&bundle, deadline));
         }
-        let reports = reload_io::verify_listeners(&checks, deadline).await;
+        let reports = reload::verify_listeners(&checks, deadline).await;
         self.context.state.record_verification(self.name(), &bundle, &reports);
         let rejected = reports.iter().find(|report| matches!(report.verdict, ListenerVerdict::NewLeafBroken(_)));
         if let Some(report) = rejected.or(first_not_served(&reports)) {
@@ -131,7 +126,7 @@ impl RenewalExecutor {
         let report_path = self.context.engine_report.as_ref().filter(|_| !prefixes.is_empty());
         let Some(report_path) = report_path else { return Ok(()) };
         loop {
-            let states = reload_io::read_engine_report(report_path)?.unwrap_or_default();
+            let states = reload::read_engine_report(report_path)?.unwrap_or_default();
             let Some(error) = outdated_engine(&states, &prefixes, bundle) else { return Ok(()) };
             if deadline <= Instant::now() {
                 return Err(error);
@@ -160,7 +155,7 @@ pub(crate) fn listener_checks(
 ) -> Result<Vec<ListenerCheck>, RenewalError> {
     let client = peer_tls_client(bundle)?;
     let (leaf, intermediates, usage) = (bundle.leaf(), bundle.intermediates(), Some(ExtendedKeyUsage::ClientAuth));
-    let is_trusted = pki_chain::verify_chain(leaf, intermediates, bundle.anchors(), SystemTime::now(), usage).is_ok();
+    let is_trusted = pki::verify_chain(leaf, intermediates, bundle.anchors(), SystemTime::now(), usage).is_ok();
     // Kafka assigns connections to the network threads in turn (SocketServer.Acceptor). Twice as many handshakes as
     // threads reach every thread, even if half of the connections come from other clients. With the engine one for each
     // thread is enough, because every instance reports what it has loaded.

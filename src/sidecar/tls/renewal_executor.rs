@@ -6,18 +6,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::reason::Reason;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::ca_rotation::AnchorFingerprints;
-use crate::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, RenewalError, RenewalTask, StoreRole, TaskResult,
+use crate::base::Reason;
+use crate::certificates::{
+    AnchorFingerprints, CertificateBundle, FetchedContent, LeafIdentity, RenewalError, RenewalTask, StoreRole,
+    TaskResult,
 };
-use crate::pki::certificate::{Certificate, Fingerprint};
-use crate::reload::channel::ReloadMethod;
+use crate::pki::{Certificate, Fingerprint};
+use crate::reload::ReloadMethod;
 use crate::sidecar::certificate_stores::CertificateStores;
 use crate::sidecar::context::SidecarContext;
 
-pub struct RenewalExecutor {
+pub(crate) struct RenewalExecutor {
     pub context: Rc<SidecarContext>,
     pub stores: Rc<dyn CertificateStores>,
     /// The bundle that was fetched and is not installed yet.
@@ -40,7 +39,7 @@ pub struct RenewalExecutor {
 }
 
 impl RenewalExecutor {
-    pub fn new(context: Rc<SidecarContext>, stores: Rc<dyn CertificateStores>) -> Self {
+    pub(crate) fn new(context: Rc<SidecarContext>, stores: Rc<dyn CertificateStores>) -> Self {
         let in_use = stores.installed().ok().flatten();
         Self {
             context,
@@ -56,11 +55,11 @@ impl RenewalExecutor {
         }
     }
 
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.stores.profile().name
     }
 
-    pub async fn execute(&self, work: RenewalTask) -> TaskResult {
+    pub(crate) async fn execute(&self, work: RenewalTask) -> TaskResult {
         let result = match work {
             RenewalTask::Fetch => self.fetch().await,
             RenewalTask::Preflight => self.preflight(),
@@ -77,13 +76,13 @@ impl RenewalExecutor {
         result.unwrap_or_else(TaskResult::Failed)
     }
 
-    pub fn installed(&self) -> Result<CertificateBundle, RenewalError> {
+    pub(crate) fn installed(&self) -> Result<CertificateBundle, RenewalError> {
         let installed = self.stores.installed()?;
         installed.ok_or_else(|| RenewalError::new(Reason::StoreMissing, "the keystore is missing or cannot be read"))
     }
 
     /// The channels that use this certificate and cannot load another one before Kafka restarts.
-    pub fn unreloadable_channels(&self) -> Vec<String> {
+    pub(crate) fn unreloadable_channels(&self) -> Vec<String> {
         let channels = self.context.channels_of(&self.stores.profile().listeners);
         let unreloadable = channels
             .filter(|channel| matches!(channel.leaf_reload, ReloadMethod::NotReloadable(_)) && channel.presents_leaf);
@@ -158,6 +157,6 @@ pub(crate) async fn read_source<T: Send + 'static>(
     tokio::task::spawn_blocking(task).await.map_err(|_| RenewalError::new(Reason::FetchFailed, message))?
 }
 
-pub fn renewal_leaf(leaf: &Certificate) -> LeafIdentity {
+pub(crate) fn renewal_leaf(leaf: &Certificate) -> LeafIdentity {
     LeafIdentity { fingerprint: leaf.fingerprint(), validity: leaf.validity() }
 }

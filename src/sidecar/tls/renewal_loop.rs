@@ -9,12 +9,10 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::node_jitter::NodeJitter;
-use crate::certificates::renewal;
-use crate::certificates::renewal::RenewalState;
-use crate::certificates::renewal_task::{
-    LeafIssuance, RenewalAction, RenewalEvent, RenewalPolicy, RenewalTask, RollbackSupport, TaskResult,
+use crate::certificates;
+use crate::certificates::{
+    CertificateBundle, LeafIssuance, NodeJitter, RenewalAction, RenewalEvent, RenewalPolicy, RenewalState, RenewalTask,
+    RollbackSupport, TaskResult,
 };
 use crate::sidecar::certificate_stores::CertificateStores;
 use crate::sidecar::context::SidecarContext;
@@ -27,7 +25,7 @@ use crate::sidecar::tls::renewal_executor::{RenewalExecutor, renewal_leaf};
 use crate::sidecar::tls::rotation_planner::RotationPlanner;
 
 /// The clock and the executor of the renewal loop. Tests replace both.
-pub trait RenewalEnvironment {
+pub(crate) trait RenewalEnvironment {
     fn now(&self) -> SystemTime {
         SystemTime::now()
     }
@@ -37,7 +35,7 @@ pub trait RenewalEnvironment {
     }
 }
 
-pub struct SystemEnvironment;
+pub(crate) struct SystemEnvironment;
 
 impl RenewalEnvironment for SystemEnvironment {}
 
@@ -50,7 +48,7 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
 type RunningTask<'a> = Pin<Box<dyn Future<Output = (u64, TaskResult)> + 'a>>;
 
 /// Renews one certificate. Never returns.
-pub async fn run(
+pub(crate) async fn run(
     world: impl RenewalEnvironment,
     context: Rc<SidecarContext>,
     stores: Rc<dyn CertificateStores>,
@@ -71,7 +69,7 @@ pub async fn run(
     loop {
         heartbeat.record(Instant::now());
         let previous = state.last_renewal.clone();
-        let (next, action) = renewal::step_renewal(&policy, state, event, world.now());
+        let (next, action) = certificates::step_renewal(&policy, state, event, world.now());
         state = next;
         if !state.has_fetched_leaf() {
             executor.fetched.replace(None);
@@ -153,13 +151,12 @@ mod tests {
     use tokio::time::{Instant, advance, timeout};
 
     use super::*;
-    use crate::base::reason::Reason;
-    use crate::base::reporting::text::{BoundedText, ReasonText};
-    use crate::certificates::renewal_task::{RenewalError, StoreRole};
-    use crate::health::order::{OrderKind, OrderState, OrderStatus};
-    use crate::health::snapshot::RenewalPhase::Verifying;
-    use crate::health::snapshot::{CertificateSnapshot as Shown, Snapshot};
+    use crate::base::Reason;
+    use crate::base::reporting::{BoundedText, ReasonText};
+    use crate::certificates::{RenewalError, StoreRole};
+    use crate::health::RenewalPhase::Verifying;
     use crate::health::testing::full_snapshot;
+    use crate::health::{CertificateSnapshot as Shown, OrderKind, OrderState, OrderStatus, Snapshot};
     use crate::pki::testing::{TestCertificate, leaf_params, now, root};
     use crate::sidecar::orders::OrderProgress;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;

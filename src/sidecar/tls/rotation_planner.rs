@@ -5,30 +5,23 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::agent_api::agent_target::AgentTarget;
-use crate::agent_api::client;
-use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
-use crate::base::reporting::condition::HealthCondition;
-use crate::base::reporting::text::BoundedText;
-use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::ca_rotation;
-use crate::certificates::ca_rotation::{
-    AnchorFingerprints, CaRotationObservation, CaRotationPeer, CaRotationStep, PeerTrustReport,
+use crate::agent_api::AgentTarget;
+use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::base::{Reason, error_chain};
+use crate::certificates::{
+    AnchorFingerprints, CaRotationObservation, CaRotationPeer, CaRotationStep, CertificateBundle, PeerTrustReport,
+    RenewalError, RenewalEvent,
 };
-use crate::certificates::renewal_task::{RenewalError, RenewalEvent};
-use crate::cluster::derived_properties::host_port;
-use crate::cluster::model::{Cluster, ClusterNode};
-use crate::health::peer_status::PeerCertificate;
-use crate::kafka::protocol::endpoint::{Endpoint, EndpointTls};
-use crate::node::channels::peer_tls_client;
-use crate::pki::certificate::Certificate;
-use crate::pki::handshake::TlsClient;
+use crate::cluster::{Cluster, ClusterNode, host_port};
+use crate::health::PeerCertificate;
+use crate::kafka::{Endpoint, EndpointTls};
+use crate::node::peer_tls_client;
+use crate::pki::{Certificate, TlsClient};
 use crate::program::run_concurrently;
-use crate::reload::io as reload_io;
-use crate::reload::io::PeerProbe;
+use crate::reload::PeerProbe;
 use crate::sidecar::context::{SidecarContext, agent_tls_client};
 use crate::sidecar::tls::renewal_executor::{RenewalExecutor, read_source};
+use crate::{agent_api, certificates, reload};
 
 /// How often peers are observed while a CA rotation is in progress.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(2);
@@ -43,24 +36,24 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 /// by itself, and each further event may cause another fetch at once.
 const LEAF_REQUEST_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
-pub struct RotationPlanner {
+pub(crate) struct RotationPlanner {
     next_at: Instant,
     /// The earliest time for the next request to replace the leaf.
     leaf_request_at: Instant,
 }
 
 impl RotationPlanner {
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self { next_at: Instant::now(), leaf_request_at: Instant::now() }
     }
 
     /// Plans at once, because the source has changed.
-    pub fn plan_now(&mut self) {
+    pub(crate) fn plan_now(&mut self) {
         self.next_at = Instant::now();
     }
 
     /// Waits until there is something to do, and returns the event for the state machine of the renewal.
-    pub async fn next_event(&mut self, executor: &RenewalExecutor) -> RenewalEvent {
+    pub(crate) async fn next_event(&mut self, executor: &RenewalExecutor) -> RenewalEvent {
         loop {
             sleep_until(self.next_at).await;
             let planned = executor.plan_rotation_step().await;
@@ -92,7 +85,7 @@ impl RenewalExecutor {
         let issuers = |bundle: &CertificateBundle| {
             // The source may have had another CA when a leaf was fetched.
             let anchors = combined.anchors().iter().chain(bundle.anchors());
-            ca_rotation::verifying_anchors(bundle.leaf(), bundle.intermediates(), anchors, bundle.valid_time(now))
+            certificates::verifying_anchors(bundle.leaf(), bundle.intermediates(), anchors, bundle.valid_time(now))
         };
         let mut situation = CaRotationObservation {
             reload: self.context.reload,
@@ -104,15 +97,15 @@ impl RenewalExecutor {
             verifies_clients: self.context.verifies_external_clients(&self.stores.profile().listeners),
             forgotten_anchors: self.anchors_to_remove(&source, &installed),
         };
-        let mut planned = ca_rotation::next_rotation_step(&situation, now);
+        let mut planned = certificates::next_rotation_step(&situation, now);
         let mut failed_query = None;
-        let is_regular = |next| ca_rotation::is_regular_renewal(situation.installed_leaf.as_ref(), next);
+        let is_regular = |next| certificates::is_regular_renewal(situation.installed_leaf.as_ref(), next);
         let is_regular = situation.fetched_leaf.as_ref().is_none_or(is_regular);
         if matches!(planned, CaRotationStep::RemoveAnchors(_))
             || matches!(planned, CaRotationStep::InstallLeaf) && !is_regular
         {
             (situation.peers, failed_query) = self.observe_peers(&combined).await?;
-            planned = ca_rotation::next_rotation_step(&situation, now);
+            planned = certificates::next_rotation_step(&situation, now);
         }
         let is_planned = |one: &&Certificate| match &planned {
             CaRotationStep::InstallTrust(all) => all.contains(&one.fingerprint()),
@@ -161,12 +154,12 @@ impl RenewalExecutor {
             async move {
                 let status = async {
                     let target = target.ok_or("the settings give its agent no valid address")?;
-                    client::fetch_peer_certificates(&target, deadline).await.map_err(|error| error_chain(&error))
+                    agent_api::fetch_peer_certificates(&target, deadline).await.map_err(|error| error_chain(&error))
                 };
                 let probes = async {
                     let mut all = Vec::new();
                     for endpoint in &endpoints {
-                        all.push(reload_io::probe(endpoint, deadline).await);
+                        all.push(reload::probe(endpoint, deadline).await);
                     }
                     all
                 };
@@ -265,7 +258,7 @@ fn presented_issuers(probes: &[PeerProbe], known: &CertificateBundle) -> Vec<Anc
         let chain = one.presented.certificates().ok()?;
         let (leaf, intermediates) = chain.split_first()?;
         let at = leaf.not_before().max(known.leaf().not_before()).min(leaf.not_after());
-        Some(ca_rotation::verifying_anchors(leaf, intermediates, known.anchors(), at))
+        Some(certificates::verifying_anchors(leaf, intermediates, known.anchors(), at))
     };
     probes.iter().map(issuers).collect::<Option<Vec<AnchorFingerprints>>>().unwrap_or_default()
 }

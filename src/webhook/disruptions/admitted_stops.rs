@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::json_format;
-use crate::kubernetes::object_meta::ObjectMeta;
+use crate::kubernetes::ObjectMeta;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AdmittedStop {
+pub(crate) struct AdmittedStop {
     pub namespace: String,
     pub cluster: String,
     pub pod: String,
@@ -20,7 +20,7 @@ pub struct AdmittedStop {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AdmittedStopsLease {
+pub(crate) struct AdmittedStopsLease {
     pub metadata: ObjectMeta,
 }
 
@@ -31,7 +31,7 @@ struct StoredStops {
 }
 
 /// In the webhook's own namespace.
-pub const LEASE_NAME: &str = "kraftlet-webhook";
+pub(crate) const LEASE_NAME: &str = "kraftlet-webhook";
 
 const ANNOTATION: &str = "kraftlet.dev/admitted-stops";
 
@@ -41,12 +41,12 @@ const FORMAT_VERSION: u32 = 1;
 const KEPT_FOR: Duration = Duration::from_secs(20);
 
 impl AdmittedStopsLease {
-    pub fn new(namespace: &str) -> Self {
+    pub(crate) fn new(namespace: &str) -> Self {
         Self { metadata: ObjectMeta::named(namespace, LEASE_NAME) }
     }
 
     /// A list that cannot be read counts as empty. Otherwise it would never be replaced.
-    pub fn recent(&self, now: SystemTime) -> Vec<AdmittedStop> {
+    pub(crate) fn recent(&self, now: SystemTime) -> Vec<AdmittedStop> {
         let stored = self.metadata.annotations.get(ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
         let mut stops = stored.map(|StoredStops { stops, .. }| stops).unwrap_or_default();
         // The clock of another replica may be ahead.
@@ -54,7 +54,7 @@ impl AdmittedStopsLease {
         stops
     }
 
-    pub fn add(&mut self, stop: AdmittedStop) {
+    pub(crate) fn add(&mut self, stop: AdmittedStop) {
         let mut stops = self.recent(stop.at);
         stops.retain(|other| other.namespace != stop.namespace || other.pod != stop.pod);
         stops.push(stop);

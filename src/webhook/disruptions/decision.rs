@@ -9,22 +9,20 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::reason::Reason;
-use crate::cluster::model::Cluster;
-use crate::health::status_document::StopReport;
-use crate::inject::refusal::InjectionRefusal;
-use crate::kafka::node_id::NodeId;
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::lists;
-use crate::kubernetes::pod::name::PodName;
-use crate::quorum::status::StopFinding;
+use crate::base::Reason;
+use crate::cluster::Cluster;
+use crate::health::StopReport;
+use crate::inject::InjectionRefusal;
+use crate::kafka::NodeId;
+use crate::kubernetes::{ACCEPT_ANNOTATION, PodName, lists};
+use crate::quorum::StopFinding;
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
 use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet};
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 
 /// A disruption with the objects that it affects.
 #[derive(Debug)]
-pub struct DisruptionTarget<'a> {
+pub(crate) struct DisruptionTarget<'a> {
     pub disruption: &'a Disruption,
     pub pod: DisruptedPod,
     /// `None` if the pod has another owner, or none.
@@ -32,7 +30,7 @@ pub struct DisruptionTarget<'a> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AgentVerdict {
+pub(crate) enum AgentVerdict {
     Safe {
         observed_at: SystemTime,
         may_stop_with: Vec<NodeId>,
@@ -47,7 +45,7 @@ pub enum AgentVerdict {
 
 /// The third step, for a pod that has passed the second.
 #[derive(Debug, Clone, Copy)]
-pub struct SiblingCheck<'a> {
+pub(crate) struct SiblingCheck<'a> {
     pub target: &'a DisruptionTarget<'a>,
     pub verdict: &'a AgentVerdict,
     /// Without settings, the pod depends on all others of its cluster.
@@ -70,7 +68,7 @@ const NOT_OBSERVED: &[Reason] = &[
 ];
 
 impl AgentVerdict {
-    pub fn of(report: StopReport) -> Self {
+    pub(crate) fn of(report: StopReport) -> Self {
         let message = format!("its agent reports {}", report.message);
         let Some((observed_at, stop)) = report.stop.and_then(|stop| Some((stop.observed_at?, stop))) else {
             return Self::Unknown(message);
@@ -85,21 +83,21 @@ impl AgentVerdict {
 
 impl DisruptionTarget<'_> {
     /// The part of [`Self::needs_check`] that can be decided before the StatefulSet is read.
-    pub fn may_need_check(&self) -> bool {
+    pub(crate) fn may_need_check(&self) -> bool {
         let is_up = self.pod.is_kafka_running() && self.pod.metadata.deletion_timestamp.is_none();
         self.pod.has_agent() && is_up && !self.accepts(Reason::DisruptionUnsafe)
     }
 
-    pub fn needs_check(&self) -> bool {
+    pub(crate) fn needs_check(&self) -> bool {
         self.may_need_check() && (self.disruption.kind == DisruptionKind::Eviction || self.is_rolling_update())
     }
 
-    pub fn is_rolling_update(&self) -> bool {
+    pub(crate) fn is_rolling_update(&self) -> bool {
         let is_updated = self.stateful_set.as_ref().is_some_and(|set| set.updates(&self.pod));
         self.disruption.kind == DisruptionKind::ControllerDeletion && is_updated
     }
 
-    pub fn check_verdict(&self, verdict: &AgentVerdict) -> DisruptionResult {
+    pub(crate) fn check_verdict(&self, verdict: &AgentVerdict) -> DisruptionResult {
         match verdict {
             AgentVerdict::Safe { .. } | AgentVerdict::MachineLost => Ok(()),
             AgentVerdict::Needed(cause) => Err(refusal(self.disruption, Reason::DisruptionUnsafe, cause)),
@@ -108,7 +106,7 @@ impl DisruptionTarget<'_> {
     }
 
     /// The result if a part of the check is not possible.
-    pub fn check_unknown(&self, cause: &str) -> DisruptionResult {
+    pub(crate) fn check_unknown(&self, cause: &str) -> DisruptionResult {
         if self.accepts(Reason::DisruptionUnchecked) {
             return Ok(());
         }
@@ -124,7 +122,7 @@ impl DisruptionTarget<'_> {
 
 impl SiblingCheck<'_> {
     /// `sibling` is a pod of the same cluster.
-    pub fn check_pod(&self, sibling: &DisruptedPod) -> DisruptionResult {
+    pub(crate) fn check_pod(&self, sibling: &DisruptedPod) -> DisruptionResult {
         let (name, metadata) = (&sibling.metadata.name, &sibling.metadata);
         if !self.depends_on(name) {
             return Ok(());
@@ -143,7 +141,7 @@ impl SiblingCheck<'_> {
 
     /// A PodDisruptionBudget can still refuse what the webhook has admitted, again and again, because another pod is
     /// not ready. So that pod does not wait here.
-    pub fn check_admitted(&self, stops: &[AdmittedStop]) -> DisruptionResult {
+    pub(crate) fn check_admitted(&self, stops: &[AdmittedStop]) -> DisruptionResult {
         let own = self.own_stop();
         let mut of_cluster = stops.iter().filter(|stop| stop.namespace == own.namespace && stop.cluster == own.cluster);
         match of_cluster.find(|stop| self.depends_on(&stop.pod)) {
@@ -152,7 +150,7 @@ impl SiblingCheck<'_> {
         }
     }
 
-    pub fn own_stop(&self) -> AdmittedStop {
+    pub(crate) fn own_stop(&self) -> AdmittedStop {
         let Disruption { namespace, pod, .. } = self.target.disruption;
         let cluster = self.target.pod.metadata.labels.cluster.clone();
         AdmittedStop { namespace: namespace.clone(), cluster, pod: pod.clone(), at: self.now }
@@ -182,11 +180,10 @@ impl SiblingCheck<'_> {
     }
 }
 
-pub fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRefusal {
+pub(crate) fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRefusal {
     let Disruption { namespace, pod, .. } = disruption;
     let state = if reason == Reason::DisruptionUnsafe { "cannot stop yet" } else { "is not known to be safe to stop" };
-    let command =
-        format!("kubectl annotate pod {pod} -n {namespace} --overwrite {}={reason}", annotations::ACCEPT_ANNOTATION);
+    let command = format!("kubectl annotate pod {pod} -n {namespace} --overwrite {}={reason}", ACCEPT_ANNOTATION);
     InjectionRefusal::new(reason, format!("pod {pod} {state}: {cause}. To stop it anyway: {command}"))
 }
 
@@ -196,10 +193,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::base::reporting::text::rfc3339;
-    use crate::cluster::parse;
-    use crate::health::status_document::{parse_stop_report, render_stop};
+    use crate::base::reporting::rfc3339;
+    use crate::cluster;
     use crate::health::testing::{at, full_snapshot};
+    use crate::health::{parse_stop_report, render_stop};
 
     const NOW: u64 = 1000;
     const OBSERVED: u64 = 990;
@@ -267,7 +264,7 @@ mod tests {
             clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\npools:\n\
             - {statefulSet: broker, roles: [broker], replicas: 3}\n\
             - {statefulSet: controller, roles: [controller], replicas: 3, nodeIds: {first: 1000}}\n";
-        let cluster = parse::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
+        let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
         let settings = (request["hasSettings"] == true).then_some(&cluster);
         let siblings = SiblingCheck { target: &target, verdict, settings, now: at(NOW) };
         siblings.check_pod(&DisruptedPod::deserialize(&world["sibling"]).unwrap())?;

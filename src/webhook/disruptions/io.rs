@@ -10,20 +10,13 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::agent_api::agent_target::AgentTarget;
-use crate::agent_api::client::fetch_stop_report;
-use crate::base::error_chain::error_chain;
-use crate::base::lock::lock;
-use crate::base::network::http_server::rate_limiter::{RateLimiter, TokenBucketRate};
-use crate::base::reason::Reason;
-use crate::base::reporting::text::rfc3339;
-use crate::cluster::model::Cluster;
-use crate::inject::plan::{InjectionPlan, PlanResult};
-use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::annotations;
-use crate::kubernetes::error::{ApiError, ApiResult};
-use crate::kubernetes::io::ApiClient;
-use crate::kubernetes::resource::ApiResource;
+use crate::agent_api::{AgentTarget, fetch_stop_report};
+use crate::base::network::{RateLimiter, TokenBucketRate};
+use crate::base::reporting::rfc3339;
+use crate::base::{Reason, error_chain, lock};
+use crate::cluster::Cluster;
+use crate::inject::{InjectionPlan, InjectionRefusal, PlanResult};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION};
 use crate::webhook::check_slots::CheckSlots;
 use crate::webhook::disruptions::admitted_stops::{AdmittedStopsLease, LEASE_NAME};
 use crate::webhook::disruptions::decision::{AgentVerdict, DisruptionTarget, SiblingCheck, refusal};
@@ -33,7 +26,7 @@ use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::not_queried;
 
 #[derive(Debug)]
-pub struct DisruptionChecks {
+pub(crate) struct DisruptionChecks {
     api: ApiClient,
     /// How often one caller may have pods read: of all namespaces together, and of one.
     read_limits: Mutex<[RateLimiter; 2]>,
@@ -75,7 +68,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 const RETRY_ANNOTATION: &str = "kraftlet.dev/update-retried-at";
 
 impl DisruptionChecks {
-    pub fn new(api: ApiClient) -> Self {
+    pub(crate) fn new(api: ApiClient) -> Self {
         // A drain repeats each refused eviction every 5 s, so a namespace can have 250 of them.
         let limiter =
             |burst, every_ms| RateLimiter::new(TokenBucketRate { burst, every: Duration::from_millis(every_ms) }, 4096);
@@ -88,7 +81,7 @@ impl DisruptionChecks {
     }
 
     /// `from` is the address of the caller. `read_settings` gets the name of a ConfigMap.
-    pub async fn review<F: Future<Output = Option<Arc<Cluster>>>>(
+    pub(crate) async fn review<F: Future<Output = Option<Arc<Cluster>>>>(
         &self,
         disruption: &Disruption,
         from: IpAddr,
@@ -186,7 +179,7 @@ impl DisruptionChecks {
     async fn check_pods(&self, siblings: &SiblingCheck<'_>) -> Result<(), CheckFailure> {
         let DisruptionTarget { disruption, pod, .. } = siblings.target;
         let path = ApiResource::PODS.in_namespace(&disruption.namespace)?;
-        let selector = format!("{}={}", annotations::CLUSTER_ANNOTATION, pod.metadata.labels.cluster);
+        let selector = format!("{}={}", CLUSTER_ANNOTATION, pod.metadata.labels.cluster);
         let mut result = Ok(());
         let mut check_pod = |sibling: DisruptedPod| {
             if result.is_ok() {

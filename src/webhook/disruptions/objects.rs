@@ -8,14 +8,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::base::reporting::json_format;
-use crate::inject::kafka_container::KAFKA_CONTAINER;
-use crate::kubernetes::annotations;
-use crate::kubernetes::object_meta::OwnerReference;
-use crate::kubernetes::pod::name::PodName;
+use crate::inject::KAFKA_CONTAINER;
+use crate::kubernetes::{OwnerReference, PodName, RUN_VOLUME, SIDECAR_CONTAINER};
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct DisruptedPod {
+pub(crate) struct DisruptedPod {
     pub metadata: DisruptedMetadata,
     spec: DisruptedPodSpec,
     status: DisruptedStatus,
@@ -23,7 +21,7 @@ pub struct DisruptedPod {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct OwningStatefulSet {
+pub(crate) struct OwningStatefulSet {
     pub metadata: DisruptedMetadata,
     spec: OwningSpec,
     status: OwningStatus,
@@ -32,13 +30,13 @@ pub struct OwningStatefulSet {
 /// A Kubernetes node.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct PodMachine {
+pub(crate) struct PodMachine {
     status: DisruptedStatus,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct DisruptedMetadata {
+pub(crate) struct DisruptedMetadata {
     pub name: String,
     uid: String,
     generation: i64,
@@ -54,7 +52,7 @@ pub struct DisruptedMetadata {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct DisruptedLabels {
+pub(crate) struct DisruptedLabels {
     #[serde(rename = "kraftlet.dev/cluster")]
     pub cluster: String,
     #[serde(rename = "controller-revision-hash")]
@@ -63,7 +61,7 @@ pub struct DisruptedLabels {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct DisruptedAnnotations {
+pub(crate) struct DisruptedAnnotations {
     #[serde(rename = "kraftlet.dev/accept")]
     pub accept: String,
     #[serde(rename = "kraftlet.dev/cluster")]
@@ -156,53 +154,52 @@ struct OwningStatus {
 }
 
 impl DisruptedPod {
-    pub fn has_agent(&self) -> bool {
+    pub(crate) fn has_agent(&self) -> bool {
         self.agent().is_some() && !self.metadata.labels.cluster.is_empty()
     }
 
     /// The read port of its agent.
-    pub fn agent_address(&self) -> Option<SocketAddr> {
-        let port = self.agent()?.ports.iter().find(|port| port.name == annotations::SIDECAR_CONTAINER)?;
+    pub(crate) fn agent_address(&self) -> Option<SocketAddr> {
+        let port = self.agent()?.ports.iter().find(|port| port.name == SIDECAR_CONTAINER)?;
         Some(SocketAddr::new(self.status.pod_ip.parse().ok()?, port.container_port))
     }
 
     /// Whether Kafka's container runs, as the kubelet has last reported it.
-    pub fn is_kafka_running(&self) -> bool {
+    pub(crate) fn is_kafka_running(&self) -> bool {
         let kafka = self.kafka_container();
         let mut running = self.status.container_statuses.iter().filter(|status| status.state.running.is_some());
         self.status.phase == "Running" && running.any(|status| kafka.is_none_or(|kafka| kafka.name == status.name))
     }
 
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         self.status.is_ready()
     }
 
-    pub fn machine(&self) -> &str {
+    pub(crate) fn machine(&self) -> &str {
         &self.spec.node_name
     }
 
     /// The ConfigMap with its settings; `None` in attach mode.
-    pub fn config_map(&self) -> Option<&str> {
+    pub(crate) fn config_map(&self) -> Option<&str> {
         let annotations = &self.metadata.annotations;
         if annotations.mode == "attach" { None } else { annotations.cluster.as_deref() }
     }
 
     /// Its owner, if that is a StatefulSet.
-    pub fn stateful_set(&self) -> Option<&OwnerReference> {
+    pub(crate) fn stateful_set(&self) -> Option<&OwnerReference> {
         let mut owners = self.metadata.owner_references.iter();
         owners.find(|owner| owner.controller && owner.api_version == "apps/v1" && owner.kind == "StatefulSet")
     }
 
     fn agent(&self) -> Option<&DisruptedContainer> {
-        self.spec.init_containers.iter().find(|container| container.name == annotations::SIDECAR_CONTAINER)
+        self.spec.init_containers.iter().find(|container| container.name == SIDECAR_CONTAINER)
     }
 
     /// An injection leaves one of these marks ([`crate::inject::kafka_container::KafkaContainerMatch::Certain`]).
     fn kafka_container(&self) -> Option<&DisruptedContainer> {
         let name = self.metadata.annotations.container.as_deref().unwrap_or(KAFKA_CONTAINER);
-        let has_run_folder = |container: &&DisruptedContainer| {
-            container.volume_mounts.iter().any(|mount| mount.name == annotations::RUN_VOLUME)
-        };
+        let has_run_folder =
+            |container: &&DisruptedContainer| container.volume_mounts.iter().any(|mount| mount.name == RUN_VOLUME);
         let containers = &self.spec.containers;
         containers.iter().find(|container| container.name == name).or_else(|| containers.iter().find(has_run_folder))
     }
@@ -210,7 +207,7 @@ impl DisruptedPod {
 
 impl OwningStatefulSet {
     /// Whether its controller deletes the pod to update it, and not because of a scale-down or its own removal.
-    pub fn updates(&self, pod: &DisruptedPod) -> bool {
+    pub(crate) fn updates(&self, pod: &DisruptedPod) -> bool {
         let OwningSpec { replicas, ordinals, update_strategy } = &self.spec;
         let is_owner = pod.stateful_set().is_some_and(|owner| owner.uid == self.metadata.uid);
         let kept = ordinals.start..ordinals.start.saturating_add(*replicas);
@@ -224,7 +221,7 @@ impl OwningStatefulSet {
 }
 
 impl PodMachine {
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         self.status.is_ready()
     }
 }

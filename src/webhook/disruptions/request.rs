@@ -1,13 +1,11 @@
 //! Recognises the reviews that are disruptions.
 
-use crate::inject::admission_review::AdmissionRequest;
-use crate::kubernetes::annotations;
-use crate::kubernetes::fields::annotation;
-use crate::kubernetes::pod::name::is_dns_name;
+use crate::inject::AdmissionRequest;
+use crate::kubernetes::{ACCEPT_ANNOTATION, annotation, is_dns_name};
 
 /// A request to stop a pod, from a program that repeats it after a refusal. Nothing is known about the pod yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Disruption {
+pub(crate) struct Disruption {
     pub kind: DisruptionKind,
     pub namespace: String,
     pub pod: String,
@@ -17,7 +15,7 @@ pub struct Disruption {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DisruptionKind {
+pub(crate) enum DisruptionKind {
     Eviction,
     /// A deletion that may be a step of a rolling update.
     ControllerDeletion,
@@ -29,7 +27,7 @@ pub const CONTROLLER_USERS: [&str; 2] =
     ["system:serviceaccount:kube-system:statefulset-controller", "system:kube-controller-manager"];
 
 impl Disruption {
-    pub fn of(request: &AdmissionRequest) -> Option<Self> {
+    pub(crate) fn of(request: &AdmissionRequest) -> Option<Self> {
         // The namespace controller deletes pods as a collection, and such a request has no name.
         if request.resource.resource != "pods" || !is_dns_name(&request.name) {
             return None;
@@ -46,11 +44,7 @@ impl Disruption {
             kind,
             namespace: request.namespace.clone(),
             pod: request.name.clone(),
-            accepted: annotation(&request.object, annotations::ACCEPT_ANNOTATION)
-                .unwrap_or_default()
-                .chars()
-                .take(200)
-                .collect(),
+            accepted: annotation(&request.object, ACCEPT_ANNOTATION).unwrap_or_default().chars().take(200).collect(),
             is_dry_run: request.dry_run || is_marked,
         })
     }

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
-use kraftlet::health::{metrics, status_document};
-
 use crate::releases::facts::Facts;
 use crate::releases::{agent, commands, facts, node, schema};
+
+use kraftlet::health;
 
 pub(crate) struct Surface {
     /// By the name of their file in a record, without `.txt`.
@@ -26,8 +26,8 @@ impl Surface {
         cluster.edit("\npools:", "\nagent: {terminationGracePeriodSeconds: 4}\npools:");
         let files = node::init(&cluster);
         let agent = agent::observe(&cluster);
-        let running = status_document::parse_status(include_bytes!("../../fixtures/status.json")).unwrap();
-        let running_metrics = metrics::render_metrics(&running, running.taken_at, Some(1), metrics::probe_durations());
+        let running = health::parse_status(include_bytes!("../../fixtures/status.json")).unwrap();
+        let running_metrics = health::render_metrics(&running, running.taken_at, Some(1), health::probe_durations());
         let facts = BTreeMap::from([
             ("commands", &commands::observe(&[]) | &commands::observe(&["--kubernetes"])),
             ("exit-codes", &agent.exit_codes | &node::refusals()),
@@ -38,8 +38,7 @@ impl Surface {
             ("routes", agent.routes),
             ("running-metrics", facts::of_metrics(&running_metrics)),
         ]);
-        let statuses =
-            BTreeMap::from([("status", agent.status), ("running-status", status_document::status_to_json(&running))]);
+        let statuses = BTreeMap::from([("status", agent.status), ("running-status", health::status_to_json(&running))]);
         let schema = serde_json::from_slice(&cluster.run(&["schema"], &[]).stdout).unwrap();
         Self { facts, statuses, schema }
     }
@@ -55,7 +54,7 @@ impl Surface {
             let recorded = facts::read_json(&record.join(format!("{name}.json")));
             let lost = &facts::json_keys(&recorded) - &facts::json_keys(served);
             breaks.extend(lost.iter().map(|key| format!("{name}: {key}")));
-            let error = status_document::parse_status(recorded.to_string().as_bytes()).err();
+            let error = health::parse_status(recorded.to_string().as_bytes()).err();
             breaks.extend(error.map(|error| format!("{name}: {error}")));
         }
         let of_schema = schema::breaks(&facts::read_json(&record.join("schema.json")), &self.schema);

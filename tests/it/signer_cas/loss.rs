@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::pki::csr;
-use kraftlet::pki::io::generate_key;
-use kraftlet::pki::key_kind::KeyAlgorithm;
-use kraftlet::signer::client_certificates::new_client_request;
+use kraftlet::pki;
+use kraftlet::pki::{Fingerprint, KeyAlgorithm, generate_key};
+use kraftlet::signer::new_client_request;
 use serde_json::{Value, json};
 
 use crate::signer::{BUNDLE, CONFIG_MAP, SETTINGS, SignerTestBench, TRUST, wait_for};
@@ -61,7 +59,7 @@ fn kubelets_wait_for_a_lost_ca_and_clients_are_refused() {
     let is_refused = || bench.metrics().contains("kraftlet_signer_responses_total{reason=\"CaLost\"}");
     wait_for("a refusal", || is_refused().then_some(()));
     let path = "/apis/certificates.k8s.io/v1/certificatesigningrequests/shop";
-    let csr = csr::create_csr_with_names(&generate_key(KeyAlgorithm::default()).unwrap(), "shop", &[]).unwrap();
+    let csr = pki::create_csr_with_names(&generate_key(KeyAlgorithm::default()).unwrap(), "shop", &[]).unwrap();
     let mut request = new_client_request("prod", "events", &csr, Duration::from_secs(3600));
     request["metadata"]["name"] = json!("shop");
     request["status"] = json!({"conditions": [{"type": "Approved", "status": "True"}]});

@@ -1,6 +1,6 @@
 //! The upgrade from 3f19185, which has the CAs in the signer's own namespace.
 
-use kraftlet::program::events::event::whole_time;
+use kraftlet::program::whole_time;
 use serde_json::json;
 
 use crate::signer::{BUNDLE, SignerTestBench, TRUST, wait_for};

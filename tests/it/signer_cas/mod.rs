@@ -8,9 +8,9 @@ use std::time::SystemTime;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kraftlet::certificates::bundle::CertificateBundle;
-use kraftlet::pki::certificate::Certificate;
-use kraftlet::pki::chain;
+use kraftlet::certificates::CertificateBundle;
+use kraftlet::pki;
+use kraftlet::pki::Certificate;
 use serde_json::{Value, json};
 
 use crate::signer::{SERVING, SignerTestBench, TRUST, create_user_ca, wait_for};
@@ -52,7 +52,7 @@ impl TestCa {
 
     #[track_caller]
     fn assert_has_signed(&self, leaf: &Certificate) {
-        chain::verify_chain(leaf, &[], &certificates(&self.certificate), SystemTime::now(), None).unwrap();
+        pki::verify_chain(leaf, &[], &certificates(&self.certificate), SystemTime::now(), None).unwrap();
     }
 }
 
@@ -66,7 +66,7 @@ fn secret(path: &str, data: &[(&str, &str)]) -> Value {
 }
 
 fn certificates(pem: &str) -> Vec<Certificate> {
-    chain::parse_pem(pem.as_bytes()).unwrap()
+    pki::parse_pem(pem.as_bytes()).unwrap()
 }
 
 /// What 3f19185 leaves behind: the two Secrets in the signer's namespace, and their trust anchors.

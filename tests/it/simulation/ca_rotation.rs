@@ -9,14 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use kraftlet::base::reason::Reason;
-use kraftlet::certificates::ca_rotation;
-use kraftlet::certificates::ca_rotation::{
+use kraftlet::base::Reason;
+use kraftlet::certificates;
+use kraftlet::certificates::{
     AnchorFingerprints, CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep,
     PeerTrustReport,
 };
-use kraftlet::cluster::settings::ReloadSetting;
-use kraftlet::pki::certificate::Fingerprint;
+use kraftlet::cluster::ReloadSetting;
+use kraftlet::pki::Fingerprint;
 
 use super::{SeededRandom, is_full_size, seeds};
 
@@ -257,7 +257,7 @@ impl RotationSimulation {
             verifies_clients: false,
             forgotten_anchors: AnchorFingerprints::new(),
         };
-        let next = ca_rotation::next_rotation_step(&situation, SystemTime::UNIX_EPOCH);
+        let next = certificates::next_rotation_step(&situation, SystemTime::UNIX_EPOCH);
         match &next {
             CaRotationStep::Settled | CaRotationStep::Wait(_) => {}
             CaRotationStep::InstallTrust(union) => one.disk.trust = cas(union),

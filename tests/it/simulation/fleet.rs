@@ -5,17 +5,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use kraftlet::base::reason::Reason;
-use kraftlet::certificates::node_jitter::NodeJitter;
-use kraftlet::certificates::renewal;
-use kraftlet::certificates::renewal::RenewalState;
-use kraftlet::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent, RenewalPolicy, RenewalTask,
-    RollbackSupport, StoreRole, TaskResult,
+use kraftlet::base::Reason;
+use kraftlet::certificates;
+use kraftlet::certificates::{
+    FetchedContent, LeafIdentity, LeafIssuance, NodeJitter, RenewalAction, RenewalError, RenewalEvent, RenewalPolicy,
+    RenewalSchedule, RenewalState, RenewalTask, RollbackSupport, StoreRole, TaskResult,
 };
-use kraftlet::certificates::schedule::RenewalSchedule;
-use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::pki::validity::{RenewPoint, Validity};
+use kraftlet::pki::{Fingerprint, RenewPoint, Validity};
 
 use super::{SeededRandom, is_full_size, seeds};
 
@@ -167,7 +163,7 @@ impl<'a> SimulatedNode<'a> {
         {
             let state = std::mem::replace(&mut self.state, RenewalState::new(None, None));
             let was_calm = state.failures == 0 && state.has_settled_leaf();
-            let (state, action) = renewal::step_renewal(&self.policy, state, event, self.clock());
+            let (state, action) = certificates::step_renewal(&self.policy, state, event, self.clock());
             self.state = state;
             event = match action {
                 RenewalAction::Wait { until } => self.wait(until),

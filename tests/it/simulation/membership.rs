@@ -7,10 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
-use kraftlet::kafka::uuid::Uuid;
-use kraftlet::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner, WantedController};
+use kraftlet::kafka::{NodeId, QuorumInfo, ReplicaState, Uuid};
+use kraftlet::membership::{VoterChange, VoterPlan, VoterPlanner, WantedController};
 
 use super::{SeededRandom, is_full_size, seeds};
 

@@ -7,10 +7,9 @@ use std::path::Path;
 use proptest::prelude::*;
 
 use kraftlet::base::disk;
-use kraftlet::base::disk::step::DiskStep;
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::storage::desired::{DesiredStorage, InitialVoters};
-use kraftlet::storage::plan::LogDirOutcome;
+use kraftlet::base::disk::DiskStep;
+use kraftlet::cluster::ProcessRoles;
+use kraftlet::storage::{DesiredStorage, InitialVoters, LogDirOutcome};
 
 use crate::storage::{
     TestDirectoryIds, format_disk, make_plan, normalised_tree, quick_tempdir, standalone, tree, voters, wanted,
@@ -63,14 +62,14 @@ fn killed_format_is_completed_by_the_next_run() {
                 let root = quick_tempdir();
                 let wanted = wanted_for_layout(root.path(), &kind);
                 let plan = make_plan(&wanted, &[], &mut TestDirectoryIds(0)).unwrap();
-                disk::io::apply(&plan.steps[..done]).unwrap();
+                disk::apply(&plan.steps[..done]).unwrap();
                 if let (Some(length), Some(next)) = (half_written, plan.steps.get(done)) {
                     write_partial_file(next, *length);
                 }
                 let plan = make_plan(&wanted, &[], &mut TestDirectoryIds(50)).unwrap_or_else(|refusals| {
                     panic!("{kind:?} killed after {done} steps: {refusals:?}");
                 });
-                disk::io::apply(&plan.steps).unwrap();
+                disk::apply(&plan.steps).unwrap();
                 assert_eq!(normalised_tree(root.path()), expected, "{kind:?} after {done} steps");
                 assert!(make_plan(&wanted, &[], &mut TestDirectoryIds(90)).unwrap().steps.is_empty());
             }
@@ -116,7 +115,7 @@ fn added_log_dir_is_formatted_and_others_are_unchanged() {
     let before = tree(root.path());
     wanted.log_dirs.push(root.path().join("data-2"));
     let plan = make_plan(&wanted, &[], &mut TestDirectoryIds(7)).unwrap();
-    disk::io::apply(&plan.steps).unwrap();
+    disk::apply(&plan.steps).unwrap();
     let after = tree(root.path());
     assert!(before.iter().all(|(path, entry)| after.get(path) == Some(entry)));
     assert_eq!(after.len(), before.len() + 3);
@@ -147,24 +146,24 @@ proptest! {
     ) {
         let root = quick_tempdir();
         let mut wanted = wanted_for_layout(root.path(), &kind);
-        wanted.node_id = kraftlet::kafka::node_id::NodeId::try_from(node_id).unwrap();
+        wanted.node_id = kraftlet::kafka::NodeId::try_from(node_id).unwrap();
         wanted.log_dirs = (0..dirs).map(|number| root.path().join(format!("d{number}/kafka"))).collect();
         wanted.metadata_log_dir = root.path().join(format!("d{metadata}/kafka"));
         let mut ids = bytes.into_iter().enumerate().map(|(number, bytes)| {
             let own = [u8::try_from(number).unwrap() + 1; 16];
-            let random = kraftlet::kafka::uuid::DirectoryId::from_random(bytes);
-            random.or(kraftlet::kafka::uuid::DirectoryId::from_random(own)).unwrap()
+            let random = kraftlet::kafka::DirectoryId::from_random(bytes);
+            random.or(kraftlet::kafka::DirectoryId::from_random(own)).unwrap()
         });
         let mut fresh = || ids.next().unwrap();
-        let found = kraftlet::storage::io::observe(wanted.directories());
-        let first = kraftlet::storage::plan::plan_storage(&found, &wanted, &[], &mut fresh, crate::storage::now());
+        let found = kraftlet::storage::observe(wanted.directories());
+        let first = kraftlet::storage::plan_storage(&found, &wanted, &[], &mut fresh, crate::storage::now());
         let first = first.unwrap();
         prop_assert!(!first.steps.is_empty());
-        disk::io::apply(&first.steps).unwrap();
+        disk::apply(&first.steps).unwrap();
         let once = tree(root.path());
         let second = make_plan(&wanted, &[], &mut TestDirectoryIds(200)).unwrap();
         prop_assert!(second.steps.is_empty());
-        disk::io::apply(&first.steps).unwrap();
+        disk::apply(&first.steps).unwrap();
         prop_assert_eq!(tree(root.path()), once);
     }
 }

@@ -5,11 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::kafka::formats::checkpoint::{
-    BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, decode_checkpoint,
-};
-use kraftlet::storage::desired::{DesiredStorage, InitialVoters};
+use kraftlet::cluster::ProcessRoles;
+use kraftlet::kafka::{BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, decode_checkpoint};
+use kraftlet::storage::{DesiredStorage, InitialVoters};
 
 use crate::storage::{format_disk, node, normalised_tree, quick_tempdir, records, tree};
 

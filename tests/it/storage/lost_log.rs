@@ -1,10 +1,8 @@
 //! A formatted directory whose metadata log is gone while other files of Kafka are still there.
 
-use kraftlet::base::error_chain::error_chain;
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::storage::desired::{ClusterFormation, InitialVoters};
-use kraftlet::storage::metadata_dir::needs_quorum_query;
-use kraftlet::storage::refusal::StorageRefusal;
+use kraftlet::base::error_chain;
+use kraftlet::cluster::ProcessRoles;
+use kraftlet::storage::{ClusterFormation, InitialVoters, StorageRefusal, needs_quorum_query};
 
 use crate::storage::{
     TestDirectoryIds, format_disk, leader_response, make_plan, observe_disk, quick_tempdir, reasons, voters, wanted,

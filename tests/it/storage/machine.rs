@@ -88,7 +88,7 @@ fn full_disk_is_refused_or_format_is_completed_later() {
             fill.set_len(0).unwrap();
             nix::fcntl::fallocate(&fill, nix::fcntl::FallocateFlags::empty(), 0, available(root.path()) - free)
                 .unwrap();
-            match disk::io::apply(&plan.steps) {
+            match disk::apply(&plan.steps) {
                 Err(error) => {
                     assert_eq!(error.reason().name(), "DiskFull", "{error}");
                     failures += 1;
@@ -100,7 +100,7 @@ fn full_disk_is_refused_or_format_is_completed_later() {
         assert!((1..=10).contains(&failures), "{failures} of 11 runs ended in an error");
         fs::OpenOptions::new().write(true).open(&fill).unwrap().set_len(0).unwrap();
         let plan = make_plan(&wanted, &[], &mut TestDirectoryIds(50)).unwrap();
-        disk::io::apply(&plan.steps).unwrap();
+        disk::apply(&plan.steps).unwrap();
         fs::rename(&fill, root.path().join("data-0/fill")).unwrap();
         let mut got = normalised_tree(root.path());
         got.retain(|message| !message.starts_with("data-0/fill"));

@@ -14,21 +14,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kraftlet::base::disk;
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::kafka::formats::checkpoint::decode_checkpoint;
-use kraftlet::kafka::formats::features::feature_levels;
-use kraftlet::kafka::formats::meta_properties::MetaProperties;
-use kraftlet::kafka::formats::metadata_records::{InitialVoter, MetadataRecord};
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
-use kraftlet::kafka::uuid::DirectoryId;
-use kraftlet::kafka::version::KafkaVersion;
-use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use kraftlet::storage::io::observe;
-use kraftlet::storage::observed::ObservedStorage;
-use kraftlet::storage::plan::{StoragePlan, plan_storage};
-use kraftlet::storage::quorum_query::QuorumQueryResponse;
-use kraftlet::storage::refusal::StorageRefusal;
+use kraftlet::cluster::ProcessRoles;
+use kraftlet::kafka::{
+    DirectoryId, InitialVoter, KafkaVersion, MetaProperties, MetadataRecord, NodeId, QuorumInfo, ReplicaState,
+    decode_checkpoint, feature_levels,
+};
+use kraftlet::storage::{
+    ClusterFormation, DesiredStorage, InitialVoters, ObservedStorage, QuorumQueryResponse, StoragePlan, StorageRefusal,
+    observe, plan_storage,
+};
 
 /// Directory ids that are all different, also between runs.
 struct TestDirectoryIds(u8);
@@ -114,7 +108,7 @@ fn quick_tempdir() -> tempfile::TempDir {
 /// Observes, plans and applies. Returns the plan.
 fn format_disk(wanted: &DesiredStorage) -> StoragePlan {
     let plan = make_plan(wanted, &[], &mut TestDirectoryIds(0)).unwrap();
-    disk::io::apply(&plan.steps).unwrap();
+    disk::apply(&plan.steps).unwrap();
     plan
 }
 

@@ -4,16 +4,13 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::kafka::formats::checkpoint::{encode_bootstrap_checkpoint, encode_first_snapshot};
-use kraftlet::kafka::formats::metadata_records::MetadataRecord;
-use kraftlet::kafka::formats::record_batch::{BatchKind, RecordBatch};
-use kraftlet::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
-use kraftlet::storage::metadata_dir::needs_quorum_query;
-use kraftlet::storage::observed::{DirectoryAccess, LogDirState, ObservedStorage, WriteAccess};
-use kraftlet::storage::plan::{DirectoryType, LogDirOutcome, plan_storage};
-use kraftlet::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
-use kraftlet::storage::refusal::StorageRefusal;
+use kraftlet::cluster::ProcessRoles;
+use kraftlet::kafka::{BatchKind, MetadataRecord, RecordBatch, encode_bootstrap_checkpoint, encode_first_snapshot};
+use kraftlet::storage::{
+    ClusterFormation, DesiredStorage, DirectoryAccess, DirectoryType, InitialVoters, LogDirOutcome, LogDirState,
+    ObservedStorage, QuorumQueryError, QuorumQueryResponse, StorageRefusal, WriteAccess, needs_quorum_query,
+    plan_storage,
+};
 
 use crate::storage::{
     TestDirectoryIds, format_disk, id, leader_response, make_plan, node, now, observe_disk, reasons, records,

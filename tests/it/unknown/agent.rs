@@ -3,27 +3,18 @@
 use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime};
 
-use kraftlet::agent_api::client::AgentError;
-use kraftlet::base::reporting::text::BoundedText;
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::cluster::settings::QuorumKind;
-use kraftlet::health::snapshot::Snapshot;
-use kraftlet::health::status_document::DocumentError;
-use kraftlet::health::{peer_status, probe, status_document};
-use kraftlet::kafka::node_id::NodeId;
-use kraftlet::kafka::protocol::describe_quorum::{QuorumInfo, ReplicaState};
-use kraftlet::kafka::protocol::endpoint::Endpoint;
-use kraftlet::kafka::uuid::Uuid;
-use kraftlet::quorum::conditions::quorum_conditions;
-use kraftlet::quorum::evaluator::QuorumEvaluator;
-use kraftlet::quorum::io::{ControllerEndpoint, QuorumPoller};
-use kraftlet::quorum::node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
-use kraftlet::quorum::observation::{BrokerObservation, ControllerResponse, QueriedController, QuorumObservation};
-use kraftlet::quorum::partitions::BrokerPartitions;
-use kraftlet::quorum::startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};
-use kraftlet::quorum::stop::StopInputs;
-use kraftlet::quorum::visibility::AccessObstacles;
-use kraftlet::sidecar::quorum::peer_queries::PeerReports;
+use kraftlet::agent_api::AgentError;
+use kraftlet::base::reporting::BoundedText;
+use kraftlet::cluster::{ProcessRoles, QuorumKind};
+use kraftlet::health;
+use kraftlet::health::{DocumentError, MAX_BYTES, Snapshot};
+use kraftlet::kafka::{Endpoint, NodeId, QuorumInfo, ReplicaState, Uuid};
+use kraftlet::quorum::{
+    AccessObstacles, BrokerObservation, BrokerPartitions, ControllerEndpoint, ControllerResponse, FETCH_TIMEOUT,
+    LogDir, LogDirLock, NO_OP_INTERVAL, NodeConfig, OwnListenerObservation, QueriedController, QuorumEvaluator,
+    QuorumObservation, QuorumPoller, SESSION_TIMEOUT, StartupTracker, StopInputs, quorum_conditions,
+};
+use kraftlet::sidecar::PeerReports;
 use tokio::net::TcpListener;
 
 use crate::fake_kafka;
@@ -114,7 +105,7 @@ pub(super) fn started(gap: Option<Gap>) -> Verdict {
     let mut tracker = StartupTracker::default();
     tracker.record(log_dirs(), None, now - Duration::from_secs(1));
     tracker.record(log_dirs(), Some(response).filter(|_| gap != Some(Gap::Missing)), now);
-    verdict_of(&probe::startupz(&Snapshot { startup: tracker.progress(), ..healthy_snapshot("demo-0") }))
+    verdict_of(&health::startupz(&Snapshot { startup: tracker.progress(), ..healthy_snapshot("demo-0") }))
 }
 
 /// The error of a request for a status, which `parse` reads.
@@ -127,7 +118,7 @@ pub(super) fn failed_status<T: std::fmt::Debug>(gap: Gap, parse: fn(&[u8]) -> Re
             return AgentError::Refused { address, status: 403, reason: text.clone(), message: text };
         }
         Gap::Partial => b"{}".to_vec(),
-        Gap::TooLarge => vec![b' '; status_document::MAX_BYTES + 1],
+        Gap::TooLarge => vec![b' '; MAX_BYTES + 1],
         Gap::Unreadable => b"<html>".to_vec(),
     };
     AgentError::Unreadable { address, source: parse(&body).unwrap_err() }
@@ -217,11 +208,11 @@ fn failed_query(gap: Option<Gap>) -> Option<ControllerResponse> {
 fn peer_reports(gap: Option<Gap>, now: SystemTime) -> PeerReports {
     let mut reports = PeerReports::default();
     if matches!(gap, None | Some(Gap::Stale | Gap::FromFuture)) {
-        let status = peer_status::parse_peer_status(br#"{"stop": null}"#).unwrap();
+        let status = health::parse_peer_status(br#"{"stop": null}"#).unwrap();
         reports.add(node(2), ProcessRoles::Combined, observed_at(gap, now), Ok(status));
     }
     if let Some(gap) = gap {
-        reports.add(node(2), ProcessRoles::Combined, now, Err(failed_status(gap, peer_status::parse_peer_status)));
+        reports.add(node(2), ProcessRoles::Combined, now, Err(failed_status(gap, health::parse_peer_status)));
     }
     reports
 }

@@ -4,8 +4,8 @@ use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, Command};
 
-use kraftlet::pki::private_key::PrivateKey;
-use kraftlet::pki::{chain, io as pki_io};
+use kraftlet::pki;
+use kraftlet::pki::PrivateKey;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::server::WebPkiClientVerifier;
 use tempfile::TempDir;
@@ -129,8 +129,8 @@ fn listener_without_a_name_is_verified_by_its_leaf() {
     fs::write(folder.path().join("ca.crt"), ca.pem()).unwrap();
     let stores = format!("ssl.keystore.type=PEM\nssl.keystore.location={}/keystore.pem\n", folder.path().display());
     let key = PrivateKey::from_pkcs8_der(&key_pair.serialize_der()).unwrap();
-    let chain = chain::parse_pem(leaf.pem().as_bytes()).unwrap();
-    let acceptor = TlsAcceptor::from(pki_io::tls_server(&key, &chain, WebPkiClientVerifier::no_client_auth()).unwrap());
+    let chain = pki::parse_pem(leaf.pem().as_bytes()).unwrap();
+    let acceptor = TlsAcceptor::from(pki::tls_server(&key, &chain, WebPkiClientVerifier::no_client_auth()).unwrap());
     fake_kafka::run(async {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();

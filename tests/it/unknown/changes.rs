@@ -4,22 +4,18 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
-use kraftlet::certificates::ca_rotation;
-use kraftlet::certificates::ca_rotation::{
+use kraftlet::certificates::{
     AnchorFingerprints, CaRotationObservation, CaRotationPeer, CaRotationStep, PeerTrustReport,
 };
-use kraftlet::cluster::pool::ProcessRoles;
-use kraftlet::cluster::settings::ReloadSetting;
-use kraftlet::kafka::protocol::requests::NodeFeatures;
-use kraftlet::kafka::protocol::topics::TopicPartitionInfo;
-use kraftlet::membership::voter_change::{VoterPlan, VoterPlanner, WantedController};
-use kraftlet::pki::certificate::Fingerprint;
-use kraftlet::sidecar::membership::feature_upgrade;
-use kraftlet::storage::broker_disk::{BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown};
-use kraftlet::storage::desired::{ClusterFormation, DesiredStorage};
-use kraftlet::storage::empty_disk::FormationEvidence;
-use kraftlet::storage::quorum_query::{QuorumQueryError, QuorumQueryResponse};
-use kraftlet::storage::{broker_disk, empty_disk};
+use kraftlet::cluster::{ProcessRoles, ReloadSetting};
+use kraftlet::kafka::{NodeFeatures, TopicPartitionInfo};
+use kraftlet::membership::{VoterPlan, VoterPlanner, WantedController};
+use kraftlet::pki::Fingerprint;
+use kraftlet::storage::{
+    BrokerDiskObservation, ClusterFormation, DesiredStorage, FormationEvidence, LeaderUnknown, LostReplicas,
+    PartitionsUnknown, QuorumQueryError, QuorumQueryResponse,
+};
+use kraftlet::{certificates, sidecar, storage};
 
 use crate::unknown::agent::{leader_response, node};
 use crate::unknown::{Gap, Verdict};
@@ -56,7 +52,7 @@ pub(super) fn features_are_finalized(gap: Option<Gap>) -> Verdict {
         Some(Gap::Partial) => nodes[1].1.supported.clear(),
         _ => {}
     }
-    let (levels, (_, _, message)) = feature_upgrade::evaluate_feature_upgrade(&nodes);
+    let (levels, (_, _, message)) = sidecar::evaluate_feature_upgrade(&nodes);
     if levels.is_empty() { Err(message) } else { Ok(()) }
 }
 
@@ -85,7 +81,7 @@ fn rotation_step(gap: Option<Gap>, leaf: &str, fetched: Option<&str>) -> Verdict
         verifies_clients: false,
         forgotten_anchors: anchors(&[]),
     };
-    match ca_rotation::next_rotation_step(&observation, now) {
+    match certificates::next_rotation_step(&observation, now) {
         CaRotationStep::InstallLeaf | CaRotationStep::RemoveAnchors(_) => Ok(()),
         CaRotationStep::Wait(condition) => Err(condition.error().message),
         other => panic!("{other:?}"),
@@ -132,7 +128,7 @@ pub(super) fn controller_is_formatted(gap: Option<Gap>) -> Verdict {
         _ => vec![QuorumQueryResponse { node_id: node(3), result: Ok(latest), first: Some(first) }],
     };
     let evidence = FormationEvidence::Formed("the cluster has formed".to_owned());
-    empty_disk::evaluate_controller_disk(&desired, &evidence, None, &responses)
+    storage::evaluate_controller_disk(&desired, &evidence, None, &responses)
         .map(drop)
         .map_err(|refusal| refusal.to_string())
 }
@@ -159,5 +155,5 @@ pub(super) fn broker_is_formatted(gap: Option<Gap>) -> Verdict {
         Some(Gap::Stale) => observation.quorum_leader = Err(LeaderUnknown(String::new())),
         _ => {}
     }
-    broker_disk::evaluate_broker_disk(&observation).map(drop).map_err(|refusal| refusal.to_string())
+    storage::evaluate_broker_disk(&observation).map(drop).map_err(|refusal| refusal.to_string())
 }

@@ -6,15 +6,11 @@ mod changes;
 
 use std::time::SystemTime;
 
-use kraftlet::agent_api::client::AgentError;
-use kraftlet::agent_api::cluster_health;
-use kraftlet::health::prestop::PrestopWait;
-use kraftlet::health::probe::ProbeResult;
-use kraftlet::health::snapshot::Snapshot;
-use kraftlet::health::{prestop, probe, status_document};
-use kraftlet::kubernetes::error::ApiError;
-use kraftlet::plugin::decisions::restart_order::ObservedPod;
-use kraftlet::plugin::decisions::{restart_order, scaling};
+use kraftlet::agent_api::AgentError;
+use kraftlet::health::{PrestopWait, ProbeResult, Snapshot};
+use kraftlet::kubernetes::ApiError;
+use kraftlet::plugin::ObservedPod;
+use kraftlet::{agent_api, health, plugin};
 use serde_json::json;
 
 use crate::unknown::agent::{Source, TestNode, failed_status, snapshot};
@@ -91,7 +87,7 @@ fn only_complete_knowledge_permits() {
             ["has not observed the quorum", OLD, FUTURE, HIDDEN, REJECTED, REJECTED, REJECTED]),
         ("restart continues, by the status", |gap| restarted(fetched_status(gap)),
             ["did not respond", OLD, FUTURE, "missing field", "refused the request", LARGE, INVALID]),
-        ("scale continues", |gap| scaling::check_member(&snapshot(Controller, Quorum, gap)),
+        ("scale continues", |gap| plugin::check_member(&snapshot(Controller, Quorum, gap)),
             ["has not been observed yet", OLD, FUTURE, NO_STATUS, NO_STATUS, NO_STATUS, NO_STATUS]),
         ("a voter is added", changes::voter_is_added,
             ["must follow the leader", "must follow the leader", "not committed", "not committed", NONE, NONE, NONE]),
@@ -129,19 +125,19 @@ fn verdict_of(result: &ProbeResult) -> Verdict {
 }
 
 fn ready(snapshot: Snapshot) -> Verdict {
-    verdict_of(&probe::readyz(&snapshot, snapshot.taken_at))
+    verdict_of(&health::readyz(&snapshot, snapshot.taken_at))
 }
 
 fn safe_to_stop(snapshot: Snapshot) -> Verdict {
-    verdict_of(&probe::safe_to_stop(&snapshot, snapshot.taken_at))
+    verdict_of(&health::safe_to_stop(&snapshot, snapshot.taken_at))
 }
 
 fn safe_to_remove(snapshot: Snapshot) -> Verdict {
-    verdict_of(&probe::safe_to_remove(&snapshot, snapshot.taken_at))
+    verdict_of(&health::safe_to_remove(&snapshot, snapshot.taken_at))
 }
 
 fn released(snapshot: Snapshot) -> Verdict {
-    let (is_safe, message) = prestop::prestop_outcome(PrestopWait::Released, snapshot.stop.as_ref());
+    let (is_safe, message) = health::prestop_outcome(PrestopWait::Released, snapshot.stop.as_ref());
     if is_safe { Ok(()) } else { Err(message) }
 }
 
@@ -154,7 +150,7 @@ fn healthy(snapshot: Snapshot) -> Verdict {
 fn fetched_status(gap: Option<Gap>) -> Result<Snapshot, AgentError> {
     match gap {
         None | Some(Gap::Stale | Gap::FromFuture) => Ok(snapshot(TestNode::Combined, Source::Quorum, gap)),
-        Some(gap) => Err(failed_status(gap, status_document::parse_status)),
+        Some(gap) => Err(failed_status(gap, health::parse_status)),
     }
 }
 
@@ -168,7 +164,7 @@ fn cluster_is_healthy(gap: Option<Gap>) -> Verdict {
     };
     let broker = Ok(snapshot(TestNode::DrainedBroker, Source::Quorum, None));
     let nodes = [("demo-0", &status), ("demo-3", &broker)];
-    let (health, causes) = cluster_health::evaluate_cluster(nodes.into_iter(), Some(&missing), SystemTime::now());
+    let (health, causes) = agent_api::evaluate_cluster(nodes.into_iter(), Some(&missing), SystemTime::now());
     if health.is_healthy() { Ok(()) } else { Err(format!("{causes:?}")) }
 }
 
@@ -177,7 +173,7 @@ fn restarted(status: Result<Snapshot, AgentError>) -> Verdict {
         "metadata": {"name": "demo-0", "uid": "new"},
         "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
     });
-    let status = status.map_err(|error| kraftlet::base::error_chain::error_chain(&error));
+    let status = status.map_err(|error| kraftlet::base::error_chain(&error));
     let found = ObservedPod { pod: serde_json::from_value(pod).unwrap(), status };
-    restart_order::check_restarted(&found, "old", false, SystemTime::now())
+    plugin::check_restarted(&found, "old", false, SystemTime::now())
 }

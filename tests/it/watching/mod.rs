@@ -5,14 +5,10 @@ mod model;
 use std::net::TcpListener;
 use std::time::{Duration, SystemTime};
 
-use kraftlet::base::error_chain::error_chain;
-use kraftlet::kafka::protocol::endpoint::Endpoint;
-use kraftlet::kafka::protocol::io::KafkaConnection;
-use kraftlet::quorum::partitions::BrokerPartitions;
-use kraftlet::sidecar::quorum::metadata_follower::ObservedLeader;
-use kraftlet::sidecar::quorum::partition_reader::{
-    PartitionQuery, PartitionReadError, PartitionReader, PartitionReport,
-};
+use kraftlet::base::error_chain;
+use kraftlet::kafka::{Endpoint, KafkaConnection};
+use kraftlet::quorum::BrokerPartitions;
+use kraftlet::sidecar::{ObservedLeader, PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
 use tokio::time::Instant;
 
 use crate::fake_kafka::{LONG_TIMEOUT, run};

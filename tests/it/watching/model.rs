@@ -15,10 +15,7 @@ use kafka_protocol::messages::{
     describe_quorum_response, describe_topic_partitions_response, fetch_response, metadata_response,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use kraftlet::kafka::formats::record_batch::{BatchKind, Record, RecordBatch};
-use kraftlet::kafka::protocol::endpoint::Endpoint;
-use kraftlet::kafka::uuid::Uuid;
-use kraftlet::kafka::wire::WireWriter;
+use kraftlet::kafka::{BatchKind, Endpoint, Record, RecordBatch, Uuid, WireWriter};
 
 pub(crate) const PARTITIONS_PER_TOPIC: i32 = 10;
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clap::Parser;
 use jiff::{SignedDuration, Timestamp};
-use kraftlet::on_call::table::{Cell, render_table};
+use kraftlet::on_call::{Cell, render_table};
 use kraftlet_e2e::cache::TestCache;
 use kraftlet_e2e::cluster::spec::{ClusterSpec, NodeLayout, QuorumType, ReloadFlag};
 use kraftlet_e2e::cluster::{TestCluster, training};

@@ -15,17 +15,11 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
-use kraftlet::base::network::http_server::io as http_server;
-use kraftlet::base::network::http_server::io::{HttpPort, HttpResponse, PortTls};
-use kraftlet::base::network::http_server::rate_limiter::{HandshakeLimiter, TokenBucketRate};
-use kraftlet::base::network::http_server::table::ConnectionLimits;
-use kraftlet::kubernetes::io::ApiClient;
-use kraftlet::pki::io::crypto_provider;
-use kraftlet::pki::stores::certificate_pem;
-use kraftlet::pki::validity::RenewPoint;
-use kraftlet::signer::ca_replacement::CaReplacementSchedule;
-use kraftlet::signer::ca_store::CaStore;
-use kraftlet::signer::objects::CaOwner;
+use kraftlet::base::network;
+use kraftlet::base::network::{ConnectionLimits, HandshakeLimiter, HttpPort, HttpResponse, PortTls, TokenBucketRate};
+use kraftlet::kubernetes::ApiClient;
+use kraftlet::pki::{RenewPoint, certificate_pem, crypto_provider};
+use kraftlet::signer::{CaOwner, CaReplacementSchedule, CaStore};
 use kraftlet_e2e::process::{ChildProcess, resident_kb};
 use kube::Client;
 use kube::client::Body;
@@ -105,14 +99,14 @@ where
     prctl::set_pdeathsig(Signal::SIGKILL)?;
     let issuer = store.issuing_ca(&CaOwner::Signer, DAY).await?;
     let leaf = store.issue_serving_certificate(&["localhost".parse()?]).await?;
-    let listener = http_server::bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    let listener = network::bind((Ipv4Addr::LOCALHOST, 0).into())?;
     println!("{}", listener.local_addr()?.port());
     println!("{}", certificate_pem(issuer.ca.certificate()));
     let (_stop, stopped) = watch::channel(());
     let (_tls_config, current_tls_config) = watch::channel(leaf.config);
     let encryption = PortTls::Required(current_tls_config, HandshakeLimiter::new([UNLIMITED; 2]));
     let port = HttpPort { listener, response_timeout: DAY, limits, encryption };
-    http_server::serve(port, respond, stopped).await;
+    network::serve(port, respond, stopped).await;
     Ok(())
 }
 

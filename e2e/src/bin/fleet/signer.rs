@@ -5,14 +5,10 @@ use std::sync::Arc;
 use anyhow::Result;
 use http::{Request, request};
 use hyper::body::Bytes;
-use kraftlet::base::network::http_server::rate_limiter::RateLimiter;
-use kraftlet::pki::csr;
-use kraftlet::pki::io::generate_key;
-use kraftlet::pki::key_kind::KeyAlgorithm;
-use kraftlet::signer::BOUNDS;
-use kraftlet::signer::io::{SignerRateLimits, SigningService};
-use kraftlet::signer::lease_client::Leadership;
-use kraftlet::signer::server::handle_request;
+use kraftlet::base::network::RateLimiter;
+use kraftlet::pki;
+use kraftlet::pki::{KeyAlgorithm, generate_key};
+use kraftlet::signer::{BOUNDS, Leadership, SignerRateLimits, SigningService, handle_request};
 use serde_json::{Value, json};
 
 use crate::server_process;
@@ -93,7 +89,7 @@ pub(crate) async fn measure(count: usize) -> Result<()> {
 }
 
 pub(crate) fn valid_request() -> Result<ValidRequest> {
-    let body = Bytes::from(csr::create_key_only_csr(&generate_key(KeyAlgorithm::EcdsaP256)?)?);
+    let body = Bytes::from(pki::create_key_only_csr(&generate_key(KeyAlgorithm::EcdsaP256)?)?);
     Ok(ValidRequest { server: "signer", head: request_head, body, expected: "\"certificateChain\"" })
 }
 

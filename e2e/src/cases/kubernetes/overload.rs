@@ -5,9 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
-use kraftlet::pki::csr;
-use kraftlet::pki::io::generate_key;
-use kraftlet::pki::key_kind::KeyAlgorithm;
+use kraftlet::pki;
+use kraftlet::pki::{KeyAlgorithm, generate_key};
 use serde_json::{Value, json};
 
 use crate::kubernetes::SYSTEM_NAMESPACE;
@@ -71,7 +70,7 @@ fn large_config_maps(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// A tenant creates requests for pods that do not exist, with annotations of the largest size.
 fn large_pod_certificate_requests(kafka: &KafkaPods<'_>) -> Result<()> {
-    let pem = csr::create_key_only_csr(&generate_key(KeyAlgorithm::EcdsaP256)?)?;
+    let pem = pki::create_key_only_csr(&generate_key(KeyAlgorithm::EcdsaP256)?)?;
     let stub: String = pem.lines().filter(|line| !line.starts_with("-----")).collect();
     let request = |number: usize| {
         json!({

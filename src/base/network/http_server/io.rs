@@ -25,11 +25,10 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::base::lock::lock;
 use crate::base::network::http_server::rate_limiter::HandshakeLimiter;
 use crate::base::network::http_server::table::{ConnectionLimits, ConnectionTable};
 use crate::base::network::io::ByteStream;
-use crate::base::reason::Reason;
+use crate::base::{Reason, lock};
 
 pub type HttpResponse = Response<Full<Bytes>>;
 
@@ -370,7 +369,7 @@ mod tests {
 
     use super::*;
     use crate::base::network::http_server::rate_limiter::TokenBucketRate;
-    use crate::pki::io::crypto_provider;
+    use crate::pki::crypto_provider;
 
     #[tokio::test]
     async fn handshakes_are_limited_where_tls_is_required() {

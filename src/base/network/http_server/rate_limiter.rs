@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
-use crate::base::lock::lock;
+use crate::base::lock;
 
 /// The size of a token bucket, and how fast it fills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

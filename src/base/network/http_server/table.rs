@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 /// The connections of a port. Dropping a `T` closes its connection.
 #[derive(Debug)]
-pub struct ConnectionTable<T> {
+pub(crate) struct ConnectionTable<T> {
     pub limits: ConnectionLimits,
     last_number: u64,
     open: BTreeMap<u64, OpenConnection<T>>,
@@ -35,16 +35,16 @@ struct OpenConnection<T> {
 }
 
 impl<T> ConnectionTable<T> {
-    pub fn new(limits: ConnectionLimits) -> Self {
+    pub(crate) fn new(limits: ConnectionLimits) -> Self {
         Self { limits, last_number: 0, open: BTreeMap::new() }
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.open.len() >= self.limits.connections
     }
 
     /// Returns the number of the new connection. If the table is full, another one is closed.
-    pub fn open(&mut self, source: IpAddr, end: T) -> u64 {
+    pub(crate) fn open(&mut self, source: IpAddr, end: T) -> u64 {
         if self.is_full() {
             self.close_one(|_| 1);
         }
@@ -55,12 +55,12 @@ impl<T> ConnectionTable<T> {
         number
     }
 
-    pub fn close(&mut self, number: u64) {
+    pub(crate) fn close(&mut self, number: u64) {
         self.open.remove(&number);
     }
 
     /// Counts `more` bytes of a body. If the limit is exceeded, connections are closed, possibly this one.
-    pub fn add_bytes(&mut self, number: u64, more: usize) {
+    pub(crate) fn add_bytes(&mut self, number: u64, more: usize) {
         if let Some(connection) = self.open.get_mut(&number) {
             connection.body_bytes += more;
         }
@@ -69,17 +69,17 @@ impl<T> ConnectionTable<T> {
         {}
     }
 
-    pub fn subtract_bytes(&mut self, number: u64, bytes: usize) {
+    pub(crate) fn subtract_bytes(&mut self, number: u64, bytes: usize) {
         if let Some(connection) = self.open.get_mut(&number) {
             connection.body_bytes = connection.body_bytes.saturating_sub(bytes);
         }
     }
 
-    pub fn has_request(&self, number: u64) -> bool {
+    pub(crate) fn has_request(&self, number: u64) -> bool {
         self.open.get(&number).is_some_and(|one| one.has_request)
     }
 
-    pub fn has_responded(&self, number: u64) -> bool {
+    pub(crate) fn has_responded(&self, number: u64) -> bool {
         self.open.get(&number).is_some_and(|one| one.idle_since > number)
     }
 
@@ -87,7 +87,7 @@ impl<T> ConnectionTable<T> {
     ///
     /// Part of the capacity is reserved for probes. A source address gets no more than is left free: alone one half of
     /// the rest, and two that want all of it one third each. So there is room for further ones.
-    pub fn begin_request(&mut self, number: u64, is_probe: bool) -> bool {
+    pub(crate) fn begin_request(&mut self, number: u64, is_probe: bool) -> bool {
         let most = self.limits.connections;
         let answered = || self.open.values().filter(|one| one.has_request);
         let source = self.open.get(&number).map(|one| one.source);
@@ -103,7 +103,7 @@ impl<T> ConnectionTable<T> {
         true
     }
 
-    pub fn end_request(&mut self, number: u64) {
+    pub(crate) fn end_request(&mut self, number: u64) {
         self.last_number += 1;
         if let Some(connection) = self.open.get_mut(&number) {
             connection.has_request = false;
