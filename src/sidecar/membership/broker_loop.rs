@@ -56,11 +56,12 @@ struct BrokerDrain {
     progress: DrainProgress,
 }
 
-/// Logs the failures of work that the next iteration repeats, each message once.
+/// Logs the failures of work that the next iteration repeats: each message once, if it occurs twice in a row.
 #[derive(Default)]
 struct FailureLog {
     previous: BTreeSet<String>,
     current: BTreeSet<String>,
+    logged: BTreeSet<String>,
 }
 
 /// Never returns.
@@ -190,9 +191,11 @@ impl FailureLog {
         if publisher.latest().broker.as_ref().is_none_or(|broker| broker.status != BrokerStatus::Unfenced) {
             self.current.clear();
         }
-        for message in self.current.difference(&self.previous) {
+        let lasting = &self.current & &self.previous;
+        for message in lasting.difference(&self.logged) {
             tracing::warn!(reason = Reason::BrokerCleanupFailed.name(), "{}", BoundedText::new(message));
         }
+        self.logged = lasting;
         self.previous = std::mem::take(&mut self.current);
     }
 }
