@@ -75,16 +75,6 @@ impl ClusterEndpoints {
         self.other_brokers.into_iter().chain(own_broker).chain(controllers).collect()
     }
 
-    /// The principal of this agent at the brokers, as a message names it.
-    pub(crate) fn principal(&self) -> String {
-        let [_, bundle, _] = &self.bundles;
-        match (self.own_broker.as_ref().and_then(|own| own.login.as_ref()), bundle) {
-            (Some(login), _) => format!("principal User:{}", login.username()),
-            (None, Some(bundle)) => format!("the principal of certificate {}", bundle.leaf().subject()),
-            (None, None) => "principal User:ANONYMOUS".to_owned(),
-        }
-    }
-
     /// Two peer brokers, different ones in each round.
     pub(crate) fn peer_brokers(&self, round: usize) -> Vec<(NodeId, Endpoint)> {
         let start = round.checked_rem(self.other_brokers.len()).unwrap_or(0);

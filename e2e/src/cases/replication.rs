@@ -85,7 +85,7 @@ fn hidden_topic(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
     earlier_agent_is_blind(context, cluster)?;
     cluster.start_sidecars()?;
     let output = expect_reasons(context, cluster, &["PartitionsNotAuthorized"], &[])?;
-    let cause = "the principal of certificate CN=demo-node needs DESCRIBE on all topics";
+    let cause = "User:CN=demo-node, or the name that Kafka maps it to, needs the ACL Describe on the topics";
     context.verify_observed("doctor names the principal and the ACL", output.contains(cause), &output)?;
     let agent = cluster.node(BROKER)?.agent()?;
     context.eventually("the broker is not safe to stop, with that cause", || {

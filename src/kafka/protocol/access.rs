@@ -15,9 +15,6 @@ pub(crate) enum KafkaPrincipal {
     Anonymous,
 }
 
-const TOPIC_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(29);
-const CLUSTER_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(31);
-
 impl KafkaPrincipal {
     /// `presented` is the result of the handshake with `endpoint`.
     pub(crate) fn of(endpoint: &Endpoint, presented: &PresentedCertificates) -> Self {
@@ -28,16 +25,19 @@ impl KafkaPrincipal {
         }
     }
 
-    /// Replaces Kafka's message in a denial of `api`. Other errors are returned as they are.
+    /// Adds the principal and the ACL to a denial of `api`, whose message may name the topic.
+    /// Other errors are returned as they are.
     pub(crate) fn explain_denial(&self, api: KafkaApi, error: ResponseError) -> ResponseError {
+        let is_denied = is_denial(&error);
         match error {
-            ResponseError::Rejected { code, .. } if is_denial(&error) => {
-                let resource = if code == TOPIC_AUTHORIZATION_FAILED { "the topics" } else { "the cluster" };
+            ResponseError::Rejected { code, message: found } if is_denied => {
+                let resource = if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED { "the topics" } else { "the cluster" };
                 let message = match required_operation(api) {
                     Some(operation) => format!("{self} needs the ACL {operation} on {resource}"),
                     None => format!("{self} lacks an ACL on {resource}"),
                 };
-                ResponseError::Rejected { code, message: Some(message) }
+                let found = found.map(|found| format!(": {found}")).unwrap_or_default();
+                ResponseError::Rejected { code, message: Some(message + &found) }
             }
             other => other,
         }
@@ -55,7 +55,13 @@ impl fmt::Display for KafkaPrincipal {
 }
 
 pub fn is_denial(error: &ResponseError) -> bool {
-    matches!(error, ResponseError::Rejected { code: TOPIC_AUTHORIZATION_FAILED | CLUSTER_AUTHORIZATION_FAILED, .. })
+    matches!(
+        error,
+        ResponseError::Rejected {
+            code: ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+            ..
+        }
+    )
 }
 
 /// The operation that `KafkaApis` and `ControllerApis` authorize, as `kafka-acls.sh --operation` spells it.
@@ -98,7 +104,8 @@ mod tests {
         ] {
             let error =
                 |message: &str| ResponseError::Rejected { code: ErrorCode(code), message: Some(message.into()) };
-            assert_eq!(principal.explain_denial(api, error("from Kafka")), error(want));
+            let want = if code == 6 { want.to_owned() } else { format!("{want}: from Kafka") };
+            assert_eq!(principal.explain_denial(api, error("from Kafka")), error(&want));
         }
     }
 }

@@ -15,9 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::error_chain;
 use crate::kafka::{
-    ConfigResource, ConfigValues, ConnectionError, Endpoint, ErrorCode, KafkaApi, KafkaConnection, ListedBroker,
-    MIN_INSYNC_REPLICAS, NodeId, PartitionSet, ResponseError, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS,
-    TopicReference,
+    ConfigResource, ConfigValues, ConnectionError, Endpoint, KafkaConnection, ListedBroker, MIN_INSYNC_REPLICAS,
+    NodeId, PartitionSet, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, TopicReference, is_denial,
 };
 use crate::program::run_concurrently;
 use crate::quorum::{BrokerPartitions, OwnTopicConfig, OwnTopics, ReplicationObservation, TopicCoverage};
@@ -201,7 +200,7 @@ impl PartitionReader {
         for (endpoint, is_own) in sources {
             let Err(error) = self.update_from(endpoint, is_own, offset, query).await else { return Ok(()) };
             // All brokers have the same ACLs.
-            if error.missing_acl().is_some() {
+            if error.is_denial() {
                 return Err(error);
             }
             first_error.get_or_insert(error);
@@ -349,18 +348,9 @@ impl PartitionReader {
 }
 
 impl PartitionReadError {
-    /// The permission that the denied request needs.
-    pub fn missing_acl(&self) -> Option<&'static str> {
-        let Self::Connection(ConnectionError::Response { wanted, source, .. }) = self else { return None };
-        let ResponseError::Rejected { code, .. } = source else { return None };
-        match *code {
-            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Some("DESCRIBE on the cluster"),
-            ErrorCode::TOPIC_AUTHORIZATION_FAILED if *wanted == KafkaApi::DESCRIBE_CONFIGS.name => {
-                Some("DESCRIBE_CONFIGS on all topics")
-            }
-            ErrorCode::TOPIC_AUTHORIZATION_FAILED => Some("DESCRIBE on all topics"),
-            _ => None,
-        }
+    /// Whether Kafka's authorizer has denied a request.
+    pub fn is_denial(&self) -> bool {
+        matches!(self, Self::Connection(ConnectionError::Response { source, .. }) if is_denial(source))
     }
 }
 

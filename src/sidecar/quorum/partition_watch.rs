@@ -79,7 +79,7 @@ impl PartitionWatch {
         let status = evaluator.broker.as_ref().map_or(BrokerStatus::Unknown, |broker| broker.status);
         self.replication.record_status(status, SystemTime::now());
         if let Some(finished) = self.task.take_result().await {
-            self.record(finished, endpoints, evaluator);
+            self.record(finished, evaluator);
             self.publish(publisher, self.conditions(evaluator, status));
         }
         let Some((observed_at, leader)) = &self.quorum else { return };
@@ -103,7 +103,7 @@ impl PartitionWatch {
         }));
     }
 
-    fn record(&mut self, finished: FinishedRead, endpoints: &ClusterEndpoints, evaluator: &mut QuorumEvaluator) {
+    fn record(&mut self, finished: FinishedRead, evaluator: &mut QuorumEvaluator) {
         self.reader = Some(finished.reader);
         self.idle_interval = SHORT_INTERVAL;
         // The broker gets a pause that is as long as the read.
@@ -126,14 +126,13 @@ impl PartitionWatch {
                 evaluator.record_partitions(report.partitions);
             }
             Err(error) => {
-                let mut message = error_chain(&error);
-                if let Some(acl) = error.missing_acl() {
-                    message = format!("{} needs {acl}: {message}", endpoints.principal());
+                let is_denied = error.is_denial();
+                if is_denied {
                     self.idle_interval = LONG_INTERVAL;
                     self.stop_interval = SHORT_INTERVAL;
                 }
                 let since = failed_since.unwrap_or_else(SystemTime::now);
-                self.failure = Some(ReadFailure { since, is_denied: error.missing_acl().is_some(), message });
+                self.failure = Some(ReadFailure { since, is_denied, message: error_chain(&error) });
             }
         }
         evaluator.partitions_failure = self.failure.as_ref().map(|failure| failure.message.clone());

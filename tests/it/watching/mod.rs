@@ -154,7 +154,8 @@ fn hidden_topic_is_an_error_until_it_is_visible() {
         let mut agent = ModelAgent::new(30, 30);
         agent.cluster.state().hidden.insert(30);
         let error = agent.try_read().await.unwrap_err();
-        assert_eq!(error.missing_acl(), Some("DESCRIBE on all topics"));
+        assert!(error.is_denial());
+        assert!(error_chain(&error).contains("User:ANONYMOUS needs the ACL Describe on the topics"));
         assert!(error_chain(&error).contains(&name(30)), "{}", error_chain(&error));
         assert!(agent.try_read().await.is_err());
         agent.cluster.state().hidden.clear();
