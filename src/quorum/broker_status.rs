@@ -21,6 +21,8 @@ pub(crate) struct BrokerStatusEvaluator {
     /// Since when the leader has not listed it.
     unlisted_since: Option<TimelineMark>,
     applied_offset: Option<i64>,
+    /// Whether the broker is frozen, but still fetches from the leader. It may only be slow, and lead its partitions.
+    pub is_frozen_and_fetching: bool,
 }
 
 /// A status, since when it counts if it is new, and its message.
@@ -68,6 +70,8 @@ impl BrokerStatusEvaluator {
         } else {
             self.status_by_peers(&observation.listed_as_unfenced, history, config)
         };
+        self.is_frozen_and_fetching = status == BrokerStatus::Frozen
+            && matches!(self.leader_contact(history, config), BrokerEvidence::Serving(_));
         let since = update_since(&mut self.held, status, from);
         BrokerEvaluation { status, message, since: self.timeline.timestamp(since), metadata_lag: self.lag(history) }
     }
@@ -244,6 +248,15 @@ mod tests {
     }
 
     const FETCHES: LeaderRow = LeaderRow::Fetched(300);
+
+    #[test]
+    fn frozen_broker_may_serve_until_it_stops_fetching() {
+        let mut simulation = BrokerSimulation::of(&[101, 102, 103]);
+        for (leader, want) in [(FETCHES, true), (LeaderRow::Fetched(20_000), false), (LeaderRow::NoLeader, false)] {
+            assert_eq!(simulation.observe(20, 's', "uu", leader).status, BrokerStatus::Frozen);
+            assert_eq!(simulation.verdict.is_frozen_and_fetching, want);
+        }
+    }
 
     #[test]
     fn status_follows_from_leader_and_peer_brokers() {

@@ -1,7 +1,7 @@
 //! Decides whether this node may stop now.
 //!
 //! A stop needs recent observations of the quorum, of the partitions, and of every peer that runs. An attached agent that
-//! cannot get them has the single blocker `QuorumNotObservable` ([`crate::quorum::visibility`]).
+//! cannot get them has the blocker `QuorumNotObservable` ([`crate::quorum::visibility`]).
 //!
 //! Apart from that, a stop waits only for what can improve by waiting:
 //! * A voter waits until a majority is caught up without it. A quorum of one or two voters never reaches that, so
@@ -13,7 +13,7 @@
 //!   a controller stops, and a restart of the controllers may repair it (it does after all their certificates have
 //!   expired). So nothing blocks a dedicated controller then. A serving broker waits: without a leader no other
 //!   broker can take over its partitions, and it could not register again after a restart.
-//! * A broker that does not serve (fenced, frozen, listeners not open yet) does not wait.
+//! * A broker that does not serve (fenced, listeners not open yet, or frozen and no longer fetching) does not wait.
 //! * Of two nodes that want to stop, the one with the lower node id goes first, and a node that is stopping already
 //!   goes before all others. The other node waits until that one is back, which the quorum and the in-sync replicas
 //!   show. After its own announcement a node queries its peers once more, later than an announcement takes to arrive.
@@ -30,7 +30,7 @@ use crate::kafka::NodeId;
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
 use crate::quorum::removal;
-use crate::quorum::status::{BrokerStatus, QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
+use crate::quorum::status::{QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
 use crate::quorum::timeline::format_seconds;
 use crate::quorum::visibility::MAX_ELECTION_TIME;
 use crate::quorum::voters::{count_caught_up, majority};
@@ -73,7 +73,7 @@ const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(3);
 impl StopInputs<'_> {
     /// The blockers are sorted: the quorum, its partitions, its peers. The caller adds when the node was released.
     pub fn evaluate(&self) -> StopDecision {
-        let partitions = self.evaluator.partitions.as_ref().filter(|_| self.is_serving());
+        let partitions = self.evaluator.partitions.as_ref().filter(|_| self.evaluator.may_serve());
         let observed_at = self.evaluator.history.timeline.observed_at;
         let mut removal_blockers = removal::blockers(self.evaluator, |at| self.is_fresh(at));
         // A voter of a static quorum keeps its vote until after its removal.
@@ -92,9 +92,14 @@ impl StopInputs<'_> {
     fn blockers(&self) -> Vec<StopFinding> {
         let not_observable = |message| vec![StopFinding::new(Reason::QuorumNotObservable, message)];
         if let Some(cause) = &self.evaluator.quorum_obstacle {
-            return not_observable(format!("the quorum cannot be observed: {cause}"));
+            let mut blockers = not_observable(format!("the quorum cannot be observed: {cause}"));
+            // The agent may still be able to query its broker.
+            blockers.extend(self.broker_blockers().into_iter().filter(|known| known.reason != Reason::IsrNotObserved));
+            return blockers;
         }
-        let blockers = self.quorum_blocker().into_iter().chain(self.broker_blockers()).chain(self.peer_blocker());
+        let needs_quorum = self.evaluator.config.roles.is_controller() || self.evaluator.may_serve();
+        let of_quorum = if needs_quorum { self.quorum_blocker() } else { None };
+        let blockers = of_quorum.into_iter().chain(self.broker_blockers()).chain(self.peer_blocker());
         let blockers: Vec<StopFinding> = blockers.collect();
         match (blockers.as_slice(), self.evaluator.broker_obstacle()) {
             ([only], Some(message)) if only.reason == Reason::IsrNotObserved => not_observable(message),
@@ -191,19 +196,10 @@ impl StopInputs<'_> {
         self.voters().iter().find(|voter| voter.node_id == config.node_id).filter(|voter| !is_other(voter))
     }
 
-    /// Whether this node may be a serving broker, whose partitions a stop would affect.
-    fn is_serving(&self) -> bool {
-        let may_serve = match self.evaluator.broker.as_ref().map(|broker| broker.status) {
-            None | Some(BrokerStatus::Unknown | BrokerStatus::Unfenced | BrokerStatus::Stale) => true,
-            Some(BrokerStatus::Starting | BrokerStatus::Fenced | BrokerStatus::Frozen) => false,
-        };
-        self.evaluator.config.roles.is_broker() && may_serve
-    }
-
     fn broker_blockers(&self) -> Vec<StopFinding> {
         let (config, id) = (&self.evaluator.config, self.evaluator.config.node_id);
         let is_alone = config.other_brokers() == 0 && !config.brokers.is_empty();
-        if !self.is_serving() || is_alone {
+        if !self.evaluator.may_serve() || is_alone {
             return Vec::new();
         }
         let isr = self.evaluator.partitions.as_ref().filter(|isr| self.is_fresh(isr.observed_at));
@@ -230,7 +226,7 @@ impl StopInputs<'_> {
     fn peer_blocker(&self) -> Option<StopFinding> {
         let own_id = self.evaluator.config.node_id;
         let votes = self.evaluator.config.roles.is_controller() && !self.has_broken_quorum();
-        if !votes && !self.is_serving() {
+        if !votes && !self.evaluator.may_serve() {
             return None;
         }
         let mut peers: Vec<_> = self.peers.iter().filter(|peer| self.is_relevant(peer)).collect();
@@ -308,7 +304,7 @@ mod tests {
     use crate::quorum::controller_reachability::ControllerReachability;
     use crate::quorum::node_config::NodeConfig;
     use crate::quorum::partitions::BrokerPartitions;
-    use crate::quorum::status::{BrokerEvaluation, QuorumEvaluation};
+    use crate::quorum::status::{BrokerEvaluation, BrokerStatus, QuorumEvaluation};
     use crate::quorum::testing::{
         at, broker_partitions, directory, info, node, node_config, observed_controllers, partition,
     };
@@ -444,6 +440,7 @@ mod tests {
             (&lost, Frozen, Some(&all), vec![]),
             (&forming, Starting, None, vec![]),
             (&forming, Unknown, None, vec!["LeaderElectionUnavailable"]),
+            (&unknown, Starting, None, vec![]),
             (&unknown, Unfenced, Some(&some), vec!["QuorumUnknown", "PartitionsAtMinIsr"]),
         ] {
             let mut evaluator = observed(node_config(101), quorum);
@@ -453,6 +450,15 @@ mod tests {
             let want: Vec<_> = want.into_iter().filter(|reason| *reason == "QuorumUnknown").collect();
             assert_eq!(reasons(&stop_inputs(&evaluator)).0, want, "{:?} alone", quorum.state);
         }
+    }
+
+    #[test]
+    fn agent_that_cannot_observe_the_quorum_keeps_known_blockers() {
+        let mut evaluator = observed(node_config(101), &quorum(QuorumState::Unknown, 99, "css"));
+        evaluator.quorum_obstacle = Some("no login".to_owned());
+        assert_eq!(reasons(&stop_inputs(&evaluator)).0, ["QuorumNotObservable"]);
+        evaluator.partitions = Some(in_sync(&[101, 102]));
+        assert_eq!(reasons(&stop_inputs(&evaluator)).0, ["QuorumNotObservable", "PartitionsAtMinIsr"]);
     }
 
     #[test]

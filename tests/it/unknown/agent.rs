@@ -83,6 +83,11 @@ pub(super) fn snapshot(own: TestNode, source: Source, gap: Option<Gap>) -> Snaps
         Some(Gap::Unauthorised) => {
             evaluator.access = Some(AccessObstacles { controllers: None, broker: Some("no login".to_owned()) });
         }
+        Some(gap @ (Gap::Partial | Gap::TooLarge | Gap::Unreadable)) => {
+            // An earlier read was complete, and is still recent.
+            evaluator.record_partitions(BrokerPartitions::new(evaluator.config.node_id, now));
+            evaluator.partitions_failure = Some(format!("the read has failed ({gap:?})"));
+        }
         gap => evaluator.record_partitions(BrokerPartitions::new(evaluator.config.node_id, observed_at(gap, now))),
     }
     publish(&mut evaluator, peer_reports(gap_in(Source::Peer), now), now)

@@ -49,6 +49,7 @@ fn only_complete_knowledge_permits() {
     const REJECTED: &str = "rejecting this agent";
     const NO_LEADER: &str = "no leader has reported recently";
     const NO_ISR: &str = "IsrNotObserved";
+    const FAILED: &str = "the read has failed";
     const NO_PEER: &str = "PeerStatusUnknown: it is unknown whether node 2 is about to stop: node-2 did not respond";
     const NOT_APPLIED: &str = "MetadataNotApplied";
     const NO_BROKER: &str = "broker: Unknown";
@@ -68,7 +69,7 @@ fn only_complete_knowledge_permits() {
         ("safe to stop, while no leader was observed", agent::safe_to_stop_while_forming,
             ["QuorumUnknown", NOT_RECENT, NOT_RECENT, "QuorumUnknown", REJECTED, REJECTED, REJECTED]),
         ("safe to stop, by the partitions", |gap| safe_to_stop(snapshot(Combined, Partitions, gap)),
-            [NO_ISR, NO_ISR, NO_ISR, NONE, "QuorumNotObservable: the partitions cannot be observed", NONE, NONE]),
+            [NO_ISR, NO_ISR, NO_ISR, FAILED, "QuorumNotObservable: the partitions cannot be observed", FAILED, FAILED]),
         ("safe to stop, by the peers", |gap| safe_to_stop(snapshot(Combined, Peer, gap)),
             [NO_PEER, NO_PEER, "PeerNotQueried", "missing field `stop`", "refused the request", LARGE, INVALID]),
         ("preStop, by the quorum", |gap| released(snapshot(Controller, Quorum, gap)),
@@ -78,7 +79,7 @@ fn only_complete_knowledge_permits() {
         ("a controller is safe to remove", |gap| safe_to_remove(snapshot(RemovedController, Quorum, gap)),
             [NO_LEADER; 7]),
         ("a broker is safe to remove", |gap| safe_to_remove(snapshot(DrainedBroker, Partitions, gap)),
-            [NO_ISR, NO_ISR, NO_ISR, NONE, NO_ISR, NONE, NONE]),
+            [NO_ISR, NO_ISR, NO_ISR, FAILED, NO_ISR, FAILED, FAILED]),
         ("a node is healthy", |gap| healthy(snapshot(Combined, Quorum, gap)),
             ["QuorumNotObserved", OLD, FUTURE, "QuorumUnknown", "QuorumUnknown", "QuorumUnknown", "QuorumUnknown"]),
         ("a cluster is healthy", cluster_is_healthy,
