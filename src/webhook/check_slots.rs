@@ -17,6 +17,9 @@ pub(crate) struct RunningCheck<'a>(&'a CheckSlots, &'a str);
 /// Each takes one of the webhook's connections.
 const MAX_CHECKS: usize = 16;
 
+/// The other slots are kept for namespaces that have no check in progress.
+const MAX_FURTHER_CHECKS: usize = MAX_CHECKS / 2;
+
 impl CheckSlots {
     pub(crate) fn new(per_namespace: usize) -> Self {
         Self { per_namespace, running: Mutex::default() }
@@ -26,7 +29,8 @@ impl CheckSlots {
     pub(crate) fn start<'a>(&'a self, namespace: &'a str) -> Option<RunningCheck<'a>> {
         let mut running = lock(&self.running);
         let in_namespace = running.iter().filter(|other| *other == namespace).count();
-        if running.len() >= MAX_CHECKS || in_namespace >= self.per_namespace {
+        let limit = if in_namespace == 0 { MAX_CHECKS } else { MAX_FURTHER_CHECKS };
+        if running.len() >= limit || in_namespace >= self.per_namespace {
             return None;
         }
         running.push(namespace.to_owned());
@@ -55,6 +59,15 @@ mod tests {
         assert!(first.is_some() && second.is_some());
         assert!(slots.start("prod").is_none() && slots.start("dev").is_some());
         drop(first);
+        assert!(slots.start("prod").is_some());
+    }
+
+    #[test]
+    fn few_namespaces_cannot_take_all_slots() {
+        let slots = CheckSlots::new(4);
+        let running: Vec<_> =
+            ["a", "b", "c", "d"].repeat(4).into_iter().map(|namespace| slots.start(namespace)).collect();
+        assert_eq!(running.iter().flatten().count(), MAX_FURTHER_CHECKS);
         assert!(slots.start("prod").is_some());
     }
 

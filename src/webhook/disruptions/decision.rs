@@ -58,6 +58,8 @@ type DisruptionResult = Result<(), InjectionRefusal>;
 /// A killed broker stays in the in-sync replicas for 9 s (`broker.session.timeout.ms`).
 const FENCING_DELAY: Duration = Duration::from_secs(10);
 
+const UNKNOWN_STATE: &str = "is not known to be safe to stop";
+
 /// The blockers of an agent that cannot observe its cluster, such as an attached one without a login.
 const NOT_OBSERVED: &[Reason] = &[
     Reason::QuorumNotObserved,
@@ -92,7 +94,7 @@ impl DisruptionTarget<'_> {
         self.may_need_check() && (self.disruption.kind == DisruptionKind::Eviction || self.is_rolling_update())
     }
 
-    pub(crate) fn is_rolling_update(&self) -> bool {
+    fn is_rolling_update(&self) -> bool {
         let is_updated = self.stateful_set.as_ref().is_some_and(|set| set.updates(&self.pod));
         self.disruption.kind == DisruptionKind::ControllerDeletion && is_updated
     }
@@ -101,16 +103,9 @@ impl DisruptionTarget<'_> {
         match verdict {
             AgentVerdict::Safe { .. } | AgentVerdict::MachineLost => Ok(()),
             AgentVerdict::Needed(cause) => Err(refusal(self.disruption, Reason::DisruptionUnsafe, cause)),
-            AgentVerdict::Unknown(cause) => self.check_unknown(cause),
+            AgentVerdict::Unknown(_) if self.accepts(Reason::DisruptionUnchecked) => Ok(()),
+            AgentVerdict::Unknown(cause) => Err(refusal(self.disruption, Reason::DisruptionUnchecked, cause)),
         }
-    }
-
-    /// The result if a part of the check is not possible.
-    pub(crate) fn check_unknown(&self, cause: &str) -> DisruptionResult {
-        if self.accepts(Reason::DisruptionUnchecked) {
-            return Ok(());
-        }
-        Err(refusal(self.disruption, Reason::DisruptionUnchecked, cause))
     }
 
     fn accepts(&self, reason: Reason) -> bool {
@@ -139,21 +134,27 @@ impl SiblingCheck<'_> {
         Ok(())
     }
 
-    /// A PodDisruptionBudget can still refuse what the webhook has admitted, again and again, because another pod is
-    /// not ready. So that pod does not wait here.
+    /// A PodDisruptionBudget can refuse what the webhook has admitted, again and again. Such a pod has to pause, because
+    /// the others would never get their turn.
     pub(crate) fn check_admitted(&self, stops: &[AdmittedStop]) -> DisruptionResult {
         let own = self.own_stop();
-        let mut of_cluster = stops.iter().filter(|stop| stop.namespace == own.namespace && stop.cluster == own.cluster);
-        match of_cluster.find(|stop| self.depends_on(&stop.pod)) {
-            Some(stop) if self.target.pod.is_ready() => self.refuse(&format!("pod {} is about to stop", stop.pod)),
-            Some(_) | None => Ok(()),
+        for stop in stops.iter().filter(|stop| stop.namespace == own.namespace && stop.cluster == own.cluster) {
+            if stop.pod == own.pod && stop.is_stuck() {
+                return self.refuse(
+                    "it was admitted and has not stopped, so other pods go first; see its PodDisruptionBudget",
+                );
+            }
+            if self.depends_on(&stop.pod) && stop.may_be_stopping(self.now) {
+                return self.refuse(&format!("pod {} is about to stop", stop.pod));
+            }
         }
+        Ok(())
     }
 
     pub(crate) fn own_stop(&self) -> AdmittedStop {
         let Disruption { namespace, pod, .. } = self.target.disruption;
         let cluster = self.target.pod.metadata.labels.cluster.clone();
-        AdmittedStop { namespace: namespace.clone(), cluster, pod: pod.clone(), at: self.now }
+        AdmittedStop { namespace: namespace.clone(), cluster, pod: pod.clone(), since: self.now, at: self.now }
     }
 
     /// The same rule as between agents ([`crate::quorum::stop`]): controllers depend on each other, and so do brokers,
@@ -180,11 +181,22 @@ impl SiblingCheck<'_> {
     }
 }
 
-pub(crate) fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRefusal {
+/// The refusal if the webhook itself is busy or cannot read an object. The agent may know blockers, so an annotation
+/// that accepts `DisruptionUnchecked` does not help.
+pub(crate) fn unfinished_check(disruption: &Disruption, cause: &str) -> InjectionRefusal {
+    let message = refusal_message(disruption, UNKNOWN_STATE, cause, Reason::DisruptionUnsafe);
+    InjectionRefusal::new(Reason::DisruptionUnchecked, message)
+}
+
+fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRefusal {
+    let state = if reason == Reason::DisruptionUnsafe { "cannot stop yet" } else { UNKNOWN_STATE };
+    InjectionRefusal::new(reason, refusal_message(disruption, state, cause, reason))
+}
+
+fn refusal_message(disruption: &Disruption, state: &str, cause: &str, accepted: Reason) -> String {
     let Disruption { namespace, pod, .. } = disruption;
-    let state = if reason == Reason::DisruptionUnsafe { "cannot stop yet" } else { "is not known to be safe to stop" };
-    let command = format!("kubectl annotate pod {pod} -n {namespace} --overwrite {}={reason}", ACCEPT_ANNOTATION);
-    InjectionRefusal::new(reason, format!("pod {pod} {state}: {cause}. To stop it anyway: {command}"))
+    let command = format!("kubectl annotate pod {pod} -n {namespace} --overwrite {ACCEPT_ANNOTATION}={accepted}");
+    format!("pod {pod} {state}: {cause}. To stop it anyway: {command}")
 }
 
 #[cfg(test)]
@@ -213,7 +225,10 @@ mod tests {
     fn world() -> Value {
         let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "uid": "set", "controller": true});
         json!({
-            "request": {"isDeletion": false, "accept": "", "hasSettings": true, "admitted": null, "cluster": "events"},
+            "request": {
+                "isDeletion": false, "accept": "", "hasSettings": true, "cluster": "events",
+                "admitted": null, "admittedSince": NOW - 20, "admittedAt": NOW,
+            },
             "pod": {
                 "metadata": {
                     "name": "broker-1", "ownerReferences": [owner], "deletionTimestamp": null, "annotations": {},
@@ -268,7 +283,14 @@ mod tests {
         let settings = (request["hasSettings"] == true).then_some(&cluster);
         let siblings = SiblingCheck { target: &target, verdict, settings, now: at(NOW) };
         siblings.check_pod(&DisruptedPod::deserialize(&world["sibling"]).unwrap())?;
-        let admitted = AdmittedStop { pod: text("admitted"), cluster: text("cluster"), ..siblings.own_stop() };
+        let time = |key: &str| at(request[key].as_u64().unwrap());
+        let admitted = AdmittedStop {
+            pod: text("admitted"),
+            cluster: text("cluster"),
+            since: time("admittedSince"),
+            at: time("admittedAt"),
+            ..siblings.own_stop()
+        };
         siblings.check_admitted(&Vec::from_iter(request["admitted"].is_string().then_some(admitted)))
     }
 
@@ -378,7 +400,10 @@ mod tests {
             (vec![admitted("broker-1")], ADMITTED),
             (vec![admitted("broker-2")], ADMITTED),
             (vec![admitted("broker-0"), ("/request/cluster", json!("audit"))], ADMITTED),
-            (vec![admitted("broker-0"), ("/pod/status/conditions/0/status", json!("False"))], ADMITTED),
+            (vec![admitted("broker-0"), ("/pod/status/conditions/0/status", json!("False"))], UNSAFE),
+            (vec![admitted("broker-0"), ("/request/admittedAt", json!(NOW - 20))], ADMITTED),
+            (vec![admitted("broker-1"), ("/request/admittedSince", json!(NOW - 29))], ADMITTED),
+            (vec![admitted("broker-1"), ("/request/admittedSince", json!(NOW - 30))], UNSAFE),
         ] {
             check(&safe(), &changes, want);
         }

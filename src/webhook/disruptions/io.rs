@@ -13,13 +13,13 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::agent_api::{AgentTarget, fetch_stop_report};
 use crate::base::network::{RateLimiter, TokenBucketRate};
 use crate::base::reporting::rfc3339;
-use crate::base::{Reason, error_chain, lock};
+use crate::base::{error_chain, lock};
 use crate::cluster::Cluster;
 use crate::inject::{InjectionPlan, InjectionRefusal, PlanResult};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION};
 use crate::webhook::check_slots::CheckSlots;
 use crate::webhook::disruptions::admitted_stops::{AdmittedStopsLease, LEASE_NAME};
-use crate::webhook::disruptions::decision::{AgentVerdict, DisruptionTarget, SiblingCheck, refusal};
+use crate::webhook::disruptions::decision::{AgentVerdict, DisruptionTarget, SiblingCheck, unfinished_check};
 use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet, PodMachine};
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 use crate::webhook::metrics::WebhookMetrics;
@@ -99,11 +99,11 @@ impl DisruptionChecks {
         let result = match checked.unwrap_or(Err(CheckFailure::TimedOut)) {
             Ok(()) => Ok(()),
             Err(CheckFailure::Refused(refusal)) => Err(refusal),
-            Err(failure) => target.check_unknown(&error_chain(&failure)),
+            Err(failure) => Err(unfinished_check(disruption, &error_chain(&failure))),
         };
         if !disruption.is_dry_run {
             metrics.set_refused(&disruption.namespace, &disruption.pod, result.is_err(), SystemTime::now());
-            if result.is_err() && target.is_rolling_update() {
+            if result.is_err() && disruption.kind == DisruptionKind::ControllerDeletion {
                 self.schedule_retry(&target);
             }
         }
@@ -136,6 +136,8 @@ impl DisruptionChecks {
         if !target.may_need_check() {
             return Ok(());
         }
+        // Before any wait, so that the slots also limit the memory of the pods.
+        let _running = self.slots.start(namespace).ok_or(CheckFailure::Busy)?;
         if let Some(owner) = target.pod.stateful_set() {
             let path = ApiResource::STATEFUL_SETS.named(namespace, &owner.name)?;
             target.stateful_set = self.api.find::<OwningStatefulSet>(&path).await?;
@@ -143,7 +145,6 @@ impl DisruptionChecks {
         if !target.needs_check() {
             return Ok(());
         }
-        let _running = self.slots.start(namespace).ok_or(CheckFailure::Busy)?;
         let verdict = self.query_agent(&target.pod).await?;
         target.check_verdict(&verdict)?;
         if verdict == AgentVerdict::MachineLost {
@@ -221,8 +222,8 @@ impl DisruptionChecks {
     /// After each refusal the StatefulSet controller doubles its delay, up to 1000 s (`DefaultControllerRateLimiter`).
     /// But it tries again at once after any change of the StatefulSet. The subresource `status` cannot change the spec.
     fn schedule_retry(&self, target: &DisruptionTarget<'_>) {
-        let Some(set) = &target.stateful_set else { return };
-        let key = (target.disruption.namespace.clone(), set.metadata.name.clone());
+        let Some(owner) = target.pod.stateful_set() else { return };
+        let key = (target.disruption.namespace.clone(), owner.name.clone());
         if !lock(&self.scheduled_retries).insert(key.clone()) {
             return;
         }
@@ -260,6 +261,6 @@ fn review_unread_pod(disruption: &Disruption, failure: &CheckFailure) -> PlanRes
             let warning = format!("kraftlet has not checked the eviction of {}: {cause}", disruption.pod);
             Ok(InjectionPlan { operations: Vec::new(), warnings: vec![warning] })
         }
-        DisruptionKind::ControllerDeletion => Err(refusal(disruption, Reason::DisruptionUnchecked, &cause)),
+        DisruptionKind::ControllerDeletion => Err(unfinished_check(disruption, &cause)),
     }
 }

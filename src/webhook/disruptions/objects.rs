@@ -171,10 +171,6 @@ impl DisruptedPod {
         self.status.phase == "Running" && running.any(|status| kafka.is_none_or(|kafka| kafka.name == status.name))
     }
 
-    pub(crate) fn is_ready(&self) -> bool {
-        self.status.is_ready()
-    }
-
     pub(crate) fn machine(&self) -> &str {
         &self.spec.node_name
     }
