@@ -28,7 +28,7 @@ pub fn node_trust_warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &Certific
             of_node.source == certificate.source && of_node.trust_anchor_files == certificate.trust_anchor_files
         });
         let warning = if has_trust_of_nodes {
-            anchor_warning(&certificate.name, bundle)
+            anchor_warning(&certificate.name, bundle).or_else(|| added_anchor_warning(certificate, bundle))
         } else if cluster.authorizer == Authorizer::Standard {
             let foreign = bundle.anchors().iter().find(|anchor| !node_anchors.contains(anchor));
             foreign.map(|anchor| listener_warning(listener, anchor))
@@ -54,6 +54,21 @@ fn anchor_warning(name: &str, bundle: &CertificateBundle) -> Option<PreflightFin
          a node; want only the issuer as a trust anchor"
     );
     Some(PreflightFinding::warning(Reason::TrustAnchorAboveIssuer, message))
+}
+
+/// Without `trust`, another anchor than the issuer is the old or the next CA of a rotation.
+fn added_anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBundle) -> Option<PreflightFinding> {
+    if certificate.trust_anchor_files.is_empty() {
+        return None;
+    }
+    let anchor = bundle.anchors().iter().find(|anchor| !bundle.leaf().names_as_issuer(anchor))?;
+    let message = format!(
+        "certificate {}: the nodes trust {}, which is not their issuer, so that CA can issue a super user; want it only \
+         during a CA rotation, or on a listener with allowSuperUsers: false",
+        certificate.name,
+        subject_or_fingerprint(anchor)
+    );
+    Some(PreflightFinding::warning(Reason::SuperUsersFromOtherCa, message))
 }
 
 fn listener_warning(listener: &Listener, anchor: &Certificate) -> PreflightFinding {
@@ -106,6 +121,28 @@ mod tests {
         check(&[&leaf, &issuer], &[&middle], Some("CN=middle"));
         check(&[&leaf, &issuer, &middle], &[&issuer, &root], Some("CN=root"));
         check(&[&leaf], &[&issuer, &middle], Some("CN=middle"));
+    }
+
+    #[test]
+    fn unrelated_anchor_of_the_settings_gets_a_warning() {
+        let issuer = testing::root("issuer");
+        let leaf = issuer.sign(testing::leaf_params("node", &["a"]));
+        let narrow = bundle(&[&leaf], &[&issuer]);
+        let wide = bundle(&[&leaf], &[&issuer, &testing::root("company")]);
+        for (trust, node, want) in [
+            ("[/root.crt]", &wide, &[Reason::SuperUsersFromOtherCa][..]),
+            ("[/root.crt]", &narrow, &[]),
+            ("[]", &wide, &[]),
+        ] {
+            let settings = format!(
+                "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: a\nkafkaVersion: 4.4.0\n\
+                 clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\npools: [{{statefulSet: a, roles: [broker, controller], replicas: 1}}]\n\
+                 certificates: {{node: {{trust: {trust}}}}}\n"
+            );
+            let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
+            let found = node_trust_warnings(&cluster, &BTreeMap::from([("node", node)]));
+            assert_eq!(Vec::from_iter(found.iter().map(PreflightFinding::reason)), want, "{trust}");
+        }
     }
 
     #[test]

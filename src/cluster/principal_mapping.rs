@@ -30,7 +30,7 @@ pub fn mapping_lines(
     for listener in cluster.listeners_of(node).filter(|listener| listener.security_protocol == SecurityProtocol::Ssl) {
         let user_rules = listener_value(user_lines, listener, RULES_KEY);
         let mut rules: Vec<String> = if !listener.allows_super_users {
-            names.iter().map(|name| demoting_rule(name)).collect()
+            names.iter().map(|name| demoting_rule(name, user_rules.is_some())).collect()
         } else if listener.is_between_nodes() && user_rules.is_some() {
             names
                 .iter()
@@ -79,10 +79,12 @@ fn keeping_rule(subject: &str) -> String {
     format!("RULE:^({})$/$1/", escaped(subject))
 }
 
-/// Matches every subject that has the name as its common name or as a part, in any case. The usual rules of users,
-/// which follow, would shorten such a subject to the name.
-fn demoting_rule(name: &str) -> String {
-    format!("RULE:(?is)^((.*[,+])?(CN=)?{}([,+].*)?)$/unprivileged:$1/", escaped(name))
+/// Rules of users can cut a name out of any subject that contains it, and change its case. Without them, only the name
+/// itself is a super user.
+fn demoting_rule(name: &str, has_user_rules: bool) -> String {
+    let name = escaped(name);
+    let pattern = if has_user_rules { format!("(?isu)^(.*{name}.*)$") } else { format!("^({name})$") };
+    format!("RULE:{pattern}/unprivileged:$1/")
 }
 
 /// A pattern that matches this text. A slash would end the pattern of a rule.
@@ -104,5 +106,11 @@ mod tests {
     #[test]
     fn name_is_matched_as_plain_text() {
         assert_eq!(keeping_rule(r"CN=a.b,O=A\, B/C (x)"), r"RULE:^(CN=a\.b,O=A\\, B\/C \(x\))$/$1/");
+    }
+
+    #[test]
+    fn rules_of_users_widen_the_demotion() {
+        assert_eq!(demoting_rule("admin", false), "RULE:^(admin)$/unprivileged:$1/");
+        assert_eq!(demoting_rule("admin", true), "RULE:(?isu)^(.*admin.*)$/unprivileged:$1/");
     }
 }
