@@ -49,7 +49,9 @@ const MAX_VALUE_CHARS: usize = 80;
 
 /// The keys whose line in the file has no effect, whatever its value. A restart does not apply a change to them.
 pub fn overridden_keys(configs: &[NodeConfig]) -> impl Iterator<Item = &str> {
-    configs.iter().filter(|config| dynamic_value(config).is_some()).map(|config| config.key.as_str())
+    let dynamic = configs.iter().filter(|config| dynamic_value(config).is_some());
+    let keys: BTreeSet<String> = dynamic.flat_map(|config| keys_in_all_units(&config.key)).collect();
+    configs.iter().map(|config| config.key.as_str()).filter(move |key| keys.contains(*key))
 }
 
 impl ConfigComparison<'_> {
@@ -63,7 +65,10 @@ impl ConfigComparison<'_> {
                 continue;
             }
             if let Some((command, found)) = self.describe(dynamic, &line) {
-                by_command.entry(command).or_insert(found);
+                let has_harmful = by_command.get(&command).is_some_and(|known: &ConfigOverride| known.is_harmful);
+                if !has_harmful {
+                    by_command.insert(command, found);
+                }
             }
         }
         let mut overrides: Vec<ConfigOverride> = by_command.into_values().collect();
@@ -73,13 +78,13 @@ impl ConfigComparison<'_> {
 
     /// The line that would apply without the dynamic value.
     fn line_of(&self, config: &NodeConfig) -> Option<ConfigSynonym> {
-        let general_key = without_listener(&config.key).map(|(_, key)| key);
-        let keys = [Some(config.key.as_str()), general_key];
+        let mut keys = keys_in_all_units(&config.key);
+        keys.extend(without_listener(&config.key).map(|(_, key)| key.to_owned()));
         let started_with = |key: &str| {
             config.synonyms.iter().find(|synonym| synonym.source == ConfigSource::File && synonym.key == key)
         };
-        let Some(wanted) = self.wanted else { return keys.into_iter().flatten().find_map(started_with).cloned() };
-        let line = keys.into_iter().flatten().find_map(|key| wanted.iter().find(|line| line.key == key))?;
+        let Some(wanted) = self.wanted else { return keys.iter().find_map(|key| started_with(key)).cloned() };
+        let line = keys.iter().find_map(|key| wanted.iter().find(|line| line.key == *key))?;
         // Only Kafka can resolve the reference to a config provider.
         let value = if line.value.contains("${") {
             started_with(&line.key).and_then(|synonym| synonym.value.clone())
@@ -112,7 +117,9 @@ impl ConfigComparison<'_> {
             };
             (Reason::MinIsrOverridden, command, config_number(dynamic).is_none_or(|value| value < wanted))
         } else if let Some(listener) = store_listener(&dynamic.key) {
-            (Reason::StoreOverridden, self.delete(dynamic.source, &self.store_keys(listener)), true)
+            // A reload by hand sets the same location again, with its password, which Kafka hides.
+            let is_other_store = !dynamic.key.ends_with(".password");
+            (Reason::StoreOverridden, self.delete(dynamic.source, &self.store_keys(listener)), is_other_store)
         } else {
             (Reason::PropertyOverridden, self.delete(dynamic.source, &dynamic.key), false)
         };
@@ -163,6 +170,15 @@ fn dynamic_value(config: &NodeConfig) -> Option<&ConfigSynonym> {
     // The key becomes a part of a shell command. Kafka reads no key with other characters.
     let is_plain = first.key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
     (is_dynamic && is_plain && !TEMPORARY_KEYS.contains(&first.key.as_str())).then_some(first)
+}
+
+/// The key, and those of the same duration in larger units, which it overrides. Kafka lists them only as synonyms of the
+/// key in milliseconds (`ConfigHelper.configSynonyms`).
+fn keys_in_all_units(key: &str) -> Vec<String> {
+    match key.strip_suffix(".ms") {
+        Some(stem) => vec![key.to_owned(), format!("{stem}.minutes"), format!("{stem}.hours")],
+        None => vec![key.to_owned()],
+    }
 }
 
 fn has_same_value(dynamic: &ConfigSynonym, line: &ConfigSynonym) -> bool {
@@ -236,7 +252,12 @@ mod tests {
         check(&threads, Some("threads=4"), &[]);
         check(&threads, Some("threads=5"), &["PropertyOverridden --entity-name 7 --delete-config threads"]);
         check(&[config("list", &[(Cluster, "=a, b"), (File, "=a,b")])], Some("list=${file:/a:b}"), &[]);
-        let hours = [config("roll.hours", &[(Cluster, "roll.ms=7200000")])];
+        let hours = [
+            config("roll.ms", &[(Cluster, "=7200000"), (File, "roll.hours=3")]),
+            config("roll.hours", &[(File, "=3")]),
+        ];
+        assert_eq!(Vec::from_iter(overridden_keys(&hours)), ["roll.ms", "roll.hours"]);
+        check(&hours, None, &["PropertyOverridden --entity-default --delete-config roll.ms"]);
         check(&hours, Some("roll.hours=2"), &[]);
         check(&hours, Some("roll.hours=3"), &["PropertyOverridden --entity-default --delete-config roll.ms"]);
         let password = [config("password", &[(Node, ""), (File, "")])];
@@ -268,6 +289,14 @@ mod tests {
         let stores = format!("StoreOverridden! --entity-name 7 --delete-config {keys}");
         check(&configs, None, &[&stores, "PropertyOverridden --entity-default --delete-config threads"]);
         assert_eq!(overridden_keys(&configs).count(), configs.len());
+    }
+
+    #[test]
+    fn same_store_with_a_hidden_password_is_not_harmful() {
+        let password = "listener.name.a.ssl.keystore.password";
+        let configs =
+            [config(LOCATION, &[(Node, "=/run"), (File, "=/run")]), config(password, &[(Node, ""), (File, "")])];
+        check(&configs, None, &[&format!("StoreOverridden --entity-name 7 --delete-config {LOCATION},{password}")]);
     }
 
     #[test]
