@@ -19,7 +19,14 @@ pub(crate) struct NodeSettings {
 /// Fails if the mounted settings are invalid and `init` has never accepted others here.
 pub(crate) fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
     let accepted = node::accepted_inputs(args);
-    let mounted = node::read_inputs(args).and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
+    let mut mounted = node::read_inputs(args);
+    if let (Ok(inputs), Some(accepted)) = (&mounted, node::accepted_inputs(args))
+        && node::needs_other_mounts(inputs, &accepted.cluster)
+    {
+        // Only the next pod has these files. The agent reports the pending restart.
+        mounted = Ok(accepted);
+    }
+    let mounted = mounted.and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
     let address_of = |inputs: &NodeInputs| agent_api::local_read_address(&inputs.cluster, &inputs.node);
     match (mounted, accepted) {
         (Ok((refusals, inputs)), accepted) => {

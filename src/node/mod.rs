@@ -27,6 +27,6 @@ pub use inputs::{
     read_with_settings, read_with_stateful_set, server_properties,
 };
 pub use local_agent::{AttachedAgent, accepted_inputs};
-pub use next_start::{certificate_refusals, storage_refusals};
+pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 pub use start_inputs::read_start_inputs;

@@ -46,6 +46,15 @@ pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, Com
     Ok(storage::plan_storage(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
 }
 
+/// Whether the present settings name files of certificates that this pod was not created with.
+pub fn needs_other_mounts(present: &NodeInputs, started_with: &Cluster) -> bool {
+    present.cluster.certificates_of(&present.node).into_iter().any(|certificate| {
+        let earlier = started_with.certificates.get(&certificate.name);
+        let has_new_files = earlier.is_none_or(|earlier| !has_same_files(earlier, certificate));
+        has_new_files && CertificateProvisioner::new(present, certificate).is_err()
+    })
+}
+
 fn has_same_files(earlier: &CertificateConfig, present: &CertificateConfig) -> bool {
     earlier.source == present.source
         && present.trust_anchor_files.iter().all(|file| earlier.trust_anchor_files.contains(file))

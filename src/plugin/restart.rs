@@ -333,8 +333,21 @@ impl RollingRestart<'_> {
     async fn check_settings(&self, pod: &ClusterPod) -> Result<(), StepError> {
         let snapshot = self.session.fetch_status(pod).await?;
         let Some(refusal) = restart_order::settings_refusal(&snapshot) else { return Ok(()) };
+        if !restart_order::has_refused_settings(&snapshot) && self.has_new_template(pod).await? {
+            // The new pod may mount another Secret.
+            return Ok(());
+        }
         let message = format!("{} is not restarted: {refusal}", pod.name());
         Err(StepError::Failed(CommandError::new(Exit::ActionRequired, Reason::SettingsRefused, message)))
+    }
+
+    async fn has_new_template(&self, pod: &ClusterPod) -> Result<bool, StepError> {
+        for owner in self.session.owners().await? {
+            if owner.outdated_pods(&self.session.pods)?.contains(&pod.name()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Queries the pod's agent, which observes the quorum, the partitions and the other agents.

@@ -110,6 +110,11 @@ pub(crate) fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
     refused.map(|condition| &condition.message)
 }
 
+/// Whether the settings themselves are refused, and not only a mounted certificate.
+pub(crate) fn has_refused_settings(snapshot: &Snapshot) -> bool {
+    snapshot.conditions.iter().any(|condition| condition.reason == Reason::SettingsRefused)
+}
+
 /// Checks that a new pod has replaced the one with this uid, that it is ready, and that it reports a healthy quorum.
 /// With `accepts_unknown`, an agent that cannot observe the quorum need not report one.
 pub fn check_restarted(found: &ObservedPod, uid: &str, accepts_unknown: bool, now: SystemTime) -> Result<(), String> {
