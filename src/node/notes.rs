@@ -16,12 +16,13 @@ pub const UNREGISTERED_FILE: &str = "broker-unregistered";
 
 pub const NOTE_MODE: u32 = 0o644;
 
-/// Writes a note for the next attempts of this pod: a file in the run folder with the id of the cluster.
+/// Writes a note for the next attempts of this pod: a file in the run folder with the id of the cluster, and the
+/// version of the format.
 ///
 /// Without a run folder nothing is written: a refused `init` creates no folder.
 pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
     if run_folder.exists() {
-        let note = DiskStep::replace(run_folder.join(name), cluster_id.to_string(), NOTE_MODE);
+        let note = DiskStep::replace(run_folder.join(name), format!("{cluster_id}\nversion=1\n"), NOTE_MODE);
         // The next attempt usually finds the leader again, so an error here is not worth another message.
         let _ = apply([&note]);
     }
@@ -29,7 +30,7 @@ pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
 
 pub fn has_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> bool {
     let note = read_no_follow(&run_folder.join(name));
-    // A later release may add lines after the cluster id.
+    // A note of 0.1.0 has only the cluster id.
     note.is_ok_and(|note| String::from_utf8_lossy(&note).lines().next() == Some(&cluster_id.to_string()))
 }
 
