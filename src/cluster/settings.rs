@@ -127,7 +127,7 @@ pub enum ReloadSetting {
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct AgentSettings {
-    /// The port for status, metrics and probes. It is read-only.
+    /// The port for status, metrics and probes. With `scaleDown: auto` it also accepts the start of a drain.
     pub port: u16,
     /// The port for orders, such as a renewal. It is bound to a loopback address only.
     pub orders_port: u16,

@@ -286,7 +286,7 @@ pub(crate) fn is_injected_resources(found: &Value) -> bool {
     [true, false].into_iter().any(|is_guaranteed| resources(is_guaranteed) == *found)
 }
 
-/// A sidecar has 7 MB resident, `init` no more; the limit leaves room for unusual cases.
+/// docs/benchmarks.md has the memory of the sidecar and of `init`. The limit leaves room for unusual cases.
 fn resources(is_guaranteed: bool) -> Value {
     if is_guaranteed {
         // Requests are equal to limits. An RSA key of 4096 bits takes seconds of a whole CPU, and a fetch at most 30 s.

@@ -53,7 +53,9 @@ fn setting_rows(root: &Value, mapping: &Value, prefix: &str) -> String {
             default => format!("`{default}`"),
         };
         let (path, meaning) = (format!("{prefix}{key}{suffix}"), description(field));
-        rows += &format!("| `{path}` | {} | {default} | {meaning} |\n", value_text(item));
+        // These share their type with the mechanisms of a listener, and accept only those in their description.
+        let values = if key == "mechanism" { "string".to_owned() } else { value_text(item) };
+        rows += &format!("| `{path}` | {values} | {default} | {meaning} |\n");
         rows += &setting_rows(root, item, &format!("{path}."));
     }
     rows
