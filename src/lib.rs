@@ -61,74 +61,72 @@
 //!
 //! # Observe, plan, apply
 //!
-//! Files named `io.rs`, the programs and a few clients and servers (`DOES_IO` in `tests/tidy.rs`) use the clock,
-//! the disk, the network and random numbers. All other files compute values from values, so that tests need no
-//! environment.
+//! Files named `io.rs`, the programs and a few clients and servers (`DOES_IO` in `tests/tidy.rs`) use the clock, the
+//! disk, the network and random numbers. All other files compute values from values, so that tests need no environment.
 //! `init` has three parts:
 //!
-//! 1. **Observe**: [`storage::io::observe`] reads the log directories. It decides nothing.
-//! 2. **Plan**: [`storage::plan::plan_storage`] returns a list of [`DiskStep`](base::disk::step::DiskStep)s, or all
-//!    refusals at once.
-//! 3. **Apply**: [`base::disk::io::apply`] executes the steps in their order. It decides nothing.
+//! 1. **Observe**: [`storage::observe`] reads the log directories. It decides nothing.
+//! 2. **Plan**: [`storage::plan_storage`] returns a list of [`DiskStep`](base::disk::DiskStep)s, or all refusals at
+//!    once.
+//! 3. **Apply**: [`base::disk::apply`] executes the steps in their order. It decides nothing.
 //!
-//! Every step can be repeated, so the next run completes the work of a run that was killed. Processes that
-//! never end are state machines: [`certificates::renewal::step_renewal`] takes a state, an event and the time, and
-//! returns the next state and an action. The caller executes the action and passes its result as the next
-//! event.
+//! Every step can be repeated, so the next run completes the work of a run that was killed. Processes that never end
+//! are state machines: [`certificates::step_renewal`] takes a state, an event and the time, and returns the next state
+//! and an action. The caller executes the action and passes its result as the next event.
 //!
 //! # Invariants
 //!
 //! 1. A refusal has changed no log directory, no store and no property file.
 //! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data.
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
-//!    ([`storage::empty_disk`]), nor that of a broker while Kafka could elect its empty replicas
-//!    ([`storage::broker_disk`]).
+//!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
+//!    (`src/storage/broker_disk.rs`).
 //! 4. Keys and passwords are never logged, and never in `server.properties` or on a command line.
-//! 5. Key and chain are in one file, which is replaced by a rename. So Kafka never reads the key of one leaf
-//!    with the chain of another.
-//! 6. A certificate counts as renewed only after handshakes in which every listener has presented it. A
-//!    channel that cannot reload is reported with the time by which Kafka must be restarted.
-//! 7. During a CA rotation, every node trusts the leaves of all its peers ([`certificates::ca_rotation`]).
+//! 5. Key and chain are in one file, which is replaced by a rename. So Kafka never reads the key of one leaf with the
+//!    chain of another.
+//! 6. A certificate counts as renewed only after handshakes in which every listener has presented it. A channel that
+//!    cannot reload is reported with the time by which Kafka must be restarted.
+//! 7. During a CA rotation, every node trusts the leaves of all its peers (`src/certificates/ca_rotation.rs`).
 //! 8. Kafka continues to run if the sidecar ends.
-//! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another
-//!    agent, which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
+//! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another agent,
+//!    which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
 //!
 //! # From a changed Secret to the new leaf
 //!
-//! 1. [`sidecar::tls::file_watch`]: `FileWatch::wait_for_change` returns when the kubelet has replaced the mounted
+//! 1. `src/sidecar/tls/file_watch.rs`: `FileWatch::wait_for_change` returns when the kubelet has replaced the mounted
 //!    files.
-//! 2. [`sidecar::tls::renewal_loop`]: `run` passes the event `SourceChanged` to [`certificates::renewal::step_renewal`].
-//!    It returns the task `Fetch` at the time for this node ([`certificates::schedule`]), then one task after
-//!    the other.
-//! 3. [`sidecar::tls::renewal_executor`]: `RenewalExecutor::execute` executes each task:
-//!    - `Fetch`: [`certificates::sources::mounted`] reads key, chain and trust anchors.
-//!    - `Preflight`: [`certificates::preflight::preflight`] checks them against the requirements of Kafka.
-//!    - `CheckPeers`: [`certificates::ca_rotation::next_rotation_step`] decides whether the peers trust the new leaf.
-//!    - `Install`: [`certificates::install::install_steps`] plans the new files, [`base::disk::io::apply`] writes
-//!      them.
+//! 2. `src/sidecar/tls/renewal_loop.rs`: `run` passes the event `SourceChanged` to [`certificates::step_renewal`]. It
+//!    returns the task `Fetch` at the time for this node (`src/certificates/schedule.rs`), then one task after the
+//!    other.
+//! 3. `src/sidecar/tls/renewal_executor.rs`: `RenewalExecutor::execute` executes each task:
+//!    - `Fetch`: `src/certificates/sources/mounted.rs` reads key, chain and trust anchors.
+//!    - `Preflight`: `preflight` in `src/certificates/preflight.rs` checks them against the requirements of Kafka.
+//!    - `CheckPeers`: [`certificates::next_rotation_step`] decides whether the peers trust the new leaf.
+//!    - `Install`: [`certificates::install_steps`] plans the new files, [`base::disk::apply`] writes them.
 //!    - `Reload`: nothing with `reload: engine`, because the engine in Kafka loads changed files itself. With
-//!      `adminApi`, [`sidecar::tls::reload`] sends a request to Kafka.
-//!    - `Verify`: [`reload::io::verify_listeners`] makes handshakes with every listener until all present the new leaf,
-//!      and [`reload::verify::evaluate`] evaluates them. [`reload::io::read_engine_report`] reads what the
-//!      engine has loaded.
+//!      `adminApi`, `src/sidecar/tls/reload.rs` sends a request to Kafka.
+//!    - `Verify`: [`reload::verify_listeners`] makes handshakes with every listener until all present the new leaf, and
+//!      `evaluate` in `src/reload/verify.rs` evaluates them. [`reload::read_engine_report`] reads what the engine has
+//!      loaded.
 //!    - `RollBack`: restores the previous leaf. It only follows on the verdict
-//!      [`NewLeafBroken`](reload::verify::ListenerVerdict::NewLeafBroken) of `Verify`, which the log calls
+//!      [`NewLeafBroken`](reload::ListenerVerdict::NewLeafBroken) of `Verify`, which the log calls
 //!      `NewLeafHandshakeFailed`. `certificates::renewal::task_results` decides about it.
-//! 4. [`sidecar::tls::publish_renewal::publish`] writes the result to the snapshot and to the log.
+//! 4. `publish` in `src/sidecar/tls/publish_renewal.rs` writes the result to the snapshot and to the log.
 //!
 //! # From a readiness probe to its response
 //!
-//! Two loops write what readiness depends on to the snapshot, independently of probes: [`sidecar::quorum::quorum_loop`]
-//! observes controllers and brokers, and [`sidecar::tls::channel_loop`] makes handshakes with the listeners.
+//! Two loops write what readiness depends on to the snapshot, independently of probes:
+//! `src/sidecar/quorum/quorum_loop.rs` observes controllers and brokers, and `src/sidecar/tls/channel_loop.rs` makes
+//! handshakes with the listeners.
 //!
-//! 1. [`base::network::http_server::io::serve`] accepts the kubelet's connection and reads the request
-//!    for `/readyz`.
-//! 2. [`agent_api::server`]: `respond` calls [`agent_api::routes::route`], which returns `HttpRoute::Probe`.
-//! 3. [`agent_api::server`]: `probe_response` passes the latest snapshot to [`health::probe::readyz`], which returns
-//!    a [`ProbeResult`](health::probe::ProbeResult). No request is sent to Kafka.
+//! 1. [`base::network::serve`] accepts the kubelet's connection and reads the request for `/readyz`.
+//! 2. `src/agent_api/server.rs`: `respond` calls `route` in `src/agent_api/routes.rs`, which returns
+//!    `HttpRoute::Probe`.
+//! 3. `src/agent_api/server.rs`: `probe_response` passes the latest snapshot to [`health::readyz`], which returns a
+//!    [`ProbeResult`](health::ProbeResult). No request is sent to Kafka.
 //! 4. The response has the status 200 or 503, and the failed checks as text.
 //!
-//! [`health::metrics`] renders the response to `/metrics` from the same snapshot.
+//! `src/health/metrics.rs` renders the response to `/metrics` from the same snapshot.
 
 #![allow(rustdoc::private_intra_doc_links, reason = "the documentation is for contributors, with the private items")]
 // These macros panic if the stream is a closed pipe.

@@ -105,7 +105,7 @@ fn listed_modules(file: &Path) -> Vec<String> {
     let text = fs::read_to_string(file).unwrap_or_default();
     let names = text.lines().filter_map(|line| {
         let (visibility, name) = line.trim().strip_suffix(';')?.split_once("mod ")?;
-        ["", "pub ", "pub(crate) "].contains(&visibility).then(|| name.to_owned())
+        ["", "pub ", "pub(crate) ", "pub(super) "].contains(&visibility).then(|| name.to_owned())
     });
     names.collect()
 }
@@ -239,6 +239,18 @@ fn files_of_a_module_are_private() {
         }
     }
     assert_eq!(found, [public.as_slice(), &for_serde].concat(), "export the items in the `pub use` block instead");
+}
+
+#[test]
+fn files_that_comments_name_exist() {
+    let mut named = Vec::new();
+    for source in sources() {
+        let paths = source.text.split('`').filter(|text| text.starts_with("src/") && text.ends_with(".rs"));
+        named.extend(paths.map(str::to_owned));
+    }
+    assert!(named.len() > 10, "found only {named:?}");
+    named.retain(|path| !root().join(path).exists());
+    assert_none(&named, "no such file");
 }
 
 #[test]

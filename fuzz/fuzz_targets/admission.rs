@@ -3,9 +3,11 @@
 
 use std::sync::{Arc, LazyLock};
 
-use kraftlet::{cluster, inject};
 use kraftlet::cluster::Cluster;
-use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, ManifestInputs, InjectionPlan, InjectionRefusal};
+use kraftlet::inject::{
+    AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, ManifestInputs,
+};
+use kraftlet::{cluster, inject};
 use libfuzzer_sys::fuzz_target;
 
 const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\

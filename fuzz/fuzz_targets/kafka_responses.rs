@@ -5,7 +5,14 @@
 use libfuzzer_sys::fuzz_target;
 
 use kraftlet::kafka;
-use kraftlet::kafka::{NodeId, ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs, parse_min_insync_replicas, decode_describe_cluster, decode_describe_log_dirs, decode_describe_quorum, decode_fetch, decode_voter_change, decode_alter_reassignments, decode_list_reassignments, decode_registration_change, decode_api_versions, decode_sasl_authenticate, decode_sasl_handshake, decode_describe_topic_partitions, decode_metadata, decode_metadata_topics, decode_update_features, ScramClientFirst, ScramMechanism, WireReader};
+use kraftlet::kafka::{
+    ConfigResource, MIN_INSYNC_REPLICAS, NodeId, ScramClientFirst, ScramMechanism, WireReader, decode_alter_config,
+    decode_alter_reassignments, decode_api_versions, decode_describe_cluster, decode_describe_log_dirs,
+    decode_describe_quorum, decode_describe_topic_partitions, decode_dynamic_config, decode_fetch,
+    decode_list_reassignments, decode_metadata, decode_metadata_topics, decode_registration_change,
+    decode_sasl_authenticate, decode_sasl_handshake, decode_topic_configs, decode_update_features, decode_voter_change,
+    parse_min_insync_replicas,
+};
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((api, body)) = bytes.split_first() else { return };

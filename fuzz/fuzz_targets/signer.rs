@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::signer;
 use kraftlet::pki::KeyOnlyRequest;
+use kraftlet::signer;
 use kraftlet::signer::PodCertificateRequest;
 
 fuzz_target!(|bytes: &[u8]| {

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::{health, agent_api};
 use kraftlet::health::Snapshot;
+use kraftlet::{agent_api, health};
 
 fuzz_target!(|bytes: &[u8]| {
     match health::parse_status(bytes) {

@@ -112,7 +112,7 @@ pub enum CaRotationStage {
     TooManyTrustAnchors,
 }
 
-/// About as many as fit in a file of [`crate::pki::chain::MAX_PEM_BYTES`]. Public trust stores have about 150 CAs.
+/// About as many as fit in a file of `MAX_PEM_BYTES` in `src/pki/chain.rs`. Public trust stores have about 150 CAs.
 pub(crate) const MAX_ANCHORS: usize = 300;
 
 /// Every agent reads its source twice a minute and trusts a new CA immediately.

@@ -82,7 +82,7 @@ enum NewClusterSource {
     PodCertificate,
     /// Your Issuer of cert-manager that has the name of the cluster
     CertManager,
-    /// Your Secret <NAME>-node-tls, with one certificate for all nodes
+    /// Your Secret NAME-node-tls, with one certificate for all nodes
     Secret,
 }
 

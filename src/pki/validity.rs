@@ -14,7 +14,7 @@ pub struct Validity {
 }
 
 /// The share of a certificate's validity after which it must be renewed, in percent. Nodes renew earlier, at different
-/// times; see [`crate::certificates::schedule`].
+/// times; see `src/certificates/schedule.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RenewPoint(u8);
 

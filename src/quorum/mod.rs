@@ -16,11 +16,11 @@ mod partitions;
 mod own_topics;
 mod startup;
 mod shutdown;
+mod conditions;
+mod replication;
 mod evaluator;
 mod removal;
 mod stop;
-mod conditions;
-mod replication;
 mod io;
 #[cfg(test)]
 pub(crate) mod testing;

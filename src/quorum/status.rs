@@ -240,7 +240,7 @@ impl StopDecision {
 
 impl QuorumEvaluation {
     /// Whether the voters can change while they run; `None` until a leader has responded. See
-    /// [`QuorumInfo::is_dynamic`](crate::kafka::protocol::describe_quorum::QuorumInfo::is_dynamic).
+    /// [`QuorumInfo::is_dynamic`](crate::kafka::QuorumInfo::is_dynamic).
     pub fn is_dynamic(&self) -> Option<bool> {
         (!self.voters.is_empty()).then(|| self.voters.iter().all(|voter| voter.directory_id.is_some()))
     }

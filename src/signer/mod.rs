@@ -128,7 +128,7 @@ pub struct SignerArgs {
 ///
 /// These bounds keep the signer below the 80Mi of manifests/chart/objects/signer.yaml, whatever tenants write: 10 MiB
 /// for the process, 7 for connections with their bodies, 16 for their buffers in the kernel, 29 to read and parse
-/// responses of the API server ([`crate::kubernetes::response`]), 6 for open requests of kubelets
+/// responses of the API server (`src/kubernetes/response.rs`), 6 for open requests of kubelets
 /// ([`pod_certificates`]), 5 for parsed settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
 pub const BOUNDS: ConnectionLimits =
     ConnectionLimits { connections: 128, body_bytes: MAX_CSR_BYTES, all_body_bytes: 128 * MAX_CSR_BYTES };

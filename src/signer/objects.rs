@@ -74,7 +74,7 @@ pub(crate) struct SettingsConfigMap {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct SettingsData {
-    /// [`crate::kubernetes::annotations::SETTINGS_KEY`].
+    /// [`crate::kubernetes::SETTINGS_KEY`].
     #[serde(rename = "cluster.yaml")]
     pub settings: Option<String>,
 }

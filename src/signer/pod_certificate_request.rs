@@ -41,7 +41,7 @@ struct PodCertificateRequestSpec {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct UserAnnotations {
-    /// See [`crate::kubernetes::annotations::CERTIFICATE_ANNOTATION`].
+    /// See [`crate::kubernetes::CERTIFICATE_ANNOTATION`].
     #[serde(rename = "kraftlet.dev/certificate", deserialize_with = "truncated_text")]
     certificate: String,
 }

@@ -1,6 +1,6 @@
 //! What the signer may issue: tenants write the settings, and the operator limits them with this policy.
 //!
-//! Key usages are fixed: [`crate::pki::sign::CertificateAuthority::sign`] writes the same ones into every leaf.
+//! Key usages are fixed: [`crate::pki::CertificateAuthority::sign`] writes the same ones into every leaf.
 
 use std::time::Duration;
 

@@ -34,7 +34,7 @@ use crate::{cluster, inject, pki};
 /// API servers keep a few connections each, and probes open short ones. With these bounds and the next three the
 /// webhook stays below the 128Mi of manifests/chart/objects/webhook.yaml: 10 MiB for itself, 12 for the connections
 /// (48 KiB each), 32 for their buffers in the kernel (128 KiB each), 24 for the reviews while their buffers grow, 24
-/// for the parsed reviews, 23 for the responses of the API server (see [`crate::kubernetes::response`]), 2 for the
+/// for the parsed reviews, 23 for the responses of the API server (see `src/kubernetes/response.rs`), 2 for the
 /// cached settings.
 pub const BOUNDS: ConnectionLimits =
     ConnectionLimits { connections: 256, body_bytes: 3 * 1024 * 1024, all_body_bytes: 12 * 1024 * 1024 };

@@ -77,6 +77,7 @@ mod doctor_pods;
 mod sidecar;
 #[cfg(test)]
 mod next_start;
+#[cfg(test)]
 mod watching;
 #[cfg(test)]
 mod engine_jar;

@@ -1,6 +1,6 @@
 //! The HTTP client for agents and the signer.
 //!
-//! [`crate::kubernetes::io`] has its own connections, because it needs a pool, watches and upgrades to WebSocket.
+//! `src/kubernetes/io.rs` has its own connections, because it needs a pool, watches and upgrades to WebSocket.
 //!
 //! Sends one request on a connection, and reads a response of limited size. The caller sets the deadline.
 

@@ -22,7 +22,7 @@ pub(crate) struct ClockSample {
 const MIN_DIFFERENCE: Duration = Duration::from_secs(5);
 
 /// New leaves are backdated by five minutes at most, and by seconds if they are valid for minutes
-/// ([`crate::pki::sign`]). A clock that is a minute behind may reject a new leaf as not valid yet; one that is
+/// (`src/pki/sign.rs`). A clock that is a minute behind may reject a new leaf as not valid yet; one that is
 /// ahead rejects leaves too early.
 const HARMFUL_DIFFERENCE: Duration = Duration::from_secs(60);
 

@@ -1,4 +1,4 @@
-//! Executes the tasks that the state machine in [`crate::certificates::renewal`] returns for one certificate.
+//! Executes the tasks that the state machine in `src/certificates/renewal/mod.rs` returns for one certificate.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

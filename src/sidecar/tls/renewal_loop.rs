@@ -1,4 +1,5 @@
-//! The renewal loop of one certificate. It executes the actions of the state machine in [`renewal`], feeds the
+//! The renewal loop of one certificate. It executes the actions of the state machine in
+//! `src/certificates/renewal/mod.rs`, feeds the
 //! results back, and publishes the state.
 
 use std::future::pending;

@@ -191,7 +191,7 @@ impl DisruptedPod {
         self.spec.init_containers.iter().find(|container| container.name == SIDECAR_CONTAINER)
     }
 
-    /// An injection leaves one of these marks ([`crate::inject::kafka_container::KafkaContainerMatch::Certain`]).
+    /// An injection leaves one of these marks (`KafkaContainerMatch::Certain` in `src/inject/kafka_container.rs`).
     fn kafka_container(&self) -> Option<&DisruptedContainer> {
         let name = self.metadata.annotations.container.as_deref().unwrap_or(KAFKA_CONTAINER);
         let has_run_folder =
