@@ -263,15 +263,19 @@ fn authorization(inputs: &NodeInputs, peer_listeners: &[&Listener]) -> Principal
     if cluster.authorizer == Authorizer::None || tls_only().next().is_none() {
         return PrincipalAuthorization::NotChecked;
     }
-    if tls_only().any(|listener| cluster::has_own_builder(&server_properties.lines, listener)) {
-        return PrincipalAuthorization::MappedBy(BUILDER_KEY.to_owned());
+    let key_of_user = |listener: &Listener, key: &str| {
+        let is_general = server_properties.lines.iter().any(|line| line.key == key);
+        if is_general { key.to_owned() } else { listener.property_key(key) }
+    };
+    if let Some(listener) = tls_only().find(|listener| cluster::has_own_builder(&server_properties.lines, listener)) {
+        return PrincipalAuthorization::MappedBy(key_of_user(listener, BUILDER_KEY));
     }
     let mut super_users: BTreeSet<String> = cluster::super_users(cluster).into_iter().collect();
     let Some(mapped) = tls_only().find(|listener| cluster::has_rules(&server_properties.lines, listener)) else {
         return PrincipalAuthorization::SuperUsers(super_users);
     };
     super_users.retain(|name| cluster::is_node_subject(cluster, mapped, name.trim_start_matches("User:")));
-    PrincipalAuthorization::MappedExcept(RULES_KEY.to_owned(), super_users)
+    PrincipalAuthorization::MappedExcept(key_of_user(mapped, RULES_KEY), super_users)
 }
 
 /// A day before the expiry, a source is late: cert-manager and KubeDB renew after two thirds of a lifetime of weeks.
