@@ -19,13 +19,11 @@ pub(crate) struct NodeSettings {
 /// Fails if the mounted settings are invalid and `init` has never accepted others here.
 pub(crate) fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
     let accepted = node::accepted_inputs(args);
-    let mut mounted = node::read_inputs(args);
-    if let (Ok(inputs), Some(accepted)) = (&mounted, node::accepted_inputs(args))
-        && node::needs_other_mounts(inputs, &accepted.cluster)
-    {
-        // Only the next pod has these files. The agent reports the pending restart.
-        mounted = Ok(accepted);
-    }
+    let mounted = node::read_inputs(args);
+    let needs_other_mounts = match (&mounted, &accepted) {
+        (Ok(mounted), Some(accepted)) => node::needs_other_mounts(mounted, &accepted.cluster),
+        _ => false,
+    };
     let mounted = mounted.and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
     let address_of = |inputs: &NodeInputs| agent_api::local_read_address(&inputs.cluster, &inputs.node);
     match (mounted, accepted) {
@@ -34,9 +32,15 @@ pub(crate) fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
             Ok(NodeSettings { inputs, agent_address, refusals })
         }
         (Err(error), Some(inputs)) => {
-            let cause = format!("this pod cannot start again with its present settings: {}", error.message());
-            let refusal = CheckedObject::of_pod(DoctorArea::Files, &inputs.node.pod.to_string(), "settings")
-                .critical(Reason::SettingsRefused, cause)
+            let settings = CheckedObject::of_pod(DoctorArea::Files, &inputs.node.pod.to_string(), "settings");
+            let refusal = if needs_other_mounts {
+                let cause = format!("the next pod starts only if it mounts a new file: {}", error.message());
+                settings.warning(Reason::SettingsRefused, cause)
+            } else {
+                let cause = format!("this pod cannot start again with its present settings: {}", error.message());
+                settings.critical(Reason::SettingsRefused, cause)
+            };
+            let refusal = refusal
                 .with_evidence("the other checks use the settings that the pod was started with")
                 .with_next(NextCommand::Explain);
             Ok(NodeSettings { agent_address: address_of(&inputs)?, inputs, refusals: vec![refusal] })

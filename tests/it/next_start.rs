@@ -115,7 +115,11 @@ fn commands_work_with_invalid_mounted_settings() {
 fn doctor_works_with_a_trust_file_that_is_missing() {
     let cluster = with_mounted_certificate();
     cluster.edit("  node:\n", "  node:\n    trust: [/missing/ca.crt]\n");
-    check_first(&cluster, "SettingsRefused", "/missing/ca.crt", "kraftlet explain");
+    let all = findings(&cluster, &[POD_VARIABLE]);
+    let found = all.iter().find(|finding| finding["reason"] == "SettingsRefused").expect("the file is reported");
+    // The template of the next pod may mount it.
+    assert_eq!(found["severity"], "warning");
+    assert!(found["cause"].as_str().unwrap().contains("/missing/ca.crt"), "{found:#}");
 }
 
 #[test]
