@@ -11,7 +11,6 @@ use crate::quorum::node_config::NodeConfig;
 use crate::quorum::observation::{BrokerObservation, ListenerState, QuorumObservation};
 use crate::quorum::partitions::BrokerPartitions;
 use crate::quorum::quorum_state::evaluate_quorum;
-use crate::quorum::replication::may_serve;
 use crate::quorum::status::{BrokerEvaluation, ControllerEvaluation, QuorumEvaluation, QuorumState};
 use crate::quorum::timeline::{TimelineMark, ValueSince};
 use crate::quorum::visibility::{AccessObstacles, UnknownPeer};
@@ -96,7 +95,7 @@ impl QuorumEvaluator {
 
     /// Whether this node may be a serving broker, whose partitions a stop would affect.
     pub(crate) fn may_serve(&self) -> bool {
-        let by_status = self.broker.as_ref().is_none_or(|broker| may_serve(broker.status));
+        let by_status = self.broker.as_ref().is_none_or(|broker| broker.status.may_serve());
         self.config.roles.is_broker() && (by_status || self.broker_evaluator.is_frozen_and_fetching)
     }
 

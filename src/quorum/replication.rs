@@ -58,7 +58,7 @@ impl ReplicationObservation {
 
 impl ReplicationHistory {
     pub fn record_status(&mut self, status: BrokerStatus, now: SystemTime) {
-        if !may_serve(status) {
+        if !status.may_serve() {
             self.not_serving_at = Some(now);
         }
     }
@@ -126,14 +126,6 @@ impl ReplicationHistory {
         let is_harmful = lagging.iter().any(|((topic, _), _)| throttled_topics.contains(topic));
         let after = if is_harmful { Duration::ZERO } else { age(since, now) + DAY };
         Some(condition_with_remedy(Reason::ReplicationThrottleForgotten, message, since, after, STATUS))
-    }
-}
-
-/// Whether clients may depend on a broker with this status.
-pub fn may_serve(status: BrokerStatus) -> bool {
-    match status {
-        BrokerStatus::Unknown | BrokerStatus::Unfenced | BrokerStatus::Stale => true,
-        BrokerStatus::Starting | BrokerStatus::Fenced | BrokerStatus::Frozen => false,
     }
 }
 

@@ -231,6 +231,16 @@ impl StopFinding {
     }
 }
 
+impl BrokerStatus {
+    /// Whether clients may depend on a broker with this status.
+    pub fn may_serve(self) -> bool {
+        match self {
+            Self::Unknown | Self::Unfenced | Self::Stale => true,
+            Self::Starting | Self::Fenced | Self::Frozen => false,
+        }
+    }
+}
+
 impl StopDecision {
     /// Whether the only blocker is that this agent cannot observe the cluster. Waiting does not change that.
     pub fn is_unobservable(&self) -> bool {

@@ -10,7 +10,7 @@ use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
 use crate::base::{Reason, error_chain};
 use crate::quorum::{
     BrokerStatus, ControllerEndpoint, MAX_OBSERVATION_AGE, QuorumEvaluator, QuorumObservation, ReplicationHistory,
-    STATUS, condition_with_remedy, may_serve,
+    STATUS, condition_with_remedy,
 };
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
@@ -92,7 +92,7 @@ impl PartitionWatch {
             leader: leader.clone(),
             observed_at: *observed_at,
             now: Instant::now(),
-            may_serve: may_serve(status),
+            may_serve: status.may_serve(),
             is_removable: !evaluator.config.brokers.contains(&broker),
             is_stopping,
         };
@@ -158,7 +158,7 @@ impl PartitionWatch {
             return self.replication.conditions(broker, now);
         }
         // A broker that is down has a condition of its own, and nothing waits for its partitions.
-        if !is_denied && !may_serve(status) {
+        if !is_denied && !status.may_serve() {
             return Vec::new();
         }
         let reason = if *is_denied { Reason::PartitionsNotAuthorized } else { Reason::IsrNotObserved };
