@@ -3,7 +3,7 @@
 #
 # To be sourced. It only defines functions and variables, and expects `set -euo pipefail`.
 
-REPO_DIR="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
+REPO_DIR="$(cd -P "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 # The processor that the release is built for.
 MACHINE="${KRAFTLET_MACHINE:-$(uname -m)}"
 
