@@ -13,7 +13,7 @@ use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, QuorumType};
 use crate::cluster_under_load::ClusterUnderLoad;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
-use crate::harness::shared::wait_until_healthy;
+use crate::harness::shared::wait_until_healthy_with;
 use crate::kraftlet_client::KraftletClient;
 use crate::{wait, workload};
 
@@ -205,7 +205,9 @@ fn expect_voters(context: &CaseContext<'_>, cluster: &TestCluster, count: usize)
         wait::holds(voters == disks, || format!("{voters:?}; want {disks:?}"))
     })?;
     cluster.client()?.wait_in_sync(workload::TOPIC)?;
-    context.verify_that("every agent reports a healthy quorum and no condition", wait_until_healthy(cluster))
+    // The nodes trust the CA of the test's clients.
+    let healthy = wait_until_healthy_with(cluster, &["SuperUsersFromOtherCa"]);
+    context.verify_that("every agent reports a healthy quorum and no other condition", healthy)
 }
 
 /// The node id and the directory id of each voter, as the leader reports them.

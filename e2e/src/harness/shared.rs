@@ -49,14 +49,20 @@ impl SharedCluster {
 }
 
 pub fn wait_until_healthy(cluster: &TestCluster) -> Result<()> {
+    wait_until_healthy_with(cluster, &[])
+}
+
+/// `expected` are the reasons of the conditions that every agent must report.
+pub fn wait_until_healthy_with(cluster: &TestCluster, expected: &[&str]) -> Result<()> {
     // With the Admin API this condition is permanent, because no release of Kafka reloads its raft client.
-    let permanent = Some("RaftClientNotReloadable");
-    wait::until("every agent reports a healthy quorum and no condition", || {
+    let permanent = "RaftClientNotReloadable";
+    wait::until("every agent reports a healthy quorum and no other condition", || {
         for node in cluster.nodes.values() {
             let status = node.agent()?.status()?;
             let (quorum, conditions) = (&status["quorum"]["state"], &status["conditions"]);
-            let mut reasons = conditions.as_array().into_iter().flatten().map(|one| one["reason"].as_str());
-            let is_healthy = quorum == "Healthy" && reasons.all(|reason| reason == permanent);
+            let reasons = conditions.as_array().into_iter().flatten().map(|condition| &condition["reason"]);
+            let reasons: Vec<_> = reasons.filter(|reason| *reason != permanent).cloned().collect();
+            let is_healthy = quorum == "Healthy" && reasons == expected;
             ensure!(is_healthy, "{}: quorum {quorum}, conditions {conditions}", node.pod);
         }
         Ok(())
