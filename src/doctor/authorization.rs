@@ -8,7 +8,7 @@ use crate::base::{Reason, error_chain};
 use crate::doctor::agents::MAX_CONCURRENT;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::node_files::NodeFiles;
-use crate::kafka::{ConnectionError, Endpoint};
+use crate::kafka::Endpoint;
 use crate::{kafka, program};
 
 /// As for a round of queries to the quorum.
@@ -27,7 +27,7 @@ pub(crate) async fn denied_requests(node_files: &[NodeFiles<'_>]) -> Vec<DoctorF
 
 async fn denied_request(pod: String, endpoint: Endpoint) -> Option<DoctorFinding> {
     let error = kafka::describe_quorum(&endpoint, Instant::now() + QUERY_TIMEOUT).await.err()?;
-    if !matches!(&error, ConnectionError::Response { source, .. } if kafka::is_denial(source)) {
+    if !error.is_denial() {
         return None;
     }
     let principal = CheckedObject::of_pod(DoctorArea::Kafka, &pod, "principal");

@@ -24,7 +24,6 @@ pub use formats::metadata_records::{InitialVoter, MetadataRecord};
 pub use formats::properties::{parse_properties, render_property};
 pub use formats::record_batch::{BatchKind, PREFIX_BYTES, Record, RecordBatch, first_records};
 pub use node_id::NodeId;
-pub use protocol::access::is_denial;
 pub use protocol::config_batches::{
     ConfigUpdate, ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, decode_describe,
 };

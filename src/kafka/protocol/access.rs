@@ -54,7 +54,7 @@ impl fmt::Display for KafkaPrincipal {
     }
 }
 
-pub fn is_denial(error: &ResponseError) -> bool {
+pub(crate) fn is_denial(error: &ResponseError) -> bool {
     matches!(
         error,
         ResponseError::Rejected {

@@ -4,6 +4,7 @@ use std::io;
 
 use crate::base::network::DialError;
 use crate::base::{Reason, ReportedError};
+use crate::kafka::protocol::access::is_denial;
 use crate::kafka::protocol::requests::{ErrorCode, ResponseError};
 use crate::pki::PresentedCertificates;
 
@@ -40,6 +41,11 @@ impl ConnectionError {
     /// Whether the peer rejected the request with an error code. The connection can still be used.
     pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Response { source: ResponseError::Rejected { .. }, .. })
+    }
+
+    /// Whether Kafka's authorizer has denied the request.
+    pub fn is_denial(&self) -> bool {
+        matches!(self, Self::Response { source, .. } if is_denial(source))
     }
 
     pub fn is_not_leader(&self) -> bool {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use crate::base::error_chain;
 use crate::kafka::{
     ConfigResource, ConfigValues, ConnectionError, Endpoint, KafkaConnection, ListedBroker, MIN_INSYNC_REPLICAS,
-    NodeId, PartitionSet, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, TopicReference, is_denial,
+    NodeId, PartitionSet, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, TopicReference,
 };
 use crate::program::run_concurrently;
 use crate::quorum::{BrokerPartitions, OwnTopicConfig, OwnTopics, ReplicationObservation, TopicCoverage};
@@ -350,7 +350,7 @@ impl PartitionReader {
 impl PartitionReadError {
     /// Whether Kafka's authorizer has denied a request.
     pub fn is_denial(&self) -> bool {
-        matches!(self, Self::Connection(ConnectionError::Response { source, .. }) if is_denial(source))
+        matches!(self, Self::Connection(error) if error.is_denial())
     }
 }
 
