@@ -65,7 +65,7 @@ pub(crate) async fn check_attached_listeners(
         let name = listener.name.as_str();
         let has_tls = listener.security_protocol.has_tls();
         let certificate = node.certificates.iter().find(|certificate| certificate.listeners.contains(&listener.name));
-        let bundle = certificate.filter(|_| has_tls).and_then(AttachedCertificate::bundle);
+        let bundle = if has_tls { certificate.and_then(AttachedCertificate::bundle) } else { None };
         let installed_leaf = bundle.as_ref().map(|bundle| bundle.leaf().fingerprint());
         let mut client = bundle.and_then(|bundle| pki::tls_client(bundle.key(), bundle.chain(), bundle.anchors()).ok());
         if listener.tls_name.is_none() {

@@ -327,8 +327,11 @@ mod tests {
             let report = agent_report("demo-0", |snapshot| {
                 record_renewals(snapshot, &[Reason::LeafRenewed, Reason::RestartNeeded]);
                 let installed = snapshot.certificates[0].installed.as_ref().unwrap().fingerprint;
-                for channel in snapshot.channels.iter_mut().filter(|_| is_restarted) {
-                    channel.leaf = Some(LeafInUse { fingerprint: installed, not_after: Some(at(120)), anchor: None });
+                if is_restarted {
+                    for channel in &mut snapshot.channels {
+                        channel.leaf =
+                            Some(LeafInUse { fingerprint: installed, not_after: Some(at(120)), anchor: None });
+                    }
                 }
             });
             assert_eq!(check_agents(&[report], &[], at(60)).len(), want, "{is_restarted}");

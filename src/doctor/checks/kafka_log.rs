@@ -138,7 +138,7 @@ fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
             entries.push(ErrorEntry { lines: vec![line], is_fatal: true });
             is_in_error = true;
         } else if is_exception(line) {
-            if let Some(entry) = entries.last_mut().filter(|_| is_in_error) {
+            if is_in_error && let Some(entry) = entries.last_mut() {
                 entry.lines.push(line.trim_start_matches("Caused by: "));
             }
         } else if let Some((level, message)) = level_and_message(line) {
