@@ -1,6 +1,6 @@
 # kraftlet's image. images/build.sh builds the same image from this file without a container daemon. To build it with Docker,
 # from a FOLDER with the static binary and images/ssl-engine/ssl-engine.jar:
-# docker build -f images/Dockerfile --build-arg VERSION=0.2.0 FOLDER
+# docker build -f images/Dockerfile --build-arg VERSION=0.3.0 FOLDER
 FROM scratch
 ARG VERSION
 COPY kraftlet /kraftlet

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -46,7 +46,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-critical
   namespace: kraftlet-system
 spec:
@@ -67,7 +67,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -85,7 +85,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 ---
@@ -97,7 +97,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
 rules:
 - apiGroups:
@@ -150,7 +150,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -169,7 +169,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 rules:
@@ -197,7 +197,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 roleRef:
@@ -217,7 +217,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -236,7 +236,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     kraftlet.dev/component: webhook
   name: kraftlet-webhook
   namespace: kraftlet-system
@@ -254,7 +254,7 @@ spec:
         app.kubernetes.io/instance: kraftlet
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: kraftlet
-        app.kubernetes.io/version: 0.2.0
+        app.kubernetes.io/version: 0.3.0
         kraftlet.dev/component: webhook
     spec:
       containers:
@@ -323,7 +323,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet
 webhooks:
 - admissionReviewVersions:
@@ -404,7 +404,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: kraftlet
 webhooks:
 - admissionReviewVersions:

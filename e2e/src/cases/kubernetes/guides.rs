@@ -62,7 +62,7 @@ fn without_release_build<'a>(kafka: &KafkaPods<'_>, page: &'a str) -> Result<&'a
     if kafka.cluster.setup.profile == BuildProfile::Release {
         return Ok(page);
     }
-    let name = "docker.io/library/kraftlet:0.2.0";
+    let name = "docker.io/library/kraftlet:0.3.0";
     output_of(&mut kafka.cluster.node.ctr(&["images", "tag", "--force", KRAFTLET_IMAGE, name]))?;
     Ok(page.split_once("## 2. ").context("the page has no second step")?.1)
 }

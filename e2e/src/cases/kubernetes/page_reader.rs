@@ -25,7 +25,7 @@ const NOT_RUN: &str = "<!-- not run by the test: ";
 
 /// The images of the test cluster, and their names in the pages.
 const IMAGES: [(&str, &str); 2] = [
-    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.2.0"),
+    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.3.0"),
     ("localhost/apache/kafka:4.4.0", "docker.io/apache/kafka:4.4.0"),
 ];
 
