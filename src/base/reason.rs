@@ -329,6 +329,7 @@ reasons! {
     QuorumUnknown,
     QuorumUnstable,
     QuorumWedged,
+    ReassignmentStalled,
     ReplicaNotInSync,
     ReplicasNotMoved,
     ReplicasOutOfSync,
