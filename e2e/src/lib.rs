@@ -24,6 +24,7 @@
 //! | [`workload`], [`agent_poller`] | clients that count records and failures; the responses of all agents |
 //! | [`cluster_under_load`] | restarts and CA rotation while clients are running |
 //! | [`kubernetes`] | a real Kubernetes, and Kafka in its pods |
+//! | [`faults`] | random faults during work, a recorded history, and its checker |
 //! | [`harness`] | definition, scheduling and reports of the cases |
 //! | [`bench`](mod@bench) | benchmark figures with goals and limits |
 //! | [`golden`] | the golden files in `tests/golden` |
@@ -49,6 +50,7 @@ pub mod workload;
 pub mod cluster_under_load;
 pub mod agent_poller;
 pub mod kubernetes;
+pub mod faults;
 pub mod harness;
 pub mod bench;
 pub mod golden;
