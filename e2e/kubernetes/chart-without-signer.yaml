@@ -395,6 +395,115 @@ webhooks:
     scope: Namespaced
   sideEffects: None
   timeoutSeconds: 3
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: kraftlet-webhook
+      namespace: kraftlet-system
+      path: /admit-guarded-eviction
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: request.name.matches('-[0-9]+$')
+    name: has-an-ordinal
+  name: first-try.guarded-evictions.kraftlet.dev
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - kube-node-lease
+      - kraftlet-system
+    - key: kraftlet.dev/guard-evictions
+      operator: In
+      values:
+      - "true"
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - CREATE
+    resources:
+    - pods/eviction
+    scope: Namespaced
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 10
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: kraftlet-webhook
+      namespace: kraftlet-system
+      path: /admit-guarded-eviction
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.name.matches('-[0-9]+$')
+    name: has-an-ordinal
+  - expression: '!object.metadata.?annotations[?''kraftlet.dev/checked''].hasValue()'
+    name: is-not-checked
+  name: guarded-evictions.kraftlet.dev
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - kube-node-lease
+      - kraftlet-system
+    - key: kraftlet.dev/guard-evictions
+      operator: In
+      values:
+      - "true"
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - CREATE
+    resources:
+    - pods/eviction
+    scope: Namespaced
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 10
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: kraftlet-webhook
+      namespace: kraftlet-system
+      path: /admit-guarded-eviction
+  failurePolicy: Fail
+  matchConditions:
+  - expression: object.metadata.?annotations[?'kraftlet.dev/accept'].orValue('') ==
+      'DisruptionUnchecked'
+    name: is-from-restart
+  - expression: '!object.metadata.?annotations[?''kraftlet.dev/checked''].hasValue()'
+    name: is-not-checked
+  name: restart-evictions.kraftlet.dev
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - kube-node-lease
+      - kraftlet-system
+  rules:
+  - apiGroups:
+    - ""
+    apiVersions:
+    - v1
+    operations:
+    - CREATE
+    resources:
+    - pods/eviction
+    scope: Namespaced
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 10
 ---
 # Source: kraftlet/templates/objects.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -486,6 +595,8 @@ webhooks:
   matchConditions:
   - expression: request.name.matches('-[0-9]+$')
     name: has-an-ordinal
+  - expression: '!object.metadata.?annotations[?''kraftlet.dev/checked''].hasValue()'
+    name: is-not-checked
   name: evictions.kraftlet.dev
   namespaceSelector:
     matchExpressions:

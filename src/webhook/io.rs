@@ -27,6 +27,9 @@ use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
+use crate::webhook::review_paths::{
+    BINDING_PATH, CHECKED_ANNOTATION, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH,
+};
 use crate::webhook::zones::{ZoneCopier, is_binding};
 use crate::{cluster, inject, pki};
 
@@ -48,16 +51,6 @@ const MAX_ALL_REVIEWS_MEMORY: usize = 2 * MAX_REVIEW_MEMORY;
 
 /// How many ConfigMaps are read at a time. Each takes milliseconds.
 const MAX_CONCURRENT_READS: usize = 4;
-
-pub const REVIEW_PATH: &str = "/admit";
-
-/// For evictions, which the API server admits if its request fails. That happens if it reuses a connection just when
-/// the server closes it as idle: after 5 s, which is also the interval of `kubectl drain`. So these connections are
-/// closed after each review. The API server has separate connections for each path (`ClientManager.HookClient`).
-pub const EVICTION_PATH: &str = "/admit-eviction";
-
-/// For the bindings of pods. A failed request admits them too, so these connections are closed as those of evictions.
-const BINDING_PATH: &str = "/admit-binding";
 
 /// How long settings are cached. The pods of a StatefulSet are created within this time; a person who changes the
 /// settings and then the StatefulSet takes longer.
@@ -156,14 +149,14 @@ impl Webhook {
         let is_verified = caller.is_some_and(|caller| caller.has_certificate);
         let from = caller.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |caller| caller.address);
         match (request.method(), request.uri().path()) {
-            (&Method::POST, REVIEW_PATH | EVICTION_PATH | BINDING_PATH)
+            (&Method::POST, REVIEW_PATH | EVICTION_PATH | GUARDED_EVICTION_PATH | BINDING_PATH)
                 if self.requires_certificate && !is_verified =>
             {
                 text_response(StatusCode::FORBIDDEN, "a review needs a client certificate of a CA in --client-ca\n")
             }
-            (&Method::POST, REVIEW_PATH) => self.review(request.into_body(), from).await,
-            (&Method::POST, EVICTION_PATH | BINDING_PATH) => {
-                let mut response = self.review(request.into_body(), from).await;
+            (&Method::POST, REVIEW_PATH) => self.review(request, from).await,
+            (&Method::POST, EVICTION_PATH | GUARDED_EVICTION_PATH | BINDING_PATH) => {
+                let mut response = self.review(request, from).await;
                 response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
                 response
             }
@@ -173,9 +166,10 @@ impl Webhook {
         }
     }
 
-    async fn review(&self, body: Bytes, from: IpAddr) -> HttpResponse {
+    async fn review(&self, request: Request<Bytes>, from: IpAddr) -> HttpResponse {
         let started_at = Instant::now();
-        let parsed = timeout(READ_TIMEOUT, self.parse_review(body)).await.unwrap_or_else(|_| {
+        let is_guarded = request.uri().path() == GUARDED_EVICTION_PATH;
+        let parsed = timeout(READ_TIMEOUT, self.parse_review(request.into_body())).await.unwrap_or_else(|_| {
             let seconds = READ_TIMEOUT.as_secs();
             Err(format!("the review was not read within {seconds} s, because there are too many others"))
         });
@@ -187,10 +181,12 @@ impl Webhook {
                 return text_response(StatusCode::BAD_REQUEST, message + "\n");
             }
         };
-        if let Some(disruption) = Disruption::of(&question) {
+        if let Some(disruption) = Disruption::of(&question, is_guarded) {
             let uid = std::mem::take(&mut question.uid);
+            let mark = is_guarded.then(|| inject::plan_annotation(&question.object, CHECKED_ANNOTATION, "true"));
             drop((question, permit));
             let outcome = self.review_disruption(&disruption, from).await;
+            let outcome = outcome.map(|plan| InjectionPlan { warnings: plan.warnings, ..mark.unwrap_or_default() });
             self.metrics.count_disruption(&outcome, started_at.elapsed());
             return response(StatusCode::OK, "application/json", inject::render_review(&uid, &outcome));
         }
@@ -505,7 +501,7 @@ mod tests {
             "object": scale(after), "oldObject": scale(before),
         });
         let review = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string();
-        let response = webhook.review(review.into(), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
+        let response = webhook.review(Request::new(review.into()), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
         let review: Value = serde_json::from_slice(&response.collect().await.unwrap().to_bytes()).unwrap();
         ["/allowed", "/status/reason", "/warnings"].map(|path| review["response"].pointer(path).cloned())
     }
@@ -526,6 +522,7 @@ mod tests {
         for (request, has_certificate, want) in [
             (Request::post(REVIEW_PATH), false, StatusCode::FORBIDDEN),
             (Request::post(EVICTION_PATH), false, StatusCode::FORBIDDEN),
+            (Request::post(GUARDED_EVICTION_PATH), false, StatusCode::FORBIDDEN),
             // The body is empty.
             (Request::post(REVIEW_PATH), true, StatusCode::BAD_REQUEST),
             (Request::get("/livez"), false, StatusCode::OK),
@@ -562,7 +559,7 @@ mod tests {
         let object = json!({"metadata": {"annotations": {"kraftlet.dev/inject": "yes"}}});
         let request = json!({"uid": "1", "resource": {"resource": "pods"}, "namespace": "prod", "object": object});
         let review = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string();
-        start("").0.review(review.into(), IpAddr::from([10, 0, 0, 1])).await;
+        start("").0.review(Request::new(review.into()), IpAddr::from([10, 0, 0, 1])).await;
         let log = std::fs::read_to_string(log.path()).unwrap();
         assert!(log.contains("from=10.0.0.1"), "{log}");
     }

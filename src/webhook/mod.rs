@@ -1,5 +1,6 @@
 //! `kraftlet webhook`: the admission webhook for pods, their evictions, StatefulSets and settings.
 
+mod review_paths;
 mod serving_certificate;
 mod memory_estimate;
 mod zones;
@@ -11,8 +12,9 @@ mod io;
 mod serving_issuer;
 
 pub use disruptions::request::CONTROLLER_USERS;
-pub use io::{BOUNDS, EVICTION_PATH, REVIEW_PATH, Webhook};
+pub use io::{BOUNDS, Webhook};
 pub use metrics::WebhookMetrics;
+pub use review_paths::{EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH};
 pub use serving_issuer::client_verifier;
 
 use std::path::PathBuf;

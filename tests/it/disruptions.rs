@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Bytes;
@@ -11,7 +12,7 @@ use kraftlet::base::network;
 use kraftlet::base::network::HttpPort;
 use kraftlet::inject::InjectionConfig;
 use kraftlet::kubernetes::ApiClient;
-use kraftlet::webhook::{CONTROLLER_USERS, EVICTION_PATH, REVIEW_PATH, Webhook};
+use kraftlet::webhook::{CONTROLLER_USERS, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH, Webhook};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
@@ -78,7 +79,7 @@ pub(crate) fn replica(objects: &FakeApiObjects) -> Arc<Webhook> {
 fn eviction(pod: &str) -> Value {
     json!({
         "uid": "1", "resource": {"resource": "pods"}, "subResource": "eviction", "operation": "CREATE",
-        "namespace": "prod", "name": pod,
+        "namespace": "prod", "name": pod, "object": {"metadata": {"name": pod}},
     })
 }
 
@@ -95,8 +96,12 @@ async fn call(webhook: &Arc<Webhook>, request: Request<Bytes>) -> String {
 }
 
 async fn review(webhook: &Arc<Webhook>, request: Value) -> Value {
+    review_at(webhook, REVIEW_PATH, request).await
+}
+
+async fn review_at(webhook: &Arc<Webhook>, path: &str, request: Value) -> Value {
     let review = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string();
-    let response = call(webhook, Request::post(REVIEW_PATH).body(review.into()).unwrap()).await;
+    let response = call(webhook, Request::post(path).body(review.into()).unwrap()).await;
     serde_json::from_str::<Value>(&response).unwrap()["response"].take()
 }
 
@@ -178,6 +183,23 @@ async fn api_error_refuses_only_pods_that_are_known_as_kafka() {
     }
 }
 
+#[tokio::test]
+async fn guarded_eviction_is_marked_only_after_a_check() {
+    let (port, _agent) = start_agent(json!([])).await;
+    let objects = cluster(port);
+    let webhook = replica(&objects);
+    let response = review_at(&webhook, GUARDED_EVICTION_PATH, eviction("events-0")).await;
+    let patch = BASE64_STANDARD.decode(response["patch"].as_str().unwrap()).unwrap();
+    let mark = json!([{"op": "add", "path": "/metadata/annotations", "value": {"kraftlet.dev/checked": "true"}}]);
+    assert_eq!(serde_json::from_slice::<Value>(&patch).unwrap(), mark);
+    // The API server rejects the patch of a validating webhook.
+    assert_eq!(review_at(&webhook, EVICTION_PATH, eviction("events-0")).await, json!({"uid": "1", "allowed": true}));
+
+    objects.set_refusal(&format!("{PODS}/events-0"), 500, "etcd is down");
+    let response = review_at(&webhook, GUARDED_EVICTION_PATH, eviction("events-0")).await;
+    assert_eq!(response["status"]["code"], 429, "{response}");
+}
+
 /// With the paused clock, the agent's response may be too late. That is a refusal too.
 #[tokio::test(start_paused = true)]
 async fn refused_rolling_update_is_retried() {
@@ -197,13 +219,17 @@ async fn refused_rolling_update_is_retried() {
 #[tokio::test]
 async fn connection_of_an_eviction_is_not_reused() {
     let review = json!({"apiVersion": "admission.k8s.io/v1", "request": eviction("other-0")}).to_string();
-    let response = replica(&cluster(0)).handle(Request::post(EVICTION_PATH).body(review.into()).unwrap()).await;
-    assert_eq!((response.status(), &response.headers()["connection"]), (StatusCode::OK, &"close".parse().unwrap()));
+    for path in [EVICTION_PATH, GUARDED_EVICTION_PATH] {
+        let response = replica(&cluster(0)).handle(Request::post(path).body(review.clone().into()).unwrap()).await;
+        assert_eq!(response.status(), StatusCode::OK);
+        assert_eq!(response.headers()["connection"], "close");
+    }
 }
 
 #[test]
 fn configuration_has_the_same_users_and_path() {
     let configuration = include_str!("../../manifests/chart/objects/webhook-configuration.yaml");
     assert!(configuration.contains(&format!("path: {EVICTION_PATH}}}")));
+    assert!(configuration.contains(&format!("path: {GUARDED_EVICTION_PATH}}}")));
     assert!(CONTROLLER_USERS.iter().all(|user| configuration.contains(&format!("'{user}'"))));
 }

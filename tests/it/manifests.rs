@@ -304,6 +304,22 @@ fn webhook_ignores_pods_that_opt_out() {
 }
 
 #[test]
+fn evictions_depend_on_the_webhook_only_on_request() {
+    let configurations = objects();
+    let webhooks = configurations.iter().flat_map(|(_, object)| object["webhooks"].as_array().into_iter().flatten());
+    let mut found = Vec::new();
+    for webhook in webhooks.filter(|webhook| webhook["rules"][0]["resources"][0] == "pods/eviction") {
+        let selector = &webhook["namespaceSelector"]["matchExpressions"];
+        // Otherwise a replica that is down could block its own eviction.
+        assert!(selector[0]["values"].to_string().contains("kraftlet-system"), "{selector}");
+        let scope = selector[1]["key"].as_str().or(webhook["matchConditions"][0]["name"].as_str()).unwrap();
+        found.push((scope, webhook["failurePolicy"].as_str().unwrap()));
+    }
+    let label = "kraftlet.dev/guard-evictions";
+    assert_eq!(found, [(label, "Ignore"), (label, "Fail"), ("is-from-restart", "Fail"), ("has-an-ordinal", "Ignore")]);
+}
+
+#[test]
 fn signer_does_not_wait_for_the_webhook() {
     let configurations = objects();
     let webhooks = configurations.iter().flat_map(|(_, object)| object["webhooks"].as_array().into_iter().flatten());

@@ -51,6 +51,73 @@ webhooks:
   # From 1.35 on, Kubernetes has set this label before.
   - name: has-no-zone
     expression: "!object.metadata.?labels[?'topology.kubernetes.io/zone'].hasValue()"
+# In a namespace with the label kraftlet.dev/guard-evictions=true, no eviction is admitted without a check. The API server rejects
+# it with 500 after a failed call, and `kubectl drain` ends at that code. So there are two tries: the webhook marks an Eviction that
+# it admits in the first one, and the second one is made only without that mark.
+- name: first-try.guarded-evictions.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: NoneOnDryRun
+  failurePolicy: Ignore
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit-guarded-eviction}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods/eviction]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+    - {key: kraftlet.dev/guard-evictions, operator: In, values: ["true"]}
+  matchConditions:
+  - name: has-an-ordinal
+    expression: "request.name.matches('-[0-9]+$')"
+- name: guarded-evictions.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: NoneOnDryRun
+  failurePolicy: Fail
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit-guarded-eviction}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods/eviction]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+    - {key: kraftlet.dev/guard-evictions, operator: In, values: ["true"]}
+  matchConditions:
+  - name: has-an-ordinal
+    expression: "request.name.matches('-[0-9]+$')"
+  - name: is-not-checked
+    expression: "!object.metadata.?annotations[?'kraftlet.dev/checked'].hasValue()"
+# The Evictions of `kubectl kraftlet restart`, in every namespace. While the webhook is unavailable, their pods could not be replaced.
+- name: restart-evictions.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: NoneOnDryRun
+  failurePolicy: Fail
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit-guarded-eviction}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods/eviction]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+  matchConditions:
+  - name: is-from-restart
+    expression: "object.metadata.?annotations[?'kraftlet.dev/accept'].orValue('') == 'DisruptionUnchecked'"
+  - name: is-not-checked
+    expression: "!object.metadata.?annotations[?'kraftlet.dev/checked'].hasValue()"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -101,8 +168,8 @@ webhooks:
   matchConditions:
   - name: scales-down
     expression: "object.?spec.?replicas.orValue(0) < oldObject.?spec.?replicas.orValue(0)"
-# An Eviction does not have the labels of its pod, so this webhook gets those of other workloads too. Therefore they are admitted
-# while it is unavailable.
+# All other evictions. An Eviction does not have the labels of its pod, so this webhook gets those of other workloads too.
+# Therefore they are admitted while it is unavailable.
 - name: evictions.kraftlet.dev
   admissionReviewVersions: [v1]
   # An admitted eviction is recorded in a Lease.
@@ -123,6 +190,8 @@ webhooks:
   matchConditions:
   - name: has-an-ordinal
     expression: "request.name.matches('-[0-9]+$')"
+  - name: is-not-checked
+    expression: "!object.metadata.?annotations[?'kraftlet.dev/checked'].hasValue()"
 # Deletions of running Kafka pods by the StatefulSet controller. While the webhook is unavailable, they could not be replaced.
 - name: rolling-updates.kraftlet.dev
   admissionReviewVersions: [v1]

@@ -18,7 +18,7 @@
 {{-     if and $object.webhooks (not $checksDisruptions) }}
 {{-       $kept := list }}
 {{-       range $object.webhooks }}
-{{-         if not (has .name (list "evictions.kraftlet.dev" "rolling-updates.kraftlet.dev")) }}{{ $kept = append $kept . }}{{ end }}
+{{-         if not (regexMatch "evictions|rolling-updates" .name) }}{{ $kept = append $kept . }}{{ end }}
 {{-       end }}
 {{-       $_ := set $object "webhooks" $kept }}
 {{-     end }}

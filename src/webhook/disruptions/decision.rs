@@ -267,7 +267,8 @@ mod tests {
         let kind =
             if request["isDeletion"] == true { DisruptionKind::ControllerDeletion } else { DisruptionKind::Eviction };
         let (namespace, pod) = ("prod".to_owned(), world["pod"]["metadata"]["name"].as_str().unwrap().to_owned());
-        let disruption = Disruption { kind, namespace, pod, accepted: text("accept"), is_dry_run: false };
+        let disruption =
+            Disruption { kind, namespace, pod, accepted: text("accept"), is_dry_run: false, is_guarded: false };
         let pod = DisruptedPod::deserialize(&world["pod"]).unwrap();
         let stateful_set = Option::deserialize(&world["set"]).unwrap();
         let target = DisruptionTarget { disruption: &disruption, pod, stateful_set };

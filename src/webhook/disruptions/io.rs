@@ -252,15 +252,15 @@ async fn mark_retry(api: &ApiClient, namespace: &str, name: &str) -> ApiResult<(
     api.patch(&path, &json!({"metadata": {"annotations": {RETRY_ANNOTATION: now}}})).await
 }
 
-/// An Eviction has no labels, so it may be one of another workload, which must not fail because of kraftlet. The API
-/// server sends deletions only for pods with kraftlet's label.
+/// An Eviction has no labels, so it may be one of another workload, which must not fail because of kraftlet unless
+/// it is guarded. The API server sends deletions only for pods with kraftlet's label.
 fn review_unread_pod(disruption: &Disruption, failure: &CheckFailure) -> PlanResult {
     let cause = format!("the pod cannot be read: {}", error_chain(failure));
     match disruption.kind {
-        DisruptionKind::Eviction => {
+        DisruptionKind::Eviction if !disruption.is_guarded => {
             let warning = format!("kraftlet has not checked the eviction of {}: {cause}", disruption.pod);
             Ok(InjectionPlan { operations: Vec::new(), warnings: vec![warning] })
         }
-        DisruptionKind::ControllerDeletion => Err(unfinished_check(disruption, &cause)),
+        DisruptionKind::Eviction | DisruptionKind::ControllerDeletion => Err(unfinished_check(disruption, &cause)),
     }
 }

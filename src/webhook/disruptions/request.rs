@@ -12,6 +12,8 @@ pub(crate) struct Disruption {
     /// The reasons that the annotation of an Eviction accepts, separated by commas.
     pub accepted: String,
     pub is_dry_run: bool,
+    /// Whether it is an eviction that must not be admitted without a check.
+    pub is_guarded: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +29,7 @@ pub const CONTROLLER_USERS: [&str; 2] =
     ["system:serviceaccount:kube-system:statefulset-controller", "system:kube-controller-manager"];
 
 impl Disruption {
-    pub(crate) fn of(request: &AdmissionRequest) -> Option<Self> {
+    pub(crate) fn of(request: &AdmissionRequest, is_guarded: bool) -> Option<Self> {
         // The namespace controller deletes pods as a collection, and such a request has no name.
         if request.resource.resource != "pods" || !is_dns_name(&request.name) {
             return None;
@@ -46,6 +48,7 @@ impl Disruption {
             pod: request.name.clone(),
             accepted: annotation(&request.object, ACCEPT_ANNOTATION).unwrap_or_default().chars().take(200).collect(),
             is_dry_run: request.dry_run || is_marked,
+            is_guarded,
         })
     }
 }
@@ -61,7 +64,7 @@ mod tests {
             "uid": "1", "resource": {"resource": "pods"}, "subResource": sub_resource, "operation": operation,
             "name": name, "userInfo": {"username": user}, "object": object,
         });
-        Disruption::of(&serde_json::from_value(request).unwrap())
+        Disruption::of(&serde_json::from_value(request).unwrap(), false)
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let unchecked = helm(kafka, &format!("template kraftlet {CHART} --set checkDisruptions=false"))?;
     let remaining =
         ["evictions", "rolling-updates", "scale"].map(|name| unchecked.contains(&format!("{name}.kraftlet.dev")));
-    context.verify("checkDisruptions=false removes only its two webhooks", remaining == [false, false, true])?;
+    context.verify("checkDisruptions=false removes only its own webhooks", remaining == [false, false, true])?;
     rendered_values(kafka)?;
 
     helm(kafka, &format!("install kraftlet {CHART} --take-ownership --wait"))?;

@@ -16,7 +16,7 @@ use crate::process::{ChildProcess, ProcessOutput};
 use crate::wait;
 
 const MACHINE: &str = "node1";
-const TOPIC: &str = "load-9092";
+pub(super) const TOPIC: &str = "load-9092";
 const GRACE_PERIOD: &str = "agent: {terminationGracePeriodSeconds: 30}";
 
 /// `kubectl drain` tries every 5 s and the rolling update every 10 s, so these take longer than the grace period.
@@ -188,7 +188,7 @@ fn expect_lagging_but_ready(kafka: &KafkaPods<'_>, old_uid: &str) -> Result<()> 
     expect_refused(kafka, "events-1", TOPIC)
 }
 
-fn expect_refused(kafka: &KafkaPods<'_>, pod: &str, cause: &str) -> Result<()> {
+pub(super) fn expect_refused(kafka: &KafkaPods<'_>, pod: &str, cause: &str) -> Result<()> {
     let refusal = kafka.context.eventually(&format!("the eviction of {pod} is refused with {cause:?}"), || {
         let finished = try_eviction(kafka, pod)?;
         ensure!(!finished.status.success() && finished.output().contains(cause), "{}", finished.output());
@@ -199,7 +199,7 @@ fn expect_refused(kafka: &KafkaPods<'_>, pod: &str, cause: &str) -> Result<()> {
 }
 
 /// An eviction as a dry run.
-fn try_eviction(kafka: &KafkaPods<'_>, pod: &str) -> Result<ProcessOutput> {
+pub(super) fn try_eviction(kafka: &KafkaPods<'_>, pod: &str) -> Result<ProcessOutput> {
     let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction?dryRun=All", kafka.namespace);
     let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
     kafka.kubectl_with(&["create", "--raw", &path, "-f", "-"], &eviction.to_string())
