@@ -22,7 +22,7 @@ fn fixture(name: &str) -> String {
 /// Each manifest, with its injection by each release.
 fn released_injections() -> Vec<(String, String)> {
     let of_release = |release| ["managed", "attach"].map(|name| (fixture(name), fixture(&format!("{name}.{release}"))));
-    ["3f19185", "5609f74"].into_iter().flat_map(of_release).collect()
+    ["3f19185", "5609f74", "0.2.0"].into_iter().flat_map(of_release).collect()
 }
 
 /// The standard output and the standard error of the command for this manifest.
