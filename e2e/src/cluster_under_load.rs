@@ -11,7 +11,7 @@ use crate::cluster::TestCluster;
 use crate::java_client::ServedLeaf;
 use crate::process::output_of;
 use crate::testbed::context::CaseContext;
-use crate::workload::{ClientIdentities, Workload, WorkloadEvent, WorkloadSummary};
+use crate::workload::{ClientIdentities, Workload, WorkloadEvent, WorkloadEventKind, WorkloadSummary};
 use crate::{wait, workload};
 
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl ClusterUnderLoad {
         let leader = self.leader()?;
         let stopped_at = Timestamp::now();
         self.cluster.node_mut(&leader)?.kafka.stop()?;
-        self.workload.wait_for(before, "leader")?;
+        self.workload.wait_for(before, WorkloadEventKind::Leader)?;
         self.cluster.start_kafka(&leader)?;
         self.wait_until_complete(stopped_at)?;
         Ok(leader)
@@ -186,7 +186,8 @@ impl ClusterUnderLoad {
         let (summary, events) = self.stop_and_count(context)?;
         let is_during_restart =
             |event: &&WorkloadEvent| restart_periods.iter().any(|(from, to)| (*from..=*to).contains(&event.at));
-        let unexpected = events.iter().find(|event| event.event == "interrupted" && !is_during_restart(event));
+        let unexpected =
+            events.iter().find(|event| event.kind == WorkloadEventKind::Interrupted && !is_during_restart(event));
         let claim = "connections were interrupted only during node restarts";
         context.verify_observed(claim, unexpected.is_none(), format_args!("{unexpected:?}"))?;
         summary.count("leaves_seen")

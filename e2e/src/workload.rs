@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::str::FromStr;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Error, Result, bail};
 use jiff::Timestamp;
 
 use crate::cluster::TestCluster;
@@ -77,12 +78,29 @@ pub struct Workload {
 #[derive(Debug, Clone)]
 pub struct WorkloadEvent {
     pub at: Timestamp,
-    /// `leaf`, `leader`, `partition-leader`, `interrupted`, `refused`, `failed` or `leaderless`.
-    pub event: String,
+    pub kind: WorkloadEventKind,
     /// An address or a node id.
     pub subject: String,
     /// The rest of the line.
     pub detail: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WorkloadEventKind {
+    /// A broker presents a leaf for the first time.
+    Leaf,
+    /// The quorum has a leader in a new epoch.
+    Leader,
+    /// The producer of a partition has found its first leader, or another one.
+    PartitionLeader,
+    /// The quorum could not be described.
+    Leaderless,
+    /// A new connection did not reach its broker.
+    Interrupted,
+    /// A broker was reached, and the handshake or the request has failed.
+    Refused,
+    /// A record was not acknowledged, or a thread of the clients has ended with an error.
+    Failed,
 }
 
 #[derive(Debug)]
@@ -101,28 +119,28 @@ impl Workload {
         command.stdin(Stdio::null()).stdout(append_to(&summary_file)?).stderr(append_to(&log)?);
         let process = ChildProcess::spawn("the clients", &mut command, &log)?;
         let workload = Self { process, event_file, summary_file };
-        workload.wait_for(0, "leader")?;
+        workload.wait_for(0, WorkloadEventKind::Leader)?;
         Ok(workload)
     }
 
     /// All events so far. Fails if the clients have ended.
     pub fn events(&self) -> Result<Vec<WorkloadEvent>> {
         self.process.check_running()?;
-        Ok(read_events(&self.event_file))
+        read_events(&self.event_file)
     }
 
     /// Waits for an event of this kind after the first `after` events. Fails at once if the clients have ended.
-    pub fn wait_for(&self, after: usize, event: &str) -> Result<()> {
-        wait::poll(wait::DEADLINE, &format!("the clients report an event \"{event}\""), || {
+    pub fn wait_for(&self, after: usize, kind: WorkloadEventKind) -> Result<()> {
+        wait::poll(wait::DEADLINE, &format!("the clients report an event {kind:?}"), || {
             let events = self.events()?;
-            let found = events.iter().skip(after).any(|one| one.event == event);
+            let found = events.iter().skip(after).any(|one| one.kind == kind);
             Ok(wait::holds(found, || format!("{:?}", events.last())))
         })
     }
 
     /// Stops the clients. They first wait until every acknowledged record is received, and then print their counts.
     pub fn stop(self) -> Result<(WorkloadSummary, Vec<WorkloadEvent>)> {
-        let events = read_events(&self.event_file);
+        let events = read_events(&self.event_file)?;
         let status = self.process.stop()?;
         let text = fs::read_to_string(&self.summary_file)?;
         let rows = text.lines().filter_map(|line| line.split_once('\t'));
@@ -131,19 +149,44 @@ impl Workload {
     }
 }
 
-pub fn read_events(file: &Path) -> Vec<WorkloadEvent> {
-    fs::read_to_string(file).unwrap_or_default().lines().filter_map(parse_event).collect()
+/// Fails if an event is of an unknown kind.
+pub fn read_events(file: &Path) -> Result<Vec<WorkloadEvent>> {
+    parse_events(&fs::read_to_string(file).unwrap_or_default())
+}
+
+/// A last line without an end is still being written, and is left out.
+pub fn parse_events(text: &str) -> Result<Vec<WorkloadEvent>> {
+    text.split_inclusive('\n').filter_map(|line| parse_event(line.strip_suffix('\n')?)).collect()
 }
 
 /// Returns `None` for the line with all counts that the clients write each second. It has a number instead of an event.
-fn parse_event(line: &str) -> Option<WorkloadEvent> {
+fn parse_event(line: &str) -> Option<Result<WorkloadEvent>> {
     let mut fields = line.splitn(4, '\t');
-    let (at, event) = (fields.next()?.parse().ok()?, fields.next()?);
-    if event.starts_with(|first: char| first.is_ascii_digit()) {
+    let at = fields.next()?.parse().ok()?;
+    let kind = fields.next()?;
+    if kind.starts_with(|first: char| first.is_ascii_digit()) {
         return None;
     }
-    let (subject, detail) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
-    Some(WorkloadEvent { at, event: event.to_owned(), subject: subject.to_owned(), detail: detail.to_owned() })
+    let subject = fields.next().unwrap_or_default().to_owned();
+    let detail = fields.next().unwrap_or_default().to_owned();
+    Some(kind.parse().map(|kind| WorkloadEvent { at, kind, subject, detail }))
+}
+
+impl FromStr for WorkloadEventKind {
+    type Err = Error;
+
+    fn from_str(name: &str) -> Result<Self> {
+        Ok(match name {
+            "leaf" => Self::Leaf,
+            "leader" => Self::Leader,
+            "partition-leader" => Self::PartitionLeader,
+            "leaderless" => Self::Leaderless,
+            "interrupted" => Self::Interrupted,
+            "refused" => Self::Refused,
+            "failed" => Self::Failed,
+            _ => bail!("the clients report an event of the unknown kind {name:?}"),
+        })
+    }
 }
 
 impl WorkloadSummary {
@@ -172,10 +215,16 @@ mod tests {
 
     #[test]
     fn lines_with_counts_are_not_events() {
-        let event = parse_event("2026-01-01T00:00:01.500Z\tleaf\t127.0.0.1:9092\t12ab\t2026").unwrap();
-        assert_eq!((event.event.as_str(), event.subject.as_str()), ("leaf", "127.0.0.1:9092"));
+        let event = parse_event("2026-01-01T00:00:01.500Z\tleaf\t127.0.0.1:9092\t12ab\t2026").unwrap().unwrap();
+        assert_eq!((event.kind, event.subject.as_str()), (WorkloadEventKind::Leaf, "127.0.0.1:9092"));
         assert_eq!(event.detail, "12ab\t2026");
         assert!(parse_event("2026-01-01T00:00:02Z\t60\t60\t0").is_none());
         assert!(parse_event("TIME\tSENT").is_none());
+    }
+
+    #[test]
+    fn unknown_event_is_an_error_once_its_line_has_ended() {
+        assert!(parse_events("2026-01-01T00:00:01Z\tlead").unwrap().is_empty());
+        assert!(parse_events("2026-01-01T00:00:01Z\tlead\n").is_err());
     }
 }

@@ -15,6 +15,7 @@ use crate::cluster_under_load::ClusterUnderLoad;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::harness::shared::wait_until_healthy_with;
 use crate::kraftlet_client::KraftletClient;
+use crate::workload::WorkloadEventKind;
 use crate::{wait, workload};
 
 /// The nodes that are added and removed again.
@@ -129,7 +130,7 @@ fn kill_leader(context: &CaseContext<'_>, loaded: &mut ClusterUnderLoad) -> Resu
     context.note(format_args!("killing the quorum leader, {leader}"));
     let before = loaded.workload.events()?.len();
     loaded.cluster.node_mut(&leader)?.kafka.kill()?;
-    loaded.workload.wait_for(before, "leader")?;
+    loaded.workload.wait_for(before, WorkloadEventKind::Leader)?;
     loaded.cluster.start_kafka(&leader)
 }
 

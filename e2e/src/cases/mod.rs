@@ -2,6 +2,7 @@
 
 pub mod formation;
 pub mod renewals;
+pub mod demo;
 pub mod faulty_nodes;
 pub mod rolling_stop;
 pub mod empty_disk;
@@ -61,6 +62,7 @@ pub fn all() -> Vec<TestCase> {
         install::cases(),
         scripts::long_cases(),
         renewals::cases(),
+        demo::cases(),
         faulty_nodes::cases(),
         membership::cases(),
         drain::cases(),

@@ -16,7 +16,7 @@ use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::cluster_under_load::ClusterUnderLoad;
 use crate::harness::case::{CaseContext, TestCase};
 use crate::java_client::ServedLeaf;
-use crate::workload::LATENCY_FILE;
+use crate::workload::{LATENCY_FILE, WorkloadEventKind};
 use crate::{bench, tls, wait};
 
 /// What one operation has cost the clients.
@@ -76,7 +76,7 @@ fn measure(name: &'static str, loaded: &mut ClusterUnderLoad, operation: Operati
     let after = wait::until("the clients have written their counters", || ClientCounters::read(loaded, until))?;
     let before = ClientCounters::read(loaded, from - SignedDuration::from_secs(1))?;
     let events = loaded.workload.events()?;
-    let count = |kind: &str| events.iter().filter(|one| one.event == kind && (from..until).contains(&one.at)).count();
+    let count = |kind| events.iter().filter(|one| one.kind == kind && (from..until).contains(&one.at)).count();
     let mut latencies_ms = Vec::new();
     let latencies = fs::read_to_string(loaded.cluster.folder.join(LATENCY_FILE))?;
     for (sent_at, micros) in latencies.lines().filter_map(|line| line.split_once('\t')) {
@@ -89,8 +89,8 @@ fn measure(name: &'static str, loaded: &mut ClusterUnderLoad, operation: Operati
         seconds,
         failed_records: after.failed - before.failed,
         retried_records: after.retried - before.retried,
-        quorum_elections: count("leader"),
-        partition_leader_changes: count("partition-leader"),
+        quorum_elections: count(WorkloadEventKind::Leader),
+        partition_leader_changes: count(WorkloadEventKind::PartitionLeader),
         latencies_ms,
     })
 }

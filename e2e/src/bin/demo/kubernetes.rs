@@ -8,7 +8,7 @@ use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesSetup, SharedKubernetes};
 use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
 use kraftlet_e2e::wait;
 
-use crate::print_event;
+use crate::events::print_event;
 
 pub(crate) const SETUP: KubernetesSetup =
     KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev };

@@ -1,16 +1,12 @@
 //! The demo: real Kafka nodes that kraftlet configures, with mutual TLS. Their certificates are renewed about once a
 //! minute while clients produce and consume. `e2e/demo.sh` starts this program, which installs what it needs.
 
+mod events;
 mod kubernetes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
-use std::thread::JoinHandle;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::Parser;
@@ -23,8 +19,9 @@ use kraftlet_e2e::cluster_under_load::{ClusterUnderLoad, RECORDS_PER_SECOND};
 use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::machine::RunEnvironment;
 use kraftlet_e2e::testbed::{RELEASES, Testbed};
-use kraftlet_e2e::workload::{WorkloadEvent, read_events};
-use kraftlet_e2e::{machine, supervisor, wait};
+use kraftlet_e2e::{machine, supervisor};
+
+use crate::events::{EventPrinter, print_event};
 
 /// Starts real Kafka nodes with kraftlet on loopback addresses, and clients that produce and consume with mutual TLS.
 /// The certificates are valid for two minutes and are renewed under load. After the first ones have expired, the demo
@@ -65,9 +62,6 @@ struct DemoArguments {
 }
 
 const LIFETIME_S: u32 = 120;
-
-/// The interval at which new events are read.
-const PRINT_INTERVAL: Duration = Duration::from_millis(300);
 
 fn main() -> ExitCode {
     let arguments = DemoArguments::parse();
@@ -181,92 +175,4 @@ fn print_nodes(loaded: &ClusterUnderLoad) -> Result<()> {
     }
     anstream::print!("{}", render_table(["NODE", "ID", "ROLES", "PORTS", "LEAF", "NOT AFTER", "QUORUM"], &rows));
     Ok(())
-}
-
-fn print_event(text: &str) {
-    print_at(Timestamp::now(), text);
-}
-
-fn print_at(at: Timestamp, text: &str) {
-    anstream::println!("{}  {text}", at.strftime("%H:%M:%S"));
-}
-
-/// Prints the events of the clients: new leaves, new leaders, interrupted connections and failures.
-struct EventPrinter {
-    stopped: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-/// The events that were printed already.
-struct PrintedState {
-    /// The pod names by address and by node id.
-    pods: BTreeMap<String, String>,
-    /// The pods whose first leaf is known.
-    leaves: BTreeSet<String>,
-    unreachable_pods: BTreeSet<String>,
-    is_leaderless: bool,
-}
-
-impl EventPrinter {
-    fn start(loaded: &ClusterUnderLoad) -> Result<Self> {
-        let mut pods = BTreeMap::new();
-        for (pod, node) in &loaded.cluster.nodes {
-            pods.insert(node.host()?, pod.clone());
-            pods.insert(node.id()?.to_string(), pod.clone());
-        }
-        let (leaves, unreachable_pods) = (BTreeSet::new(), BTreeSet::new());
-        let mut printed = PrintedState { pods, leaves, unreachable_pods, is_leaderless: false };
-        let (events, stopped) = (loaded.workload.event_file.clone(), Arc::new(AtomicBool::new(false)));
-        let is_stopped = Arc::clone(&stopped);
-        let thread = thread::spawn(move || {
-            let mut position = 0;
-            while !is_stopped.load(Ordering::Relaxed) {
-                let all = read_events(&events);
-                for event in all.iter().skip(position) {
-                    if let Some(text) = printed.text_for(event) {
-                        print_at(event.at, &text);
-                    }
-                }
-                position = all.len();
-                wait::pause(PRINT_INTERVAL);
-            }
-        });
-        Ok(Self { stopped, thread: Some(thread) })
-    }
-}
-
-impl Drop for EventPrinter {
-    fn drop(&mut self) {
-        self.stopped.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-impl PrintedState {
-    /// The text for an event; `None` if it is not news.
-    fn text_for(&mut self, event: &WorkloadEvent) -> Option<String> {
-        let subject = event.subject.rsplit_once(':').map_or(event.subject.as_str(), |(host, _)| host);
-        let pod = self.pods.get(subject).cloned().unwrap_or_else(|| subject.to_owned());
-        match event.event.as_str() {
-            "leaf" => {
-                self.unreachable_pods.remove(&pod);
-                let (leaf, not_after) = event.detail.split_once('\t')?;
-                // The first leaf of each pod is in the table.
-                let is_first = self.leaves.insert(pod.clone());
-                (!is_first).then(|| format!("{pod} presents a new leaf, {leaf:.8}, valid until {not_after}"))
-            }
-            "leader" => {
-                self.is_leaderless = false;
-                Some(format!("{pod} is the quorum leader, {}", event.detail))
-            }
-            "interrupted" => self.unreachable_pods.insert(pod.clone()).then(|| format!("{pod} is unreachable")),
-            "leaderless" => {
-                let is_news = !std::mem::replace(&mut self.is_leaderless, true);
-                is_news.then(|| "the quorum has no leader".to_owned())
-            }
-            _ => Some(format!("FAILED: {} {}", event.subject, event.detail)),
-        }
-    }
 }

@@ -25,7 +25,7 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::machine::apt;
 use crate::openssl::{LeafValidity, TWENTY_DAYS};
 use crate::process::resident_kb;
-use crate::workload::Workload;
+use crate::workload::{Workload, WorkloadEventKind};
 use crate::{wait, workload};
 
 struct RevocationTest<'a> {
@@ -81,10 +81,9 @@ fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
         format!("{errors:?}"),
     )?;
     test.revoke_node()?;
-    let is_fault =
-        |event: &&workload::WorkloadEvent| ["interrupted", "refused", "failed"].contains(&event.event.as_str());
+    let faults = [WorkloadEventKind::Interrupted, WorkloadEventKind::Refused, WorkloadEventKind::Failed];
     let events = workload.events()?;
-    let fault = events.iter().find(is_fault);
+    let fault = events.iter().find(|event| faults.contains(&event.kind));
     context.verify_observed("the other Java clients have seen no error", fault.is_none(), format!("{fault:?}"))?;
     test.revoke_while_node_is_down()?;
     test.expect_nothing_stored_or_fetched(&thief, &innocent)?;
