@@ -31,9 +31,9 @@ jobs:
         env:
           RUSTDOCFLAGS: -D warnings
       # The default run makes no release build.
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" ./e2e/test.sh --only release-binary
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh --only release-binary
 
-  # Real Kafka and Kubernetes. The cases in pods need root and micromamba.
+  # Real Kafka and Kubernetes. The cases in pods need root and micromamba. With CI=true, a skipped case fails the run.
   clusters:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.options && 300 || 90 }}
@@ -52,7 +52,7 @@ jobs:
           path: ~/.cache/kraftlet
           key: kraftlet-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'e2e/kubernetes/*/go.sum', 'e2e/java/pom.xml') }}
           restore-keys: kraftlet-
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" ./e2e/test.sh ${OPTIONS:+"$OPTIONS"}
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh ${OPTIONS:+"$OPTIONS"}
         env:
           OPTIONS: ${{ inputs.options }}
       - name: Make the cache readable for the action that saves it

@@ -17,7 +17,7 @@ use crate::harness::case::CaseSuite;
   e2e/test.sh --all --resume        # after an interruption: skips what has passed with this work tree
 
 A run installs what its cases need, with apt and micromamba. It skips the cases that cannot run on this machine, and
-prints what they need. The exit code is 1 if a case failed.
+prints what they need. The exit code is 1 if a case failed. With CI=true, a skipped case counts as failed.
 The log of each case is in ${XDG_CACHE_HOME:-~/.cache}/kraftlet/logs."
 )]
 pub struct RunOptions {

@@ -31,7 +31,7 @@ pub fn list(cases: &[TestCase]) {
     let _ = libtest_mimic::run(&Arguments { list: true, ..Arguments::default() }, trials);
 }
 
-/// Runs the cases whose prerequisites are met, and returns the exit code.
+/// Runs the cases whose prerequisites are met, and returns the exit code. With `CI=true`, the other cases fail.
 pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> Result<u8> {
     let testbed = Testbed::new(run_folder, training::train)?;
     let passed = PassedCases::of_tree(&testbed.cache);
@@ -77,26 +77,28 @@ pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> R
 }
 
 /// One trial for each case, and the sender of the outcome of each case that must run. The trial of a case that has passed
-/// before succeeds at once.
+/// before succeeds at once. `skipped` has the advice for each case whose prerequisites are not met.
 fn trials(
     cases: &[TestCase],
     passed: &BTreeSet<String>,
     skipped: &BTreeMap<String, String>,
 ) -> (Vec<Trial>, BTreeMap<String, Sender<CaseOutcome>>) {
+    // A CI system reads only the exit code, so a skipped case would count as passed there.
+    let may_skip = !std::env::var("CI").is_ok_and(|value| value == "true");
     let mut senders = BTreeMap::new();
     let mut trials = Vec::new();
     for case in cases {
-        let is_skipped = skipped.contains_key(&case.name);
-        let receiver = if is_skipped || passed.contains(&case.name) {
-            None
+        let trial = if let Some(advice) = skipped.get(&case.name) {
+            let failure = format!("with CI=true, no case may be skipped; {advice}");
+            Trial::test(&case.name, move || Err(failure.into())).with_ignored_flag(may_skip)
+        } else if passed.contains(&case.name) {
+            Trial::test(&case.name, || Ok(()))
         } else {
             let (sender, receiver) = channel();
             senders.insert(case.name.clone(), sender);
-            Some(receiver)
+            Trial::test(&case.name, move || wait_for_result(&receiver))
         };
-        let wait = move || receiver.map_or(Ok(()), |receiver| wait_for_result(&receiver));
-        let kind = format!("{:?}", case.tag).to_lowercase();
-        trials.push(Trial::test(case.name.clone(), wait).with_kind(kind).with_ignored_flag(is_skipped));
+        trials.push(trial.with_kind(format!("{:?}", case.tag).to_lowercase()));
     }
     (trials, senders)
 }
