@@ -48,6 +48,7 @@ const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1
 pub fn cases() -> Vec<TestCase> {
     let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
     let of_all = [
+        with_history(case(DEV, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
         with_history(case(DEV, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
         with_history(case(DEV, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
         case(DEV, "disruptions", COMBINED_PODS, disruptions::run),

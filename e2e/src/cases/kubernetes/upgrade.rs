@@ -4,6 +4,7 @@
 use std::os::unix::fs::symlink;
 
 use anyhow::{Result, ensure};
+use regex::Regex;
 
 use crate::cases::kubernetes::combined::create_volumes;
 use crate::cases::kubernetes::guides::split_page;
@@ -13,17 +14,25 @@ use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine, with_an
 use crate::kubernetes::{SYSTEM_NAMESPACE, images};
 use crate::testbed::earlier_release::EarlierRelease;
 
-/// The name of both earlier releases in the upgrade guide.
-const OLD_IMAGE: &str = "registry.example.com/kraftlet:0.1.0";
+/// The image of an earlier release, in the registry of the upgrade guide.
+const OLD_IMAGE: &str = "registry.example.com/kraftlet:earlier";
 
 const GUIDE: &str = "how-to/upgrade-kraftlet.md";
 
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
-/// Follows the upgrade guide and its rollback with Helm. Then removes webhook and signer, and installs them again.
+pub(super) fn from_f922f7e(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    upgrade_with_helm(kafka, "f922f7e")
+}
+
 pub(super) fn from_5609f74(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    upgrade_with_helm(kafka, "5609f74")
+}
+
+/// Follows the upgrade guide and its rollback. Then removes webhook and signer, and installs them again.
+fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     let reader = PageReader::new(kafka)?;
-    let release = replace_installation(kafka, &reader, "5609f74")?;
+    let release = replace_installation(kafka, &reader, commit)?;
     let install = format!("helm install kraftlet old/manifests/chart -n {SYSTEM_NAMESPACE} --set image={OLD_IMAGE}");
     reader.run(&format!("kubectl apply -f old/manifests/namespaces.yaml\n{install} --wait\n"), "")?;
     start_cluster(kafka, &release)?;
@@ -36,8 +45,8 @@ pub(super) fn from_5609f74(kafka: &mut KafkaPods<'_>) -> Result<()> {
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
     reader.follow_text(agents)?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
-    // The reader's plugin stays the new one.
-    reader.follow_text(&rollback)?;
+    // The guide shows the image of one earlier release. The reader's plugin stays the new one.
+    reader.follow_text(&Regex::new(r"registry\.example\.com/kraftlet:\S+")?.replace_all(&rollback, OLD_IMAGE))?;
     expect_renewals(kafka, &ca, "the old signer and the old agents")?;
 
     reader.follow("how-to/uninstall.md")?;
