@@ -47,6 +47,7 @@
 //! | [`access`] | the clients that the nodes see, and the certificates that they refuse |
 //! | [`quorum`] | observations of controllers, brokers and partitions, their evaluation, and whether a node may stop |
 //! | [`membership`] | the changes that make voters and brokers match the settings |
+//! | [`replacement`] | the replacement of a lost machine or disk: the copies of a node's data, the checks and the steps |
 //! | [`recovery`] | the recovery of a lost quorum: its record, plan and steps, and the copies of the metadata log |
 //! | [`health`] | the snapshot of a node, and its probes, metrics, status and orders |
 //! | [`agent_api`] | the agent's HTTP routes, server, client and page |
@@ -83,7 +84,8 @@
 //!
 //! 1. A refusal has changed no log directory, no store and no property file. After a recovery of the quorum, `init`
 //!    first moves an older metadata log aside (`src/recovery/node_start.rs`).
-//! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data.
+//! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data. Only
+//!    `kubectl kraftlet replace` deletes a volume, and only while other nodes have its data (`src/replacement`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
 //!    (`src/storage/broker_disk.rs`).
@@ -151,6 +153,7 @@ pub mod reload;
 pub mod access;
 pub mod quorum;
 pub mod membership;
+pub mod replacement;
 pub mod recovery;
 pub mod health;
 pub mod agent_api;

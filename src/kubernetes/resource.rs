@@ -16,6 +16,8 @@ impl ApiResource {
     pub const NODES: Self = Self("/api/v1", "nodes");
     pub const CONFIG_MAPS: Self = Self("/api/v1", "configmaps");
     pub const SECRETS: Self = Self("/api/v1", "secrets");
+    pub const CLAIMS: Self = Self("/api/v1", "persistentvolumeclaims");
+    pub const VOLUMES: Self = Self("/api/v1", "persistentvolumes");
     pub const STATEFUL_SETS: Self = Self("/apis/apps/v1", "statefulsets");
     pub const DEPLOYMENTS: Self = Self("/apis/apps/v1", "deployments");
     pub const LEASES: Self = Self("/apis/coordination.k8s.io/v1", "leases");

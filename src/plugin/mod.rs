@@ -36,6 +36,8 @@ mod log_level;
 mod upgrade;
 mod rebalance;
 mod recover_quorum;
+mod replaced_pod;
+mod replace;
 mod restart;
 mod scale;
 mod drain;
@@ -61,6 +63,7 @@ use crate::plugin::log_level::KubectlLogLevelArgs;
 use crate::plugin::rebalance::KubectlRebalanceArgs;
 use crate::plugin::recover_quorum::KubectlRecoverQuorumArgs;
 use crate::plugin::renew::KubectlRenewArgs;
+use crate::plugin::replace::KubectlReplaceArgs;
 use crate::plugin::restart::KubectlRestartArgs;
 use crate::plugin::revoke::KubectlRevokeArgs;
 use crate::plugin::rotate_ca::KubectlRotateCaArgs;
@@ -131,6 +134,8 @@ Required permissions: list pods; get and create pods/portforward.")]
     Drain(KubectlDrainArgs),
     /// Move replicas to the brokers that have less than their share, such as new ones
     Rebalance(KubectlRebalanceArgs),
+    /// Bring back a node whose machine or disk is lost, and wait until it votes and is in sync
+    Replace(KubectlReplaceArgs),
     /// Rebuild a quorum whose majority has lost its disks, from the longest remaining metadata log
     RecoverQuorum(KubectlRecoverQuorumArgs),
     /// Check and finalize the features of a new Kafka release, or make the quorum dynamic
@@ -196,6 +201,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Client(args) => client::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Signer(command) => signer::run(cluster, command).map(CommandOutput::from),
         KubectlCommand::Rebalance(args) => rebalance::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::Replace(args) => replace::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::RecoverQuorum(args) => recover_quorum::run(cluster, args),
         KubectlCommand::Scale(args) => scale::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Drain(args) => drain::run(cluster, args).map(|()| CommandOutput::default()),

@@ -53,6 +53,15 @@ impl CommandProgress {
         print_line(&self.bar, line);
     }
 
+    /// Shows what a command waits for. Without a terminal, a line is printed if that differs from `last`.
+    pub(crate) fn show_wait(&self, elapsed: &str, cause: String, last: &mut String) {
+        self.bar.set_message(cause.clone());
+        if self.bar.is_hidden() && cause != *last {
+            self.print(&format!("{elapsed:>4}  waiting: {cause}"));
+        }
+        *last = cause;
+    }
+
     /// Repeats `check` until it succeeds. `state` and the error describe what the step waits for. They are shown on
     /// the bar and after a timeout. Without a terminal, a line is printed whenever they change.
     pub(crate) async fn retry_until<T>(

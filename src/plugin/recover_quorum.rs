@@ -129,11 +129,7 @@ async fn recover(
             let message = format!("timeout after {}: {message}", span(timeout));
             return Err(CommandError::new(Exit::Retryable, Reason::RecoveryTimedOut, message));
         }
-        progress.bar.set_message(message.clone());
-        if progress.bar.is_hidden() && message != last_wait {
-            progress.print(&format!("{elapsed:>4}  waiting: {message}"));
-        }
-        last_wait = message;
+        progress.show_wait(&elapsed, message, &mut last_wait);
         sleep(POLL_INTERVAL).await;
     }
 }

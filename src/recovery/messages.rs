@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::kafka::{NodeId, Uuid};
+use crate::replacement::{CopyQuery, CopyReport};
 
 /// A waiting `init` accepts all requests. A sidecar cannot write to the disks, and accepts those that do not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +35,8 @@ pub enum RecoveryRequest {
     InstallSeed,
     Partitions,
     Elect(Vec<LeaderElection>),
+    /// For the replacement of a single node.
+    Copies(CopyQuery),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +46,7 @@ pub enum RecoveryResponse {
     Report(Box<NodeReport>),
     Chunk(SeedChunk),
     Partitions(BrokerPartitions),
+    Copies(Box<CopyReport>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

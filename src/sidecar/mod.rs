@@ -10,6 +10,7 @@ mod context;
 mod background_task;
 mod config_loop;
 mod cluster_queries;
+mod copy_queries;
 mod recovery_loop;
 mod orders;
 mod settings_loop;

@@ -1,4 +1,4 @@
-//! Responds to the requests of `kubectl kraftlet recover-quorum`, one at a time. It writes no file.
+//! Responds to the requests of `kubectl kraftlet recover-quorum` and `replace`, one at a time. It writes no file.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,6 +25,7 @@ use crate::recovery::{
 };
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
+use crate::sidecar::copy_queries;
 use crate::{kafka, program};
 
 /// A busy JVM may need seconds for a handshake.
@@ -88,6 +89,9 @@ async fn respond(
         RecoveryRequest::Elect(elections) => {
             elect(&endpoints, &elections).await?;
             Ok(RecoveryResponse::Done)
+        }
+        RecoveryRequest::Copies(query) => {
+            Ok(RecoveryResponse::Copies(Box::new(copy_queries::read_copies(&endpoints, &query).await?)))
         }
         RecoveryRequest::Record(_)
         | RecoveryRequest::BeginSeed

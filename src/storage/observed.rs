@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use serde::{Deserialize, Serialize};
+
 use crate::base::ReportedError;
 use crate::base::disk::FileContent;
 use crate::kafka::MetadataVersion;
@@ -122,7 +124,7 @@ pub enum MetadataLog {
 }
 
 /// A count of names, and the first few of them for a message.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameSummary {
     /// The first few names, sorted.
     pub first: Vec<String>,

@@ -1,0 +1,257 @@
+//! Observes the pod of a replacement, its disks and machines, and the copies of its data. Deletes claims and pods.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::agent_api;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
+use crate::cluster::{Cluster, ClusterNode, ClusterPod};
+use crate::kafka::NodeId;
+use crate::kubernetes::{ApiError, ApiResource, ObjectMeta};
+use crate::plugin::session::{ClusterSession, CommandAccess, RESPONSE_TIMEOUT};
+use crate::plugin::settings::SettingsConfigMap;
+use crate::program::{CommandError, Exit};
+use crate::recovery::{RecoveryRequest, RecoveryResponse};
+use crate::replacement::{
+    CopyQuery, CopyReport, DiskOwner, DiskPlace, MachineObject, MachinePower, NodeDisk, NodePod, ReplacedNode,
+    ReplacementObservation, VolumeObject,
+};
+
+pub(crate) struct ReplacedPod<'a> {
+    pub session: &'a ClusterSession,
+    pub name: &'a str,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StatefulSetObject {
+    spec: StatefulSetSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct StatefulSetSpec {
+    replicas: u32,
+    ordinals: StatefulSetOrdinals,
+    volume_claim_templates: Vec<ClaimObject>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StatefulSetOrdinals {
+    start: u32,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClaimObject {
+    metadata: ObjectMeta,
+    spec: ClaimSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ClaimSpec {
+    /// Empty until the claim is bound.
+    volume_name: String,
+}
+
+/// The agent watches the voters for 3 s, waits for nodes that are down, and reads all topics.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// The agents that are asked, one after the other, until one reports. Each verifies that its view is current.
+const MAX_REPORTERS: usize = 3;
+
+impl ReplacedPod<'_> {
+    /// Reads the settings, the pod, the claims and Kafka, in this order.
+    pub(crate) async fn observe(&self) -> Result<ReplacementObservation, CommandError> {
+        let (cluster, node) = self.read_settings().await?;
+        let claim_names = self.claim_names(&node).await?;
+        let pods = self.session.list_pods().await.map_err(failure("cannot list pods"))?;
+        let own_pod = pods.iter().find(|pod| pod.name() == self.name);
+        let mut pod = None;
+        let mut disks = Vec::new();
+        if let Some(own_pod) = own_pod {
+            let found = NodePod::new(own_pod, self.machine_power(own_pod).await?);
+            disks.extend(
+                temporary_volumes(&cluster, &node, own_pod)?.iter().filter_map(|name| found.temporary_disk(name)),
+            );
+            pod = Some(found);
+        }
+        let api = &self.session.api;
+        let list = async { api.list(&ApiResource::CLAIMS.in_namespace(api.namespace())?, "").await };
+        let claims: Vec<ClaimObject> = list.await.map_err(failure("cannot list claims"))?;
+        let own_claims: Vec<_> = claims.iter().filter(|claim| claim_names.contains(&claim.metadata.name)).collect();
+        let power = pod.as_ref().and_then(NodePod::power);
+        for claim in &own_claims {
+            disks.push(self.read_disk(claim, power).await.map_err(failure("cannot read a volume and its machines"))?);
+        }
+        let nodes = cluster.clone().scaled(u32::MAX).nodes(None);
+        let leaving = nodes.iter().filter(|other| other.node_id != node.node_id && is_leaving(other, &pods, &claims));
+        let leaving: BTreeSet<NodeId> = leaving.map(|other| other.node_id).collect();
+        let query = CopyQuery { node_id: node.node_id, is_broker: node.pool.roles.is_broker(), leaving };
+        let copies = self.read_copies(&query, &nodes, &pods, cluster.agent.orders_port).await?;
+        let stop_blocker = match own_pod {
+            Some(own_pod) if power == Some(MachinePower::On) => self.stop_blocker(own_pod).await,
+            Some(_) | None => Some("it has no pod on a machine that runs".to_owned()),
+        };
+        let is_claim_missing = own_claims.len() < claim_names.len();
+        let node = ReplacedNode::new(&cluster, &node);
+        Ok(ReplacementObservation { node, pod, disks, is_claim_missing, copies, stop_blocker })
+    }
+
+    /// The uid protects a new claim of the same name. Returns whether this request has deleted it.
+    pub(crate) async fn delete_claim(&self, disk: &NodeDisk) -> Result<bool, CommandError> {
+        let deleted = self.delete(ApiResource::CLAIMS, &disk.name, json!({"uid": disk.uid})).await;
+        deleted.map_err(failure(&format!("cannot delete claim {}", disk.name)))
+    }
+
+    /// A PodDisruptionBudget would refuse the eviction of a pod that is down. The version protects a pod that was
+    /// scheduled or has started since the observation.
+    pub(crate) async fn delete_pod(&self, pod: &NodePod) -> Result<bool, CommandError> {
+        let preconditions = json!({"uid": pod.uid, "resourceVersion": pod.resource_version});
+        let deleted = self.delete(ApiResource::PODS, self.name, preconditions).await;
+        deleted.map_err(failure(&format!("cannot delete pod {}", self.name)))
+    }
+
+    async fn delete(&self, resource: ApiResource, name: &str, preconditions: Value) -> Result<bool, ApiError> {
+        let api = &self.session.api;
+        match api.delete(&resource.named(api.namespace(), name)?, &json!({"preconditions": preconditions})).await {
+            Err(error) if error.is_not_found() || error.is_conflict() => Ok(false),
+            result => result.map(|()| true),
+        }
+    }
+
+    /// The pod need not exist, so the settings are those of its StatefulSet's pods, or of any pod.
+    async fn read_settings(&self) -> Result<(Cluster, ClusterNode), CommandError> {
+        let set_of = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
+        let pods = &self.session.pods;
+        let sibling = pods.iter().find(|pod| set_of(pod.name()) == set_of(self.name)).or(pods.first());
+        let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pod");
+        let cluster = SettingsConfigMap::read(self.session, sibling.ok_or_else(no_pod)?).await?.cluster;
+        let nodes = cluster.clone().scaled(u32::MAX).nodes(Some(self.session.api.namespace()));
+        let Some(node) = nodes.iter().find(|node| node.pod.to_string() == self.name) else {
+            let pods = BoundedText::new(Vec::from_iter(nodes.iter().map(|node| node.pod.to_string())).join(", "));
+            let message = format!("{} is no node of cluster {}; the settings have {pods}", self.name, cluster.name);
+            return Err(CommandError::new(Exit::Usage, Reason::PodNotFound, message));
+        };
+        Ok((cluster, node.clone()))
+    }
+
+    /// The claims that the StatefulSet creates for the pod. It is an error if it would not create the pod again.
+    async fn claim_names(&self, node: &ClusterNode) -> Result<Vec<String>, CommandError> {
+        let api = &self.session.api;
+        let name = &node.pool.stateful_set;
+        let find = async { api.find(&ApiResource::STATEFUL_SETS.named(api.namespace(), name)?).await };
+        let found: Option<StatefulSetObject> = find.await.map_err(failure("cannot read the StatefulSet"))?;
+        let spec = found.unwrap_or_default().spec;
+        if node.pod.ordinal().checked_sub(spec.ordinals.start).is_none_or(|index| index >= spec.replicas) {
+            let message =
+                format!("no StatefulSet {name} has {} among its replicas, so no new pod would start", self.name);
+            return Err(CommandError::new(Exit::ActionRequired, Reason::ReplacementBlocked, message));
+        }
+        Ok(spec.volume_claim_templates.iter().map(|claim| format!("{}-{}", claim.metadata.name, self.name)).collect())
+    }
+
+    /// `None` until the pod is scheduled.
+    async fn machine_power(&self, pod: &ClusterPod) -> Result<Option<MachinePower>, CommandError> {
+        if pod.machine().is_empty() {
+            return Ok(None);
+        }
+        let find = async { self.session.api.find(&ApiResource::NODES.cluster_scoped(pod.machine())?).await };
+        let machine: Option<MachineObject> = find.await.map_err(failure("cannot read the machine"))?;
+        Ok(Some(machine.as_ref().map_or(MachinePower::Off, MachineObject::power)))
+    }
+
+    /// `power` is that of the pod's machine. If that runs, the list of all machines is not needed.
+    async fn read_disk(&self, claim: &ClaimObject, power: Option<MachinePower>) -> Result<NodeDisk, ApiError> {
+        let api = &self.session.api;
+        let place = if claim.spec.volume_name.is_empty() {
+            DiskPlace::Unbound
+        } else {
+            match api.find::<VolumeObject>(&ApiResource::VOLUMES.cluster_scoped(&claim.spec.volume_name)?).await? {
+                None => DiskPlace::VolumeDeleted,
+                Some(_) if power == Some(MachinePower::On) => DiskPlace::Reachable,
+                Some(volume) => volume.place(&api.list(&ApiResource::NODES.all(), "").await?),
+            }
+        };
+        let ObjectMeta { name, uid, deletion_timestamp, .. } = claim.metadata.clone();
+        let owner = if deletion_timestamp.is_some() { DiskOwner::DeletedClaim } else { DiskOwner::Claim };
+        Ok(NodeDisk { name, uid, owner, place })
+    }
+
+    /// The inner error is why no agent has reported. The outer one does not end by itself.
+    async fn read_copies(
+        &self,
+        query: &CopyQuery,
+        nodes: &[ClusterNode],
+        pods: &[ClusterPod],
+        orders_port: u16,
+    ) -> Result<Result<CopyReport, String>, CommandError> {
+        let is_broker = |pod: &ClusterPod| {
+            nodes.iter().any(|node| node.pool.roles.is_broker() && node.pod.to_string() == pod.name())
+        };
+        let mut reporters: Vec<_> = pods.iter().filter(|pod| pod.read_port().is_ok()).collect();
+        reporters.retain(|pod| !query.is_broker || is_broker(pod));
+        reporters.sort_by_key(|pod| (pod.not_ready_reason().is_some(), pod.name() == self.name));
+        let mut errors = Vec::new();
+        for pod in reporters.into_iter().take(MAX_REPORTERS) {
+            let agent = self.session.orders_port(pod, orders_port).address;
+            let request = RecoveryRequest::Copies(query.clone());
+            match agent_api::ask_for_recovery(&agent, &request, Instant::now() + REPORT_TIMEOUT).await {
+                Ok(RecoveryResponse::Copies(report)) => return Ok(Ok(*report)),
+                Ok(_) => return Ok(Err(format!("the agent of {} has responded to another request", pod.name()))),
+                Err(error) => errors.push(error),
+            }
+        }
+        match errors.iter().find(|error| error.is_retryable()).or(errors.first()) {
+            None => Ok(Err("no agent runs that could report it".to_owned())),
+            Some(error) if error.is_retryable() => Ok(Err(error_chain(error))),
+            Some(error) => {
+                let cause = error_chain(error);
+                let message = format!("no agent reports the copies; the pods need kraftlet 0.3.0 or newer: {cause}");
+                Err(CommandError::new(Exit::ActionRequired, Reason::ReplacementBlocked, message))
+            }
+        }
+    }
+
+    async fn stop_blocker(&self, pod: &ClusterPod) -> Option<String> {
+        let agent = self.session.status_port(pod).address;
+        match agent_api::check_safe_to_stop(&agent, Instant::now() + RESPONSE_TIMEOUT).await {
+            Ok(verdict) => verdict.err().map(|blocker| blocker.to_string()),
+            Err(error) => Some(error_chain(&error)),
+        }
+    }
+}
+
+/// The volumes with a log directory that are deleted with the pod.
+fn temporary_volumes<'a>(
+    cluster: &Cluster,
+    node: &ClusterNode,
+    pod: &'a ClusterPod,
+) -> Result<BTreeSet<&'a str>, CommandError> {
+    let mut volumes = BTreeSet::new();
+    for template in cluster.templates.log_dirs.iter().chain(&cluster.templates.metadata_log_dir) {
+        volumes.extend(pod.temporary_volume(Path::new(&cluster.render(template, node)?)));
+    }
+    Ok(volumes)
+}
+
+/// Whether the pod or a claim of the node is being deleted, perhaps by another replacement.
+fn is_leaving(node: &ClusterNode, pods: &[ClusterPod], claims: &[ClaimObject]) -> bool {
+    let name = node.pod.to_string();
+    let suffix = format!("-{name}");
+    let pods = pods.iter().map(|pod| &pod.metadata).filter(|pod| pod.name == name);
+    let claims = claims.iter().map(|claim| &claim.metadata).filter(|claim| claim.name.ends_with(&suffix));
+    pods.chain(claims).any(|object| object.deletion_timestamp.is_some())
+}
+
+fn failure(what: &str) -> impl Fn(ApiError) -> CommandError {
+    move |error| CommandAccess::Change.api_failure(what, &error)
+}

@@ -1,0 +1,87 @@
+//! The plan of a replacement as text, for the person who confirms it.
+
+use crate::base::reporting::{BoundedText, pluralize};
+use crate::cluster::ProcessRoles;
+use crate::quorum::join_ids;
+use crate::replacement::copies::CopyReport;
+use crate::replacement::machines::{DiskPlace, MachinePower};
+use crate::replacement::observation::{DiskOwner, NodeDisk, NodePod, ReplacementObservation};
+use crate::replacement::steps::{PodDeletion, ReplacementPlan};
+
+/// The node, and the state of its pod.
+pub fn describe_pod(ReplacementObservation { node, pod, .. }: &ReplacementObservation) -> String {
+    let state = match pod {
+        None => "has no pod".to_owned(),
+        Some(NodePod { machine: Some((name, MachinePower::Off)), .. }) => format!("was on {name}, which is lost"),
+        Some(NodePod { machine: Some((name, MachinePower::Unknown)), .. }) => {
+            format!("is on {name}, which is not ready")
+        }
+        Some(NodePod { not_ready_reason: Some(reason), .. }) => format!("is not ready: {reason}"),
+        Some(NodePod { not_ready_reason: None, .. }) => "is ready".to_owned(),
+    };
+    format!("{} (node {}, {}) {state}", node.pod, node.node_id, node.roles.short_name())
+}
+
+/// The name of the disk, its id, its state, and what the plan does with it.
+pub fn describe_disk(plan: &ReplacementPlan, disk: &NodeDisk) -> [String; 4] {
+    let state = match (disk.owner, &disk.place) {
+        (DiskOwner::DeletedClaim, _) => "is being deleted".to_owned(),
+        (DiskOwner::Pod, DiskPlace::Reachable) => "is a part of the pod".to_owned(),
+        (_, DiskPlace::Unbound) => "has no volume yet".to_owned(),
+        (_, DiskPlace::Reachable) => "a machine can use it".to_owned(),
+        (_, DiskPlace::OnUnknownMachine(machine)) => format!("needs {machine}, which is not ready"),
+        (_, DiskPlace::OnLostMachine(machine)) => format!("lost with {machine}"),
+        (_, DiskPlace::WithoutMachine) => "no machine can use it".to_owned(),
+        (_, DiskPlace::VolumeDeleted) => "its volume was deleted".to_owned(),
+    };
+    let fate = if plan.deletes(disk) { "delete" } else { "keep" };
+    [disk.name.clone(), disk.id().to_string(), BoundedText::new(state).to_string(), fate.to_owned()]
+}
+
+/// What is true of a node with these roles when its replacement is complete.
+pub fn describe_goal(roles: ProcessRoles) -> &'static str {
+    match roles {
+        ProcessRoles::Combined => "votes and is in sync",
+        ProcessRoles::Controller => "votes",
+        ProcessRoles::Broker => "is in sync",
+    }
+}
+
+/// The evidence and the steps of a plan that has passed its checks.
+pub fn render_plan(plan: &ReplacementPlan, observed: &ReplacementObservation) -> String {
+    let pod = &observed.node.pod;
+    let deleted: Vec<&NodeDisk> = observed.disks.iter().filter(|disk| plan.deletes(disk)).collect();
+    let claims = deleted.iter().filter(|disk| disk.owner == DiskOwner::Claim);
+    let mut steps: Vec<String> =
+        claims.map(|disk| format!("Delete the claim {}. This deletes the data on its volume.", disk.name)).collect();
+    steps.extend(plan.pod_deletion(observed).map(|cause| match cause {
+        PodDeletion::HoldsDisk => {
+            format!("Delete the pod {pod}. The StatefulSet creates it again, with an empty disk.")
+        }
+        PodDeletion::OnLostMachine => format!("Delete the pod {pod}. It starts on another machine, with its disks."),
+        PodDeletion::LacksClaim => format!("Delete the pod {pod}. The StatefulSet creates it again, with its claims."),
+        PodDeletion::HasFailed => format!("Delete the pod {pod}, so that init runs again. Its disks are kept."),
+    }));
+    steps.push(format!("Wait until {pod} {}.", describe_goal(observed.node.roles)));
+    let mut lines = Vec::new();
+    if let Ok(report) = &observed.copies
+        && (deleted.iter().any(|disk| disk.owner == DiskOwner::Claim)
+            || plan.pod_deletion(observed) == Some(PodDeletion::HoldsDisk))
+    {
+        lines.extend(describe_copies(observed, report));
+    }
+    lines.push("Steps:".to_owned());
+    lines.extend((1..).zip(steps).map(|(number, step)| format!("{number}. {step}")));
+    lines.join("\n")
+}
+
+fn describe_copies(observed: &ReplacementObservation, CopyReport { metadata, partitions }: &CopyReport) -> Vec<String> {
+    let holders = join_ids(metadata.holders.iter().filter(|holder| **holder != observed.node.node_id));
+    let mut lines = vec!["Other copies:".to_owned(), format!("- The voters {holders} have all committed metadata.")];
+    lines.extend(partitions.iter().map(|copies| {
+        let partitions = pluralize(copies.count, "partition");
+        format!("- The node has replicas of {partitions}. Each is in sync on another broker that responds.")
+    }));
+    lines.push(String::new());
+    lines
+}
