@@ -15,6 +15,7 @@ const DOES_IO: &[&str] = &[
     "src/agent_api/client.rs",
     "src/agent_api/recovery.rs",
     "src/agent_api/server.rs",
+    "src/base/clock.rs",
     "src/base/network/http_client.rs",
     "src/certificates/sources/",
     "src/cli/",
@@ -361,7 +362,9 @@ fn no_open_tasks_ignored_tests_or_sleeps() {
 #[test]
 fn every_reason_is_used() {
     // These files are modules of tests.
-    let is_code = |source: &&Source| !["testing.rs", "scenarios.rs"].iter().any(|name| source.path.ends_with(name));
+    let is_code = |source: &&Source| {
+        !["testing.rs", "scenarios.rs", "stop_tests.rs"].iter().any(|name| source.path.ends_with(name))
+    };
     let sources = sources();
     let lines = sources.iter().filter(is_code).flat_map(Source::code);
     let paths = lines.flat_map(|(_, line)| line.split("Reason::").skip(1));

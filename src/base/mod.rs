@@ -7,12 +7,14 @@ mod named_enum;
 mod reason;
 mod reported_error;
 mod lock;
+mod clock;
 mod text_file;
 pub mod yaml;
 pub mod reporting;
 pub mod disk;
 pub mod network;
 
+pub use clock::{ClockStep, steady_now};
 pub use error_chain::error_chain;
 pub use lock::lock;
 pub use named_enum::NamedEnum;

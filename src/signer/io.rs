@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::base::network::{RateLimiter, TokenBucketRate};
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, ReportedError, error_chain, lock};
+use crate::base::{Reason, ReportedError, error_chain, lock, steady_now};
 use crate::certificates::{SignerApiResponse, TOKEN_AUDIENCE};
 use crate::cluster;
 use crate::cluster::Cluster;
@@ -159,7 +159,7 @@ impl SigningService {
         let mut has_started = false;
         let sign = async {
             self.check_leader()?;
-            lock(&self.limits).namespace.acquire(&claim.namespace, now).map_err(rate_limited)?;
+            lock(&self.limits).namespace.acquire(&claim.namespace, steady_now()).map_err(rate_limited)?;
             let pod = self.pod(&claim).await?;
             // An invented request has an invented uid: only uids of existing pods take room in the table.
             if pod.metadata.uid != claim.uid {
@@ -194,10 +194,10 @@ impl SigningService {
         let refused = |reason, message: String| SignerRefusal::new(RefusalKind::NotAuthenticated, reason, message);
         let want = "want Authorization: Bearer and a token for the audience kraftlet-signer";
         let token = token.ok_or_else(|| refused(Reason::TokenMissing, format!("the request has no token; {want}")))?;
-        let now = SystemTime::now();
-        pod_claim::check_claims(token, now)
+        pod_claim::check_claims(token, SystemTime::now())
             .map_err(|cause| refused(Reason::TokenInvalid, format!("the token is not valid: {cause}")))?;
         let fingerprint = Fingerprint::of(token.as_bytes()).to_string();
+        let now = steady_now();
         {
             let mut limits = lock(&self.limits);
             limits.source.acquire(&from.to_string(), now).map_err(rate_limited)?;
@@ -221,7 +221,7 @@ impl SigningService {
     }
 
     fn limit_pod(&self, key: &str) -> Result<(), SignerRefusal> {
-        lock(&self.limits).pod.acquire(key, SystemTime::now()).map_err(rate_limited)
+        lock(&self.limits).pod.acquire(key, steady_now()).map_err(rate_limited)
     }
 
     async fn review_token(&self, token: &str) -> Result<PodClaim, SignerRefusal> {
@@ -386,7 +386,7 @@ impl SigningService {
     /// Whether to log a line about an unauthenticated caller; if so, how many were suppressed since the last one.
     fn take_log_permit(&self) -> Option<u64> {
         let mut limits = lock(&self.limits);
-        if limits.unauthenticated_logs.acquire("", SystemTime::now()).is_err() {
+        if limits.unauthenticated_logs.acquire("", steady_now()).is_err() {
             limits.suppressed_logs = limits.suppressed_logs.saturating_add(1);
             return None;
         }

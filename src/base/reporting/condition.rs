@@ -4,9 +4,9 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::Reason;
 use crate::base::reporting::json_format;
 use crate::base::reporting::text::{BoundedText, ReasonText};
+use crate::base::{ClockStep, Reason};
 
 /// A lasting state that needs attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +39,12 @@ impl HealthCondition {
 
     pub fn has_deadline(&self) -> bool {
         self.deadline < SystemTime::UNIX_EPOCH + NO_DEADLINE
+    }
+
+    /// The same condition by the clock after this step.
+    pub fn after_step(self, step: ClockStep) -> Self {
+        let deadline = if self.has_deadline() { step.apply(self.deadline) } else { self.deadline };
+        Self { since: step.apply(self.since), deadline, ..self }
     }
 
     pub fn affects_service(&self, now: SystemTime) -> bool {

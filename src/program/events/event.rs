@@ -102,9 +102,7 @@ impl EventThrottle {
         }
         let key = (event.namespace.clone(), regarding, event.reason.clone());
         let repeat_at = now.checked_add(REPEAT_AFTER).unwrap_or(now);
-        if let Some((until, times)) = self.0.get_mut(&key).filter(|(until, _)| now < *until) {
-            // After the clock was set back, the remaining time is limited to the original one.
-            *until = repeat_at.min(*until);
+        if let Some((_, times)) = self.0.get_mut(&key).filter(|(until, _)| now < *until) {
             *times = times.saturating_add(1);
             return None;
         }

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use serde::de::IgnoredAny;
 use tokio::sync::mpsc;
 
-use crate::base::error_chain;
+use crate::base::{error_chain, steady_now};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource};
 use crate::pki::random_hex;
 use crate::program::events::event;
@@ -21,11 +21,10 @@ pub async fn write_events(api: ApiClient, reporter: EventReporter, mut events: m
     let mut throttle = EventThrottle::default();
     let mut is_logged = false;
     while let Some(event) = events.recv().await {
-        let now = SystemTime::now();
-        let Some(suppressed) = throttle.admit(&event, now) else { continue };
+        let Some(suppressed) = throttle.admit(&event, steady_now()) else { continue };
         let Ok(random) = random_hex() else { continue };
         let name = format!("{}.{}", event.regarding.name(), random.chars().take(16).collect::<String>());
-        let object = event::to_json(&event, suppressed, &name, &reporter, now);
+        let object = event::to_json(&event, suppressed, &name, &reporter, SystemTime::now());
         let Ok(path) = ApiResource::EVENTS.in_namespace(&event.namespace) else { continue };
         let Err(error) = api.create::<IgnoredAny>(&path, &object).await else {
             is_logged = false;

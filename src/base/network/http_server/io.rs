@@ -8,7 +8,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Bytes, Incoming};
@@ -28,7 +28,7 @@ use tokio_rustls::TlsAcceptor;
 use crate::base::network::http_server::rate_limiter::HandshakeLimiter;
 use crate::base::network::http_server::table::{ConnectionLimits, ConnectionTable};
 use crate::base::network::io::ByteStream;
-use crate::base::{Reason, lock};
+use crate::base::{Reason, lock, steady_now};
 
 pub type HttpResponse = Response<Full<Bytes>>;
 
@@ -261,7 +261,7 @@ async fn accept_stream(
     let Some((tls, handshakes)) = tls_and_limiter else {
         return Some((HttpCaller { address, has_certificate: false }, Box::new(stream)));
     };
-    if !handshakes.permit(address, SystemTime::now()) {
+    if !handshakes.permit(address, steady_now()) {
         return None;
     }
     // Without this, the last packet of a handshake would wait for an acknowledgement. A response is a single write.

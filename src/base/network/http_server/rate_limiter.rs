@@ -1,4 +1,6 @@
 //! Rate limits: one token bucket for each key, in a table of bounded size.
+//!
+//! All times are those of [`steady_now`](crate::base::steady_now).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -68,8 +70,7 @@ impl RateLimiter {
         let TokenBucketRate { burst, every } = self.rate;
         let later = |by: Duration| now.checked_add(by).unwrap_or(now);
         let fill_time = every.saturating_mul(burst);
-        // If the clock was set back, a client must not be locked out for longer than a bucket takes to fill.
-        let full_at = self.full_at.get(key).copied().unwrap_or(now).clamp(now, later(fill_time));
+        let full_at = self.full_at.get(key).copied().unwrap_or(now).max(now);
         let next = full_at.checked_add(every).unwrap_or(full_at);
         match next.duration_since(later(fill_time)) {
             Ok(wait) if !wait.is_zero() => Err(wait),
@@ -122,9 +123,6 @@ mod tests {
         assert_eq!(limit.acquire("a", now + 4 * SECOND), Err(6 * SECOND));
         assert_eq!(limit.acquire("a", now + 10 * SECOND), Ok(()));
         assert_eq!(limit.acquire("a", now + 10 * SECOND), Err(10 * SECOND));
-        // The clock is set back by a day.
-        assert_eq!(limit.acquire("a", now - 86400 * SECOND).unwrap_err(), 10 * SECOND);
-        assert_eq!(limit.acquire("a", now - 86390 * SECOND).unwrap_err(), 10 * SECOND);
     }
 
     #[test]

@@ -1,0 +1,73 @@
+//! A clock that never steps, for ages, rates and durations inside one process.
+//!
+//! NTP or a person may set the wall clock at any time. The dates of certificates and the timestamps that other programs
+//! read need it nevertheless, so [`ClockStep`] converts a steady time when it is published.
+
+use std::sync::LazyLock;
+use std::time::{Duration, Instant, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+/// How far the wall clock is ahead of the steady clock: the sum of its steps, in whole seconds. The rounding keeps a
+/// published timestamp the same from one conversion to the next.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ClockStep(i64);
+
+static START: LazyLock<(SystemTime, Instant)> = LazyLock::new(|| (SystemTime::now(), Instant::now()));
+
+/// The wall clock at the first call, plus the monotonic time since. Do not compare it with the time of another process.
+pub fn steady_now() -> SystemTime {
+    let (started_at, monotonic_start) = *START;
+    started_at + monotonic_start.elapsed()
+}
+
+impl ClockStep {
+    pub fn until_now() -> Self {
+        Self::between(steady_now(), SystemTime::now())
+    }
+
+    /// The step that turns `from` into `to`.
+    pub fn between(from: SystemTime, to: SystemTime) -> Self {
+        let seconds = |distance: Duration| i64::try_from(distance.saturating_add(Duration::from_millis(500)).as_secs());
+        match to.duration_since(from) {
+            Ok(ahead) => Self(seconds(ahead).unwrap_or(i64::MAX)),
+            Err(behind) => Self(-seconds(behind.duration()).unwrap_or(i64::MAX)),
+        }
+    }
+
+    pub fn seconds(self) -> i64 {
+        self.0
+    }
+
+    pub fn is_zero(&self) -> bool {
+        self.0 == 0
+    }
+
+    /// The part of this step that came after `earlier`.
+    pub fn since(self, earlier: Self) -> Self {
+        Self(self.0.saturating_sub(earlier.0))
+    }
+
+    /// The same moment by the clock after this step.
+    pub fn apply(self, at: SystemTime) -> SystemTime {
+        let distance = Duration::from_secs(self.0.unsigned_abs());
+        let moved = if self.0 < 0 { at.checked_sub(distance) } else { at.checked_add(distance) };
+        moved.unwrap_or(at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn step_converts_to_the_nearest_second() {
+        let at = |ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms);
+        for (wall_ms, want) in [(500_000, 0), (500_499, 0), (499_501, 0), (620_001, 120), (379_999, -120)] {
+            let step = ClockStep::between(at(500_000), at(wall_ms));
+            assert_eq!(step.seconds(), want, "{wall_ms}");
+            assert_eq!(step.apply(at(200_000)), at(200_000_u64.saturating_add_signed(1000 * want)), "{wall_ms}");
+        }
+    }
+}
