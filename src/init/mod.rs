@@ -64,6 +64,8 @@ const FOLDER_MODE: u32 = 0o755;
 /// Executes the plan and returns the lines to print.
 pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     let (mut inputs, settings) = node::read_with_settings(&args.inputs)?;
+    // First, because a recovery may move the metadata log.
+    storage::check_unlocked(&inputs)?;
     let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs)?;
     let result = recovery.prepare(&mut inputs).and_then(|()| plan_and_apply(args, &inputs, &settings, &recovery));
     result.inspect_err(|error| recovery.log_disk_report(inputs.cluster.formed, error))

@@ -14,11 +14,27 @@ use crate::node::{
 };
 use crate::pki::TlsClient;
 use crate::program::{CommandError, Exit};
+use crate::quorum::LogDirLock;
 use crate::storage::{
     ClusterFormation, DesiredStorage, LeaderUnknown, MetadataLog, ObservedStorage, QuorumQueryResponse, StorageFinding,
     StoragePlan,
 };
-use crate::{program, storage};
+use crate::{node, program, quorum, storage};
+
+/// Refuses log directories that a running Kafka has locked. Kafka's own check comes too late: a combined node first recovers
+/// the metadata log, and so truncates the files of the running one (`KafkaRaftServer`).
+pub(crate) fn check_unlocked(inputs: &NodeInputs) -> Result<(), CommandError> {
+    let paths: Vec<PathBuf> = node::required_storage(inputs)?.directories().into_iter().map(PathBuf::from).collect();
+    let observed = quorum::observe_log_dirs(&paths);
+    let Some((path, _)) = paths.iter().zip(observed).find(|(_, log_dir)| log_dir.lock == LogDirLock::Held) else {
+        return Ok(());
+    };
+    let message = format!(
+        "log directory {} is locked by a running Kafka, such as that of a pod that was deleted with force",
+        path.display()
+    );
+    Err(CommandError::new(Exit::Retryable, Reason::LogDirLocked, message))
+}
 
 /// Plans the formatting. Queries the other nodes first if the plan depends on them.
 ///

@@ -463,6 +463,24 @@ fn a_concurrent_init_in_the_same_folder_is_refused() {
 }
 
 #[test]
+fn init_refuses_a_directory_that_kafka_has_locked() {
+    use nix::{fcntl, libc};
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    let file = fs::File::create(cluster.path("pods/demo-0/data/.lock")).unwrap();
+    let lock = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
+    // As the lock of Java's `FileChannel`, but it is not released when this process closes another descriptor of the file.
+    fcntl::fcntl(&file, fcntl::FcntlArg::F_OFD_SETLK(&lock)).unwrap();
+    let before = cluster.files("pods");
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 1, &["data is locked by a running Kafka", "[LogDirLocked]"]);
+    assert_eq!(cluster.files("pods"), before);
+
+    let unlock = libc::flock { l_type: libc::F_UNLCK as i16, ..lock };
+    fcntl::fcntl(&file, fcntl::FcntlArg::F_OFD_SETLK(&unlock)).unwrap();
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+}
+
+#[test]
 fn a_cluster_id_is_random_and_never_begins_with_a_hyphen() {
     let cluster = LocalCluster::new(&[]);
     let mut ids = std::collections::BTreeSet::new();
