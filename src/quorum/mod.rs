@@ -36,7 +36,7 @@ pub use observation::{BrokerObservation, ControllerResponse, ListenerState, Quer
 pub use own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
 pub use partitions::BrokerPartitions;
 pub use quorum_state::describe_voter;
-pub use replication::{ReplicationHistory, ReplicationObservation};
+pub use replication::{IncomingReplicas, ReplicationHistory, ReplicationObservation};
 pub use shutdown::{DualClockTime, ShutdownPhase, ShutdownTimeouts};
 pub use startup::io::{RecoveryScanner, observe_log_dirs};
 pub use startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};

@@ -1,5 +1,5 @@
-//! The conditions of one broker's replicas: an offline log directory, replicas that stay out of sync, and a throttle
-//! that was not removed.
+//! The conditions of one broker's replicas: an offline log directory, replicas that stay out of sync, a throttle that was
+//! not removed, and a reassignment that does not progress.
 //!
 //! Only the agent of that broker reports them, because it observes whether the broker has just restarted.
 
@@ -24,6 +24,17 @@ pub struct ReplicationObservation {
     pub throttle_rates: Vec<String>,
     /// Whether a reassignment of any partition may have run since the last observation.
     pub may_have_moves: bool,
+    /// `None` if there are none, or if they are unknown.
+    pub incoming: Option<IncomingReplicas>,
+}
+
+/// The new replicas that reassignments copy to this broker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IncomingReplicas {
+    pub partitions: PartitionSet,
+    /// Their size on this broker.
+    pub bytes: u64,
+    pub measured_at: SystemTime,
 }
 
 /// The last observation, and since when its parts have lasted.
@@ -34,6 +45,8 @@ pub struct ReplicationHistory {
     unused_throttle_since: Option<SystemTime>,
     /// When the broker was last observed to be starting, fenced or frozen.
     not_serving_at: Option<SystemTime>,
+    /// The incoming replicas when they last made progress.
+    last_progress: Option<IncomingReplicas>,
 }
 
 /// After a burst of writes a follower is back within seconds. A tool starts its moves right after it sets its throttle.
@@ -47,6 +60,10 @@ const REPAIR_TIME: Duration = Duration::from_secs(60 * 60);
 
 /// A throttle does no harm while all replicas are in sync, so its deadline is always this far away.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The bytes per second below which a reassignment counts as stalled: a gigabyte would take more than an hour. No throttle
+/// stops it completely, because Kafka permits one fetch of 1 MiB in each quota window of 11 s (`ReplicationQuotaManager`).
+const MIN_COPY_RATE: u64 = 256 * 1024;
 
 const MAX_TOPIC_NAMES: usize = 3;
 
@@ -73,13 +90,25 @@ impl ReplicationHistory {
         } else {
             self.unused_throttle_since = None;
         }
+        let is_stalled = |(before, now): (&IncomingReplicas, &IncomingReplicas)| {
+            let least = MIN_COPY_RATE.saturating_mul(age(before.measured_at, now.measured_at).as_secs());
+            before.partitions == now.partitions && now.bytes.saturating_sub(before.bytes) <= least
+        };
+        if !self.last_progress.as_ref().zip(observation.incoming.as_ref()).is_some_and(is_stalled) {
+            self.last_progress.clone_from(&observation.incoming);
+        }
         self.latest = observation;
     }
 
     /// Causes come before their consequences.
     pub fn conditions(&self, broker: NodeId, now: SystemTime) -> Vec<HealthCondition> {
         let lagging = self.lagging(now);
-        let all = [self.offline(broker, now), self.forgotten_throttle(&lagging, now), out_of_sync(broker, &lagging)];
+        let all = [
+            self.offline(broker, now),
+            self.forgotten_throttle(&lagging, now),
+            out_of_sync(broker, &lagging),
+            self.stalled_reassignment(broker, now),
+        ];
         all.into_iter().flatten().collect()
     }
 
@@ -104,6 +133,30 @@ impl ReplicationHistory {
              the replicas there are not in sync until the disk is repaired and Kafka restarts"
         );
         Some(condition_with_remedy(Reason::LogDirOffline, message, now, Duration::ZERO, STATUS))
+    }
+
+    fn stalled_reassignment(&self, broker: NodeId, now: SystemTime) -> Option<HealthCondition> {
+        let before = self.last_progress.as_ref()?;
+        let incoming = self.latest.incoming.as_ref()?;
+        let lasted = age(before.measured_at, incoming.measured_at);
+        if lasted < GRACE_TIME {
+            return None;
+        }
+        let mut sample = PartitionSample::default();
+        for (topic, index) in &incoming.partitions {
+            sample.add(topic, *index);
+        }
+        let copied_kib = incoming.bytes.saturating_sub(before.bytes) / 1024;
+        let mut message = format!(
+            "{sample}: the reassignment to broker {broker} has copied only {copied_kib} KiB in {} s, and can hold back \
+             the stops of other brokers",
+            lasted.as_secs()
+        );
+        if !self.latest.throttle_rates.is_empty() {
+            message += &format!("; the broker has {}", self.latest.throttle_rates.join(" and "));
+        }
+        let since = before.measured_at;
+        Some(condition_with_remedy(Reason::ReassignmentStalled, message, since, age(since, now) + DAY, STATUS))
     }
 
     fn forgotten_throttle(&self, lagging: &[(&(String, i32), SystemTime)], now: SystemTime) -> Option<HealthCondition> {
@@ -139,7 +192,6 @@ fn out_of_sync(broker: NodeId, lagging: &[(&(String, i32), SystemTime)]) -> Opti
     Some(condition_with_remedy(Reason::ReplicasOutOfSync, message, since, REPAIR_TIME, STATUS))
 }
 
-/// Zero for a time in the future, which is possible after the clock was set back.
 fn age(at: SystemTime, now: SystemTime) -> Duration {
     now.duration_since(at).unwrap_or_default()
 }
@@ -157,6 +209,7 @@ mod tests {
             let text = |letter, text: &str| letters.contains(letter).then(|| text.to_owned());
             let lagging = [text('l', "orders").zip(Some(0)), text('m', "orders").zip(Some(1))];
             let observation = ReplicationObservation {
+                incoming: None,
                 offline_log_dirs: text('o', "/data/1").into_iter().collect(),
                 out_of_sync: lagging.into_iter().flatten().collect(),
                 throttled_topics: text('t', "orders").into_iter().collect(),
@@ -206,5 +259,31 @@ mod tests {
                         are throttled in 1 topic (orders); a throttled replica that is out of sync may never catch up";
         let lag = "1 partition (orders-0): the replica on broker 2 stays out of sync, although that broker runs";
         assert_eq!([found[0].message.as_str(), found[1].message.as_str()], [throttle, lag]);
+    }
+
+    /// The conditions after these sizes in KiB, which are measured every 30 s. Each has the number of its partitions.
+    fn after_copying(sizes: &[(i32, u64)]) -> Vec<String> {
+        let mut history = ReplicationHistory::default();
+        for (second, (partitions, kib)) in (0..).step_by(30).zip(sizes) {
+            let partitions = (0..*partitions).map(|index| ("moved".to_owned(), index)).collect();
+            let observation = ReplicationObservation {
+                incoming: Some(IncomingReplicas { partitions, bytes: kib * 1024, measured_at: at(second) }),
+                throttle_rates: vec!["follower.replication.throttled.rate=10".to_owned()],
+                may_have_moves: true,
+                ..ReplicationObservation::default()
+            };
+            history.record(observation, at(second));
+        }
+        history.conditions(node(101), at(1000)).iter().map(|condition| condition.message.to_string()).collect()
+    }
+
+    #[test]
+    fn reassignment_without_progress_for_a_minute_is_stalled() {
+        let stalled = "1 partition (moved-0): the reassignment to broker 101 has copied only 5000 KiB in 60 s, and can \
+                       hold back the stops of other brokers; the broker has follower.replication.throttled.rate=10";
+        assert_eq!(after_copying(&[(1, 1000), (1, 3000), (1, 6000)]), [stalled]);
+        assert_eq!(after_copying(&[(1, 1000), (1, 1000)]), [""; 0]);
+        assert_eq!(after_copying(&[(1, 1000), (1, 1000), (1, 90_000)]), [""; 0]);
+        assert_eq!(after_copying(&[(2, 1000), (2, 1000), (1, 1000)]), [""; 0]);
     }
 }

@@ -19,7 +19,9 @@ use crate::kafka::{
     NodeId, PartitionSet, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, TopicReference,
 };
 use crate::program::run_concurrently;
-use crate::quorum::{BrokerPartitions, OwnTopicConfig, OwnTopics, ReplicationObservation, TopicCoverage};
+use crate::quorum::{
+    BrokerPartitions, IncomingReplicas, OwnTopicConfig, OwnTopics, ReplicationObservation, TopicCoverage,
+};
 use crate::sidecar::quorum::metadata_follower::{FollowOutcome, MetadataFollower, ObservedLeader};
 
 pub struct PartitionReader {
@@ -31,6 +33,7 @@ pub struct PartitionReader {
     throttle_rates: Vec<String>,
     /// Whether any partition is reassigned, and those that get a replica on this broker; `None` if unknown.
     reassignments: Option<(bool, PartitionSet)>,
+    incoming: Option<IncomingReplicas>,
     configs_marked_at: Option<Instant>,
     log_dirs_requested_at: Option<Instant>,
     details_requested_at: Option<Instant>,
@@ -103,6 +106,7 @@ impl PartitionReader {
             offline_log_dirs: Vec::new(),
             throttle_rates: Vec::new(),
             reassignments: None,
+            incoming: None,
             configs_marked_at: None,
             log_dirs_requested_at: None,
             details_requested_at: None,
@@ -174,7 +178,9 @@ impl PartitionReader {
         let is_possible = query.may_serve && query.leader.is_some() && !query.is_stopping;
         is_possible
             && is_due(self.details_requested_at, DETAILS_INTERVAL, query.now)
-            && (self.topics.outdated.throttle_rates || self.needs_reassignments())
+            && (self.topics.outdated.throttle_rates
+                || self.needs_reassignments()
+                || !self.incoming_partitions().is_empty())
     }
 
     /// Reassignments matter only as the explanation of a throttle or of a replica that is not in sync.
@@ -238,8 +244,9 @@ impl PartitionReader {
         if self.needs_details(query) {
             self.details_requested_at = Some(query.now);
             if is_own {
-                self.details_failure =
-                    self.update_details(&mut connection).await.err().map(|error| error_chain(&error));
+                let details = self.update_details(&mut connection).await;
+                let sizes = self.measure_incoming(&mut connection, query.observed_at).await;
+                self.details_failure = details.and(sizes).err().map(|error| error_chain(&error));
             }
         }
         connection.close().await;
@@ -321,6 +328,24 @@ impl PartitionReader {
         rates
     }
 
+    /// The new replicas of reassignments that are not in sync yet.
+    fn incoming_partitions(&self) -> PartitionSet {
+        match &self.reassignments {
+            Some((_, added)) if !added.is_empty() => added.intersection(&self.topics.out_of_sync()).cloned().collect(),
+            Some(_) | None => PartitionSet::new(),
+        }
+    }
+
+    async fn measure_incoming(&mut self, own: &mut KafkaConnection, at: SystemTime) -> Result<(), ConnectionError> {
+        self.incoming = None;
+        let partitions = self.incoming_partitions();
+        if !partitions.is_empty() {
+            let bytes = own.log_dirs(Some(&partitions)).await?.replica_bytes;
+            self.incoming = Some(IncomingReplicas { partitions, bytes, measured_at: at });
+        }
+        Ok(())
+    }
+
     async fn update_throttle_rates(&mut self, own: &mut KafkaConnection) -> Result<(), ConnectionError> {
         let mut values = ConfigValues::new();
         own.read_configs(&[ConfigResource::Node(self.broker)], &THROTTLE_RATE_KEYS, |_, found| values = found).await?;
@@ -343,6 +368,7 @@ impl PartitionReader {
             throttle_rates: self.throttle_rates.clone(),
             may_have_moves: self.topics.has_new_moves
                 || self.reassignments.as_ref().is_none_or(|(has_any, _)| *has_any),
+            incoming: self.incoming.clone().filter(|incoming| incoming.partitions == self.incoming_partitions()),
         }
     }
 }
