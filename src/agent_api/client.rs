@@ -4,6 +4,7 @@ use std::{fmt, io};
 
 use http_body_util::Full;
 use hyper::body::Bytes;
+use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, header};
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
@@ -61,6 +62,7 @@ struct AgentRequest<'a> {
     body: String,
     /// Of the response.
     max_bytes: usize,
+    prefers_minimal: bool,
 }
 
 /// The response has one [`BoundedText`]. The webhook reads it from the pods of all tenants, and has little memory.
@@ -113,7 +115,7 @@ impl AgentError {
 
 impl<'a> AgentRequest<'a> {
     fn get(path: &'a str) -> Self {
-        Self { method: Method::GET, path, body: String::new(), max_bytes: MAX_BYTES }
+        Self { method: Method::GET, path, body: String::new(), max_bytes: MAX_BYTES, prefers_minimal: false }
     }
 
     fn post(path: &'a str, body: &Json) -> Self {
@@ -122,7 +124,7 @@ impl<'a> AgentRequest<'a> {
 }
 
 pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Snapshot, AgentError> {
-    let mut snapshot = fetch(target, "/v1/status", health::parse_status, deadline).await?;
+    let mut snapshot = fetch(target, AgentRequest::get("/v1/status"), health::parse_status, deadline).await?;
     for condition in &mut snapshot.conditions {
         // A person may run this command, and the response may come from an attacker. So only known commands are kept.
         condition.remedy = condition.remedy.take().filter(|one| REMEDIES.contains(&one.as_str()));
@@ -135,14 +137,15 @@ pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Sna
 /// An agent of 3f19185 has no TLS. Its response is not authenticated, so only an announced stop is taken from it: that
 /// makes this node wait, and permits nothing.
 pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Result<PeerStatus, AgentError> {
-    let error = match fetch(target, "/v1/status", health::parse_peer_status, deadline).await {
+    let request = || AgentRequest { prefers_minimal: true, ..AgentRequest::get("/v1/status") };
+    let error = match fetch(target, request(), health::parse_peer_status, deadline).await {
         Err(error) if error.is_from_port_without_tls() => error,
         result => return result,
     };
     let without_tls = AgentTarget::Direct(target.to_string());
-    match fetch(&without_tls, "/v1/status", health::parse_peer_status, deadline).await {
+    match fetch(&without_tls, request(), health::parse_peer_status, deadline).await {
         Ok(PeerStatus { shutdown, .. }) if shutdown != PeerShutdownPhase::NotAnnounced => {
-            Ok(PeerStatus { shutdown, quorum: None })
+            Ok(PeerStatus::of_shutdown(shutdown))
         }
         _ => Err(error),
     }
@@ -153,11 +156,11 @@ pub async fn fetch_peer_certificates(
     target: &AgentTarget,
     deadline: Instant,
 ) -> Result<Vec<PeerCertificate>, AgentError> {
-    fetch(target, "/v1/status", health::parse_certificates, deadline).await
+    fetch(target, AgentRequest::get("/v1/status"), health::parse_certificates, deadline).await
 }
 
 pub async fn check_liveness(target: &AgentTarget, deadline: Instant) -> Result<(), AgentError> {
-    fetch(target, Probe::Livez.path(), |_| Ok(()), deadline).await
+    fetch(target, AgentRequest::get(Probe::Livez.path()), |_| Ok(()), deadline).await
 }
 
 /// Queries at the read port of an agent whether its node can be stopped safely. The inner error is the reason why not.
@@ -212,7 +215,8 @@ pub async fn fetch_order_status(
     number: u64,
     deadline: Instant,
 ) -> Result<OrderStatus, AgentError> {
-    fetch(target, &format!("{}{number}", routes::ORDERS_PATH), health::parse_order, deadline).await
+    let path = format!("{}{number}", routes::ORDERS_PATH);
+    fetch(target, AgentRequest::get(&path), health::parse_order, deadline).await
 }
 
 /// Reads the clients of a node from the orders port of its agent.
@@ -270,11 +274,11 @@ pub async fn ask_for_recovery(
 
 async fn fetch<T>(
     target: &AgentTarget,
-    path: &str,
+    request: AgentRequest<'_>,
     parse: fn(&[u8]) -> Result<T, DocumentError>,
     deadline: Instant,
 ) -> Result<T, AgentError> {
-    let body = require_success(target, send_request(target, AgentRequest::get(path), deadline).await?)?;
+    let body = require_success(target, send_request(target, request, deadline).await?)?;
     parse(&body).map_err(|source| AgentError::Unreadable { address: target.to_string(), source })
 }
 
@@ -295,16 +299,19 @@ async fn fetch_verdict<T>(
 /// Sends a request on a new connection.
 async fn send_request(
     target: &AgentTarget,
-    AgentRequest { method, path, body, max_bytes }: AgentRequest<'_>,
+    AgentRequest { method, path, body, max_bytes, prefers_minimal }: AgentRequest<'_>,
     deadline: Instant,
 ) -> Result<(StatusCode, Bytes), AgentError> {
-    let request = Request::builder()
+    let mut request = Request::builder()
         .method(method)
         .uri(path)
         .header(header::HOST, target.host())
         .header(routes::ORDER_HEADER, routes::ORDER_HEADER_VALUE)
         .body(Full::new(Bytes::from(body)))
         .map_err(|error| not_an_agent(target, error))?;
+    if prefers_minimal {
+        request.headers_mut().insert(routes::PREFER_HEADER, HeaderValue::from_static(routes::PREFER_MINIMAL));
+    }
     let response = async {
         match target {
             AgentTarget::NotRunning { reason, .. } => Err(AgentError::NotRunning(reason.clone())),

@@ -25,5 +25,5 @@ pub use page::quorum::{state_label, voter_label};
 pub use page::{CONTENT_SECURITY_POLICY, PAGE_CONTENT_TYPE, health_label, render_page};
 pub use recovery::{RecoveryCall, serve_recovery};
 pub use routes::{HostNames, ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
-pub use server::{AccessQuery, AccessRequest, AgentServerContext, AgentSockets, listen, serve};
+pub use server::{AccessQuery, AccessRequest, AgentServerContext, AgentSockets, PeerCheckRequest, listen, serve};
 pub use waiting_callers::MAX_WAITING_PER_SOURCE;

@@ -41,6 +41,8 @@ pub(crate) enum HttpRoute {
     DeprecatedPrestop,
     Page,
     Status,
+    /// The part of the status that another agent needs before a stop.
+    PeerStatus,
     Metrics,
     OrderStatus(u64),
     Renew,
@@ -90,6 +92,10 @@ pub(crate) enum RouteRefusal {
 
 pub const ORDER_HEADER: &str = "x-kraftlet";
 pub const ORDER_HEADER_VALUE: &str = "order";
+
+/// RFC 7240. An agent of an earlier release ignores the header, and responds with its whole status.
+pub(crate) const PREFER_HEADER: &str = "prefer";
+pub(crate) const PREFER_MINIMAL: &str = "return=minimal";
 
 pub const PRESTOP_PATH: &str = "/v1/prestop";
 pub(crate) const RECOVERY_PATH: &str = "/v1/recovery";
@@ -173,6 +179,9 @@ pub(crate) fn route(
             ("GET", HttpRoute::DeprecatedPrestop)
         }
         (AgentPort::Read, "/") => ("GET", HttpRoute::Page),
+        (AgentPort::Read, "/v1/status") if headers.get(PREFER_HEADER).is_some_and(|found| found == PREFER_MINIMAL) => {
+            ("GET", HttpRoute::PeerStatus)
+        }
         (AgentPort::Read, "/v1/status") => ("GET", HttpRoute::Status),
         (AgentPort::Read, "/metrics") => ("GET", HttpRoute::Metrics),
         (AgentPort::Read, _) => {

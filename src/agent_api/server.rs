@@ -1,7 +1,7 @@
 //! The agent's HTTP server, with two ports.
 //!
 //! Responses come from memory: they are made from the latest snapshot, and an order is only queued. The preStop hook
-//! waits. So do the requests of a recovery, and those about clients, whose lists are too large for the snapshot.
+//! waits, and a verdict on a stop waits for a query of the peers. So do the requests of a recovery, and those about clients, whose lists are too large for the snapshot.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -29,14 +29,14 @@ use crate::base::network::{
     AGENT_RATES, HandshakeLimiter, HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
 };
 use crate::base::reporting::{BoundedText, rfc3339};
-use crate::base::{Reason, ReportedError, error_chain, network};
+use crate::base::{Reason, ReportedError, error_chain, network, steady_now};
 use crate::health;
 use crate::health::{
     AcceptedOrder, METRICS_CONTENT_TYPE, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, PrestopWait, Probe,
     ProbeDurations, ScaleDownBody, Snapshot, Watchdog,
 };
 use crate::membership::{ScaleDownPolicy, ScaleDownRequest};
-use crate::quorum::StopDecision;
+use crate::quorum::{StopDecision, StopFinding};
 
 #[derive(Debug)]
 pub struct AgentSockets {
@@ -59,6 +59,7 @@ pub struct AgentServerContext {
     /// The last request to scale the pool with `maxReplicas` down.
     pub scale_down: watch::Sender<Option<ScaleDownRequest>>,
     pub scale_down_policy: watch::Receiver<ScaleDownPolicy>,
+    pub peer_checks: mpsc::Sender<PeerCheckRequest>,
     pub prestop_calls: Arc<Notify>,
     pub max_prestop_wait: Duration,
 }
@@ -69,6 +70,14 @@ pub struct AccessRequest {
     pub query: AccessQuery,
     /// For the response as JSON.
     pub reply: oneshot::Sender<Result<String, ReportedError>>,
+}
+
+/// A request to query all peers. The reply comes when the snapshot has the result.
+#[derive(Debug)]
+pub struct PeerCheckRequest {
+    /// By the steady clock.
+    pub requested_at: SystemTime,
+    pub reply: oneshot::Sender<()>,
 }
 
 #[derive(Debug)]
@@ -87,6 +96,10 @@ struct AgentServerState {
     /// The callers of the deprecated preStop route.
     waiting_hooks: WaitingCallers,
 }
+
+/// A query of the peers takes a second if one has failed, and may have to wait for half of another. The webhook of 0.2.0
+/// waits 2 s for a verdict.
+const PEER_CHECK_TIMEOUT: Duration = Duration::from_millis(1800);
 
 pub fn listen(addresses: &AgentListenAddresses) -> io::Result<AgentSockets> {
     let read = match addresses.read_ip {
@@ -134,6 +147,7 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
     let (head, body) = request.into_parts();
     let AgentServerContext { snapshots, host_names, .. } = &server.context;
     match routes::route(port, host_names, &head.method, head.uri.path(), &head.headers) {
+        Ok(HttpRoute::Probe(Probe::SafeToStop)) if !check_peers(&server.context).await => peers_unchecked(&server),
         Ok(HttpRoute::Probe(probe)) => probe_response(&server, probe, routes::is_verbose(head.uri.query())),
         Ok(HttpRoute::Prestop) => prestop_response(&server.context).await,
         Ok(HttpRoute::DeprecatedPrestop) => {
@@ -155,6 +169,9 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::Recovery) => recovery_response(&server.context.recovery_calls, &body).await,
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
         Ok(HttpRoute::Status) => json_response(StatusCode::OK, &health::status_to_json(&snapshots.borrow())),
+        Ok(HttpRoute::PeerStatus) => {
+            response(StatusCode::OK, "application/json", health::render_peer_status(&snapshots.borrow()))
+        }
         Ok(HttpRoute::Metrics) => {
             let (resident_bytes, durations) = (resident_bytes(), server.probe_durations.clone());
             let text = health::render_metrics(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);
@@ -172,15 +189,34 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
     }
 }
 
+/// Whether the snapshot has the result of a query of all peers that is as new as this call.
+async fn check_peers(context: &AgentServerContext) -> bool {
+    let (reply, replied) = oneshot::channel();
+    let request = PeerCheckRequest { requested_at: steady_now(), reply };
+    // An attached agent has no loop for peers.
+    let check = async { context.peer_checks.send(request).await.is_err() || replied.await.is_ok() };
+    timeout(PEER_CHECK_TIMEOUT, check).await.unwrap_or(false)
+}
+
+fn peers_unchecked(server: &AgentServerState) -> HttpResponse {
+    let blocker = StopFinding::new(Reason::PeerStatusUnknown, "the other nodes could not be queried in time");
+    let message = Reason::PeerStatusUnknown.with_message(&blocker.message);
+    let stop =
+        server.context.snapshots.borrow().stop.clone().map(|stop| StopDecision { blockers: vec![blocker], ..stop });
+    response(StatusCode::SERVICE_UNAVAILABLE, "application/json", health::render_stop(false, &message, stop.as_ref()))
+}
+
 fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> HttpResponse {
     let began = Instant::now();
     let snapshot = server.context.snapshots.borrow();
+    // The wall clock may have been set since the snapshot was published.
+    let now = snapshot.clock_step.apply(steady_now());
     let result = match probe {
         Probe::Startupz => health::startupz(&snapshot),
         Probe::Livez => server.context.watchdog.livez(began.into_std()),
         Probe::Readyz => health::readyz(&snapshot, SystemTime::now()),
-        Probe::SafeToStop => health::safe_to_stop(&snapshot, SystemTime::now()),
-        Probe::SafeToRemove => health::safe_to_remove(&snapshot, SystemTime::now()),
+        Probe::SafeToStop => health::safe_to_stop(&snapshot, now),
+        Probe::SafeToRemove => health::safe_to_remove(&snapshot, now),
     };
     let status = if result.passes() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let message = |verb: &str| {
@@ -189,7 +225,8 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     };
     let answer = match probe {
         Probe::SafeToStop => {
-            let document = health::render_stop(result.passes(), &message("stop"), snapshot.stop.as_ref());
+            let stop = stop_with_start_refusals(&snapshot);
+            let document = health::render_stop_at(result.passes(), &message("stop"), stop.as_ref(), Some(now));
             response(status, "application/json", document)
         }
         Probe::SafeToRemove => {
@@ -201,6 +238,16 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     };
     server.probe_durations.get_or_create(&[("path", probe.path())]).observe(began.elapsed().as_secs_f64());
     answer
+}
+
+/// The webhook refuses the stop of a pod that could not start again. It is no blocker, because no preStop hook should wait
+/// for it.
+fn stop_with_start_refusals(snapshot: &Snapshot) -> Option<StopDecision> {
+    let mut stop = snapshot.stop.clone()?;
+    for condition in snapshot.start_refusals() {
+        stop.notes.push(StopFinding { reason: condition.reason.clone(), message: condition.message.to_string() });
+    }
+    Some(stop)
 }
 
 fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) -> HttpResponse {
@@ -233,7 +280,8 @@ async fn deprecated_prestop_response(server: &AgentServerState, source: IpAddr) 
         let message = "too many callers wait for the stop of this node; try again later";
         return refusal_response(StatusCode::SERVICE_UNAVAILABLE, Reason::RequestLimitExceeded, message);
     };
-    let called_at = SystemTime::now();
+    let called_at = server.context.snapshots.borrow().clock_step.apply(steady_now());
+    check_peers(&server.context).await;
     wait_for_stop(&server.context, |stop| health::is_unblocked(stop, called_at)).await
 }
 

@@ -16,6 +16,9 @@ pub struct FreeSpaceHistory(Vec<(SystemTime, u64)>);
 /// metadata snapshot is written beside the old one. With less free space, Kafka stops at the next segment.
 pub const MIN_FREE_BYTES: u64 = 32 * 1024 * 1024;
 
+/// Each new segment of a partition has three or four files, so this is enough for 250 segments.
+pub const MIN_FREE_INODES: u64 = 1000;
+
 /// The thresholds are those of the alert `KubePersistentVolumeFillingUp` (kubernetes-mixin): less than 3 % free, or less
 /// than 15 % if the disk is full within 4 days at the rate of the last 6 hours.
 const MIN_FREE_PERCENT: u64 = 3;
@@ -47,6 +50,10 @@ impl FreeSpaceHistory {
             Ok(found) if found.read_only => {
                 let message = format!("log directory {path} has a read-only file system, maybe after an error");
                 (Reason::LogDirReadOnly, message, now)
+            }
+            Ok(LogDirSnapshot { free_inodes: Some(free), .. }) if *free < MIN_FREE_INODES => {
+                let message = format!("log directory {path} has {free} free inodes; want {MIN_FREE_INODES}");
+                (Reason::DiskInodesLow, message, if *free == 0 { now } else { now + FORECAST })
             }
             Ok(LogDirSnapshot { free_bytes, size_bytes, .. }) => {
                 let full_at = self.full_at(*free_bytes, now);
@@ -93,7 +100,16 @@ mod tests {
     /// A log directory on a disk of 100 000 MiB.
     fn log_dir(free_mib: u64, read_only: bool) -> io::Result<LogDirSnapshot> {
         let (free_bytes, size_bytes) = (free_mib << 20, 100_000 << 20);
-        Ok(LogDirSnapshot { path: BoundedText::new("/data"), free_bytes, size_bytes, read_only })
+        Ok(LogDirSnapshot { path: BoundedText::new("/data"), free_bytes, size_bytes, free_inodes: None, read_only })
+    }
+
+    #[test]
+    fn disk_without_inodes_is_full() {
+        for (free_inodes, want) in [(1000, None), (999, Some(false)), (0, Some(true))] {
+            let found = log_dir(50_000, false).map(|one| LogDirSnapshot { free_inodes: Some(free_inodes), ..one });
+            let condition = FreeSpaceHistory::default().add(Path::new("/data"), &found, at(0));
+            assert_eq!(condition.map(|one| one.affects_service(at(0))), want, "{free_inodes}");
+        }
     }
 
     fn record(history: &mut FreeSpaceHistory, free_mib: u64, second: u64) -> Option<HealthCondition> {

@@ -15,17 +15,17 @@ mod metrics;
 mod prestop;
 
 pub use client_sidecar_status::{CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientEngineState, ClientSidecarStatus};
-pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, is_read_only};
+pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, MIN_FREE_INODES, is_read_only};
 pub use log_level::LogLevel;
 pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_metrics};
-pub use node_health::NodeHealth;
+pub use node_health::{NodeHealth, START_REFUSALS};
 pub use order::{
     AcceptedOrder, CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH,
     FINALIZE_FEATURES_PATH, FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, OrderAcceptedBody, OrderKind,
     OrderResult, OrderState, OrderStatus, REBALANCE_PATH, RENEW_PATH, RebalanceStep, SCALE_DOWN_PATH, ScaleDownBody,
     UNBLOCK_FEATURES_PATH,
 };
-pub use peer_status::{PeerCertificate, PeerStatus, parse_certificates, parse_peer_status};
+pub use peer_status::{PeerCertificate, PeerStatus, parse_certificates, parse_peer_status, render_peer_status};
 pub use pod_events::{EventType, MAX_EVENTS, PodEvent, may_be_kafka_restart, new_events};
 pub use prestop::{PrestopWait, is_released, is_unblocked, max_prestop_wait, prestop_outcome, shutdown_timeouts};
 pub use probe::{Probe, ProbeResult, outdated_observation, readyz, safe_to_remove, safe_to_stop, startupz};
@@ -36,7 +36,7 @@ pub use snapshot::{
 };
 pub use status_document::{
     DocumentError, MAX_BYTES, StopReport, order_to_json, parse_order, parse_status, parse_stop, parse_stop_report,
-    render_document, render_removal, render_stop, status_to_json,
+    render_document, render_removal, render_stop, render_stop_at, status_to_json,
 };
 pub use watchdog::Watchdog;
 

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use crate::base::reporting::HealthCondition;
 use crate::base::{Reason, named_enum};
 use crate::health::probe;
 use crate::health::probe::CheckResult;
@@ -24,6 +25,9 @@ pub enum NodeHealth {
 named_enum!(NodeHealth: Healthy = "healthy", HealthyWithWarnings = "healthyWithWarnings", Unknown = "unknown",
     Unhealthy = "notHealthy");
 
+pub const START_REFUSALS: [Reason; 4] =
+    [Reason::SettingsRefused, Reason::MountedCertificateRefused, Reason::CrlInvalid, Reason::RevocationListInvalid];
+
 impl NodeHealth {
     pub fn is_healthy(self) -> bool {
         self <= Self::HealthyWithWarnings
@@ -36,12 +40,19 @@ impl NodeHealth {
 }
 
 impl Snapshot {
+    /// The conditions for which `init` would refuse to start a new pod of this node.
+    pub fn start_refusals(&self) -> impl Iterator<Item = &HealthCondition> {
+        self.conditions.iter().filter(|condition| START_REFUSALS.iter().any(|reason| condition.reason == *reason))
+    }
+
     pub fn health(&self, now: SystemTime) -> NodeHealth {
         self.health_and_causes(now).0
     }
 
     /// The causes are empty for a healthy node. One with an expired leaf is unhealthy even if it has no condition.
     pub fn health_and_causes(&self, now: SystemTime) -> (NodeHealth, Vec<String>) {
+        // `now` may be from a machine whose clock is behind that of the pod.
+        let now = now.max(self.taken_at);
         let is_expired = |not_after: Option<SystemTime>| not_after.is_some_and(|at| at <= now);
         let due = self.conditions.iter().filter(|one| one.affects_service(now));
         let (unobservable, conditions): (Vec<_>, Vec<_>) =
@@ -85,6 +96,13 @@ mod tests {
     use crate::health::testing::{at, full_snapshot};
     use crate::quorum::BrokerStatus;
     use crate::reload::LeafStatus;
+
+    #[test]
+    fn condition_is_due_by_the_clock_of_its_pod() {
+        let mut snapshot = full_snapshot();
+        snapshot.conditions[0].deadline = snapshot.taken_at;
+        assert_eq!(snapshot.health(at(0)), NodeHealth::Unhealthy);
+    }
 
     #[test]
     fn node_is_unhealthy_only_after_the_deadline() {

@@ -5,20 +5,26 @@
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::json;
 
 use crate::base::reporting::BoundedText;
 use crate::deprecated::STATUS_KEYS;
-use crate::health::snapshot::StatusApiVersion;
+use crate::health::snapshot::{Snapshot, StatusApiVersion};
 use crate::health::status_document::{DocumentError, from_json_bytes};
+use crate::kafka::NodeId;
 use crate::pki::Fingerprint;
-use crate::quorum::{PeerShutdownPhase, QuorumEvaluation};
+use crate::quorum::{BrokerEvaluation, PeerLink, PeerShutdownPhase, QuorumEvaluation};
 
 /// What an agent needs from a peer before its own node stops.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PeerStatus {
     pub shutdown: PeerShutdownPhase,
-    /// `None` as well if it cannot be read.
+    /// This and the next two are `None` as well if they cannot be read.
+    pub node_id: Option<NodeId>,
     pub quorum: Option<QuorumEvaluation>,
+    pub broker: Option<BrokerEvaluation>,
+    /// The nodes that the peer cannot reach, although they may be running.
+    pub broken_links: Vec<PeerLink>,
 }
 
 /// What an agent needs to know of a peer's certificate in a CA rotation.
@@ -55,11 +61,49 @@ struct QuorumField {
 }
 
 #[derive(Deserialize)]
+struct BrokerField {
+    broker: Option<BrokerEvaluation>,
+}
+
+#[derive(Deserialize)]
+struct PeersField {
+    peers: Vec<PeerLink>,
+}
+
+#[derive(Deserialize)]
+struct NodeField {
+    node: NodeIdField,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct NodeIdField {
+    node_id: NodeId,
+}
+
+#[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(dead_code, reason = "the version is only validated")]
 struct CertificatesField {
     api_version: StatusApiVersion,
     certificates: Vec<PeerCertificate>,
+}
+
+/// A peer that reaches no node would otherwise cost each agent memory for the whole cluster.
+const MAX_BROKEN_LINKS: usize = 8;
+
+impl PeerStatus {
+    pub fn of_shutdown(shutdown: PeerShutdownPhase) -> Self {
+        Self { shutdown, node_id: None, quorum: None, broker: None, broken_links: Vec::new() }
+    }
+}
+
+/// The keys of the status document that [`parse_peer_status`] reads. Their size does not depend on the number of brokers.
+pub fn render_peer_status(snapshot: &Snapshot) -> String {
+    let Snapshot { node, quorum, broker, stop, peers, .. } = snapshot;
+    let peers = broken_links(peers);
+    json!({"node": {"nodeId": node.node_id}, "quorum": quorum, "broker": broker, "stop": stop, "peers": peers})
+        .to_string()
 }
 
 /// Accepts every JSON object that has the key `stop`.
@@ -73,7 +117,14 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
         Err(_) => require_stop_key(bytes).map(|()| PeerShutdownPhase::Released)?,
     };
     let quorum = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|QuorumField { quorum }| quorum);
-    Ok(PeerStatus { shutdown, quorum })
+    let broker = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|BrokerField { broker }| broker);
+    let node_id = from_json_bytes(bytes, &[]).ok().map(|NodeField { node }| node.node_id);
+    let links = from_json_bytes(bytes, &[]).map(|PeersField { peers }| peers).unwrap_or_default();
+    Ok(PeerStatus { shutdown, node_id, quorum, broker, broken_links: broken_links(&links) })
+}
+
+fn broken_links(links: &[PeerLink]) -> Vec<PeerLink> {
+    links.iter().filter(|link| link.is_broken_connection()).take(MAX_BROKEN_LINKS).cloned().collect()
 }
 
 /// An error makes a CA rotation wait for this peer.
@@ -90,8 +141,10 @@ mod tests {
     use serde_json::{Value as Json, json};
 
     use super::*;
+    use crate::base::Reason;
     use crate::health::testing::full_snapshot;
     use crate::quorum::QuorumState;
+    use crate::quorum::testing::{failed_link, node};
 
     const OLD_STATUS: &[u8] = include_bytes!("../../tests/releases/3f19185/running-status.json");
 
@@ -110,6 +163,20 @@ mod tests {
             let status = parse_peer_status(&with_value(&pointer, json!({"newer": [1]}))).unwrap();
             assert_eq!(status.shutdown, PeerShutdownPhase::Announced, "{pointer}");
         }
+    }
+
+    #[test]
+    fn short_status_tells_a_peer_the_same_as_the_whole_one() {
+        let mut snapshot = full_snapshot();
+        snapshot.peers = (0..100).map(|id| PeerLink::reached(node(id), Some([10, 0, 0, 1].into()))).collect();
+        snapshot.peers[7] = failed_link(7, Reason::PeerUnreachable);
+        snapshot.peers[8] = failed_link(8, Reason::KafkaNotRunning);
+        let short = render_peer_status(&snapshot);
+        let status = parse_peer_status(short.as_bytes()).unwrap();
+        assert_eq!(status, parse_peer_status(json!(snapshot).to_string().as_bytes()).unwrap());
+        assert_eq!((status.node_id, status.broker), (Some(node(0)), snapshot.broker));
+        assert_eq!(status.broken_links, [snapshot.peers[7].clone()]);
+        assert!(short.len() < 2_000, "{short}");
     }
 
     #[test]

@@ -241,8 +241,8 @@ fn stop_checks(snapshot: &Snapshot, now: SystemTime, blockers: fn(&StopDecision)
     all
 }
 
-/// The age of an observation for a message, if it is not recent. One that is far in the future is from before the clock
-/// was set back. A small difference is accepted, because `now` may be from another machine.
+/// The age of an observation for a message, if it is not recent. A small difference in either direction is accepted,
+/// because `now` may be from another machine.
 fn excessive_age(observed_at: SystemTime, now: SystemTime) -> Option<String> {
     let (distance, direction): (Duration, _) = match now.duration_since(observed_at) {
         Ok(age) => (age, "ago"),

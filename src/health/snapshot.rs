@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 use crate::access::ListenerClients;
 use crate::base::reporting::open_enum::OpenEnum;
 use crate::base::reporting::{BoundedText, HealthCondition, ReasonText, json_format, open_enum};
-use crate::base::{Reason, named_enum};
+use crate::base::{ClockStep, Reason, named_enum};
 use crate::cluster::{ProcessRoles, ReloadSetting};
 use crate::health::order::OrderStatus;
 use crate::kafka::NodeId;
 use crate::pki::{Certificate as X509, Fingerprint};
 use crate::quorum::{
-    BrokerEvaluation, ControllerEvaluation, ListenerPort, QuorumEvaluation, StartupProgress, StopDecision,
+    BrokerEvaluation, ControllerEvaluation, ListenerPort, PeerLink, QuorumEvaluation, StartupProgress, StopDecision,
 };
 use crate::reload::{ChannelName, LeafStatus, NodeClient};
 
@@ -27,6 +27,9 @@ pub struct Snapshot {
     pub api_version: StatusApiVersion,
     #[serde(rename = "at", with = "json_format")]
     pub taken_at: SystemTime,
+    /// How far the clock of the pod has been set since the agent started.
+    #[serde(default, rename = "clockStepSeconds", skip_serializing_if = "ClockStep::is_zero")]
+    pub clock_step: ClockStep,
     pub node: NodeInfo,
     pub agent: AgentInfo,
     pub certificates: Vec<CertificateSnapshot>,
@@ -40,6 +43,9 @@ pub struct Snapshot {
     pub startup: Option<StartupProgress>,
     /// Whether this node can be stopped safely now, and whether it is about to stop.
     pub stop: Option<StopDecision>,
+    /// Whether this agent reaches the other nodes by their names. An attached or an older agent reports none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<PeerLink>,
     /// Whether this agent is attached and cannot query the quorum. The state is `Unknown`, and its message has the cause.
     #[serde(default)]
     pub cannot_observe: bool,
@@ -318,6 +324,9 @@ pub struct LogDirSnapshot {
     /// What Kafka can still write.
     pub free_bytes: u64,
     pub size_bytes: u64,
+    /// `None` if the file system has no fixed number of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub free_inodes: Option<u64>,
     /// Whether the file system is read-only, not only the agent's mount of it.
     pub read_only: bool,
 }
@@ -341,6 +350,7 @@ impl Snapshot {
         Self {
             api_version: StatusApiVersion::V1,
             taken_at: agent.started_at,
+            clock_step: ClockStep::default(),
             node,
             agent,
             certificates: Vec::new(),
@@ -351,6 +361,7 @@ impl Snapshot {
             broker: None,
             startup: None,
             stop: None,
+            peers: Vec::new(),
             cannot_observe: false,
             ports: Vec::new(),
             restart_pending: None,

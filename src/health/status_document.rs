@@ -6,11 +6,13 @@
 //! Agents of 5609f74 refuse a whole status that lacks a key or has an unknown value in an enum. So the document may only
 //! gain keys.
 
+use std::time::SystemTime;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use crate::base::reporting::BoundedText;
+use crate::base::reporting::{BoundedText, json_format, rfc3339};
 use crate::deprecated;
 use crate::deprecated::{ORDER_KEYS, RenamedKey, STATUS_KEYS, STOP_KEYS};
 use crate::health::order::OrderStatus;
@@ -38,6 +40,9 @@ pub struct StopReport {
     pub safe: bool,
     pub message: BoundedText,
     pub stop: Option<StopDecision>,
+    /// The time of the response, by the clock that the times in `stop` are from. An older agent reports none.
+    #[serde(default, with = "json_format")]
+    pub at: Option<SystemTime>,
 }
 
 pub fn render_document(document: &impl Serialize) -> String {
@@ -57,7 +62,13 @@ pub fn order_to_json(order: &OrderStatus) -> Json {
 
 /// Renders whether this node can be stopped safely, with a message and the details.
 pub fn render_stop(safe: bool, message: &str, stop: Option<&StopDecision>) -> String {
-    let document = json!({"safe": safe, "message": BoundedText::new(message), "stop": stop});
+    render_stop_at(safe, message, stop, None)
+}
+
+/// The same with the time of the response.
+pub fn render_stop_at(safe: bool, message: &str, stop: Option<&StopDecision>, at: Option<SystemTime>) -> String {
+    let at = at.map(|at| rfc3339(at).to_string());
+    let document = json!({"safe": safe, "message": BoundedText::new(message), "stop": stop, "at": at});
     render_document(&deprecated::add_old_keys(document, STOP_KEYS))
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::node_config::{DAMPING, NodeConfig};
 use crate::quorum::observation::{BrokerObservation, ListenerState};
-use crate::quorum::status::{BrokerEvaluation, BrokerStatus};
+use crate::quorum::status::{BrokerEvaluation, BrokerStatus, QuorumState};
 use crate::quorum::timeline::{Timeline, TimelineMark, ValueSince, format_seconds, update_since};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -96,6 +96,10 @@ impl BrokerStatusEvaluator {
                 let found = format!("its metadata has been behind for more than {longer}, now by {lag} records");
                 (BrokerStatus::Stale, now, format!("{found}; {message}"))
             }
+            (BrokerEvidence::Nothing, Some(_)) if may_be_cut_off(history, config) => {
+                let message = "it may be cut off and fenced: it reaches too few controllers, and no broker confirms it";
+                (BrokerStatus::Unknown, now, message.to_owned())
+            }
             // Only a leader fences brokers. Without one, or with a new one whose session timeout has not passed yet,
             // the last status still holds.
             (BrokerEvidence::Nothing, Some(status)) => {
@@ -170,6 +174,13 @@ impl BrokerStatusEvaluator {
     }
 }
 
+/// Whether the controllers that this node does not reach can have a leader, for long enough that it has fenced this broker.
+fn may_be_cut_off(history: &QuorumHistory, config: &NodeConfig) -> bool {
+    let (state, _) = history.reachability.leaderless_state(history.voter_count(config));
+    let is_lasting = |since| history.timeline.age(since) > config.session_timeout;
+    state == QuorumState::Unknown && history.leaderless_since.is_some_and(is_lasting)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -190,6 +201,7 @@ mod tests {
         Fetched(i64),
         Unlisted,
         NoLeader,
+        Unreachable,
     }
 
     impl BrokerSimulation {
@@ -216,7 +228,7 @@ mod tests {
                         reported.observers.clear();
                         vec![reported]
                     }
-                    LeaderRow::NoLeader => vec![],
+                    LeaderRow::NoLeader | LeaderRow::Unreachable => vec![],
                 };
                 let leads = |info| QueriedController {
                     node_id: Some(node(1)),
@@ -225,7 +237,8 @@ mod tests {
                 };
                 let mut controllers: Vec<_> = controllers.into_iter().map(leads).collect();
                 if controllers.is_empty() {
-                    controllers = observed_controllers("ccc");
+                    controllers =
+                        observed_controllers(if matches!(leader, LeaderRow::Unreachable) { "aaa" } else { "ccc" });
                 }
                 self.history.record(&QuorumObservation { at: at(self.second), controllers }, &self.config);
                 let (own_listener, applied_offset) = match port {
@@ -319,6 +332,17 @@ mod tests {
         assert_eq!(simulation.observe(300, 'a', "", LeaderRow::NoLeader).status, BrokerStatus::Unfenced);
         assert_eq!(simulation.observe(1, 'c', "", LeaderRow::NoLeader).status, BrokerStatus::Starting);
         assert_eq!(simulation.observe(1, 'a', "", LeaderRow::NoLeader).status, BrokerStatus::Unknown);
+    }
+
+    #[test]
+    fn broker_that_is_cut_off_does_not_keep_its_status() {
+        let mut simulation = BrokerSimulation::of(&[101, 102, 103]);
+        assert_eq!(simulation.observe(3, 'a', "uu", FETCHES).status, BrokerStatus::Unfenced);
+        // Other brokers confirm it.
+        assert_eq!(simulation.observe(60, 'a', "uu", LeaderRow::Unreachable).status, BrokerStatus::Unfenced);
+        assert_eq!(simulation.observe(3, 'a', "uu", FETCHES).status, BrokerStatus::Unfenced);
+        assert_eq!(simulation.observe(10, 'a', "", LeaderRow::Unreachable).status, BrokerStatus::Unfenced);
+        assert_eq!(simulation.observe(1, 'a', "", LeaderRow::Unreachable).status, BrokerStatus::Unknown);
     }
 
     #[test]

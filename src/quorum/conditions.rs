@@ -46,9 +46,10 @@ const MAX_REPORT_DIFFERENCE_TIME: Duration = Duration::from_secs(30);
 /// An agent is unreachable for a few seconds when its container restarts.
 const MAX_PEER_SILENCE: Duration = Duration::from_secs(60);
 
-/// All conditions, in a fixed order: the quorum, this node's controller, its broker, its partitions, and the rest.
+/// All conditions, in a fixed order: the clock, the quorum, this node's controller, its broker, its partitions, and the rest.
 pub fn quorum_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
     let mut all = Vec::new();
+    all.extend(clock_set_back(evaluator));
     all.extend(quorum_condition(evaluator));
     all.extend(broker_not_observable(evaluator));
     all.extend(controller_condition(evaluator));
@@ -64,6 +65,21 @@ pub fn quorum_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
         all.extend(controller_rejections(evaluator));
     }
     all
+}
+
+/// Only the leader's own agent reports it, so that it names the faulty node.
+fn clock_set_back(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
+    let behind = evaluator.leader_clock_behind;
+    let is_leader = evaluator.history.current_report()?.leader == evaluator.config.node_id;
+    if !is_leader || behind <= evaluator.config.fetch_timeout {
+        return None;
+    }
+    let message = format!(
+        "the clock of this node was set back while it leads the quorum, and is still {} s behind its former time",
+        behind.as_secs()
+    );
+    let since = evaluator.history.timeline.observed_at?;
+    Some(condition_with_remedy(Reason::ClockNotSynchronized, message, since, DAY, DOCTOR))
 }
 
 /// How long the failure of one voter may last before it does harm.

@@ -1,7 +1,7 @@
 //! Evaluates all observations of one agent: the quorum, this node, and its partitions.
 
 use std::collections::BTreeMap;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::kafka::NodeId;
 use crate::quorum::broker_status::BrokerStatusEvaluator;
@@ -46,6 +46,10 @@ pub struct QuorumEvaluator {
     pub sole_in_sync_since: Option<SystemTime>,
     /// Since when the nodes report different quorums, and a message that names the differences.
     pub disagreement: Option<(TimelineMark, String)>,
+    /// A peer whose agent has reported a working leader in the last query.
+    peer_with_leader: Option<NodeId>,
+    /// How far the leader's clock is behind the timestamps that it has reported.
+    pub leader_clock_behind: Duration,
 }
 
 /// How many different quorums a message names.
@@ -72,6 +76,8 @@ impl QuorumEvaluator {
             under_min_isr_since: None,
             sole_in_sync_since: None,
             disagreement: None,
+            peer_with_leader: None,
+            leader_clock_behind: Duration::ZERO,
         }
     }
 
@@ -139,6 +145,23 @@ impl QuorumEvaluator {
         let all = own_report.into_iter().chain(peers.iter().map(|(node_id, quorum)| (*node_id, quorum)));
         let since = self.disagreement.as_ref().map_or(self.history.timeline.now, |(since, _)| *since);
         self.disagreement = describe_disagreement(all).map(|message| (since, message));
+        let has_leader = |quorum: &QuorumEvaluation| {
+            let is_working =
+                matches!(quorum.state, QuorumState::Healthy | QuorumState::Degraded | QuorumState::Unstable);
+            is_working && quorum.spare_voters.is_some()
+        };
+        self.peer_with_leader = peers.iter().find(|(_, quorum)| has_leader(quorum)).map(|(node_id, _)| *node_id);
+    }
+
+    /// Evidence that a leader commits records, whatever the state of the quorum is, as a message.
+    pub(crate) fn working_leader(&self) -> Option<String> {
+        let history = &self.history;
+        if let Some(report) = history.current_report()
+            && history.high_watermark.is_advancing(&self.config, &history.timeline)
+        {
+            return Some(format!("leader {} commits records", report.leader));
+        }
+        Some(format!("node {} reports a working leader", self.peer_with_leader?))
     }
 }
 

@@ -13,6 +13,8 @@ pub struct HighWatermarkHistory {
     /// The last epoch and high watermark.
     last: Option<(i32, Option<i64>)>,
     advanced_at: TimelineMark,
+    /// When it was last higher than in the response before.
+    rose_at: Option<TimelineMark>,
     pending_since: Option<TimelineMark>,
     steps: VecDeque<(TimelineMark, i64)>,
 }
@@ -34,6 +36,9 @@ impl HighWatermarkHistory {
         if is_first || self.last != Some(current) {
             self.advanced_at = now;
             self.pending_since = None;
+        }
+        if self.last.is_some_and(|(_, before)| before < report.high_watermark) {
+            self.rose_at = Some(now);
         }
         self.last = Some(current);
         let is_pending = report.high_watermark.is_none() || report.log_end_offset > report.high_watermark;
@@ -58,6 +63,12 @@ impl HighWatermarkHistory {
     pub fn stalled_since(&self, config: &NodeConfig, timeline: &Timeline) -> Option<TimelineMark> {
         let since = if config.no_op_interval.is_some() { Some(self.advanced_at) } else { self.pending_since };
         since.filter(|since| timeline.age(*since) > config.wedged_after())
+    }
+
+    /// Whether records were committed lately. If an idle leader writes no no-op records, it is enough that none are waiting.
+    pub fn is_advancing(&self, config: &NodeConfig, timeline: &Timeline) -> bool {
+        let is_idle = config.no_op_interval.is_none() && self.pending_since.is_none();
+        is_idle || self.rose_at.is_some_and(|at| timeline.age(at) <= config.wedged_after())
     }
 
     /// Since when records after the offset `applied` have been committed, up to a minute; `None` if there are none.

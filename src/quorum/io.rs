@@ -4,14 +4,15 @@
 //! TLS handshake every second would cost both sides more than everything else that the agent does.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::base::error_chain;
 use crate::base::network::{DialError, connect_tcp};
+use crate::base::{error_chain, steady_now};
 use crate::kafka::{ApiVersions, ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, QuorumInfo};
+use crate::quorum::fetch_times::FetchTimes;
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
@@ -28,8 +29,9 @@ pub struct ControllerEndpoint {
 pub struct QuorumPoller {
     /// By the index of the controller.
     controllers: BTreeMap<usize, PersistentConnection<ControllerResponse>>,
-    /// Connections to brokers, which are used while no controller responds to this node.
-    brokers: BTreeMap<NodeId, PersistentConnection<ControllerResponse>>,
+    /// The broker that has forwarded the last request to the leader, while this node does not reach the leader itself.
+    forwarding_broker: Option<(NodeId, Endpoint, PersistentConnection<ControllerResponse>)>,
+    fetch_times: FetchTimes,
     /// The index of the last leader that responded.
     leader: Option<usize>,
     /// The indexes of the controllers that rejected this agent the last time.
@@ -76,7 +78,7 @@ impl QuorumPoller {
         own_index: Option<usize>,
         within: Duration,
     ) -> QuorumObservation {
-        let at = SystemTime::now();
+        let at = steady_now();
         let not_queried = |one: &ControllerEndpoint| QueriedController {
             node_id: one.node_id,
             address: one.endpoint.address.clone(),
@@ -122,25 +124,37 @@ impl QuorumPoller {
         (0..count).filter(is_first).collect()
     }
 
-    /// If no controller responds to this node, queries another broker, which forwards the request to the leader. Any
-    /// other response is ignored: that the broker reaches no leader proves nothing about the controllers.
+    /// If this node may be cut off from the leader, queries another broker, which forwards the request to the leader. That is
+    /// the broker of the last round if it has done so, and `next_broker` otherwise. Any other response is ignored: that the
+    /// broker reaches no leader proves nothing about the controllers.
     pub async fn query_broker(
         &mut self,
         observation: &mut QuorumObservation,
-        (node_id, endpoint): &(NodeId, Endpoint),
+        next_broker: &(NodeId, Endpoint),
         within: Duration,
     ) {
-        if observation.controllers.iter().any(|one| one.response.listener_state() == ListenerState::HasMetadata) {
-            self.brokers.clear();
+        let former = self.forwarding_broker.take();
+        if !may_hide_leader(&observation.controllers) {
             return;
         }
-        let deadline = Instant::now() + within;
-        let connection = self.brokers.entry(*node_id).or_default();
+        let (node_id, endpoint, mut connection) =
+            former.unwrap_or_else(|| (next_broker.0, next_broker.1.clone(), PersistentConnection::default()));
         let classify = |result| classify_controller(result, false);
-        let response = connection.query(endpoint, deadline, KafkaConnection::describe_quorum, classify).await;
+        let deadline = Instant::now() + within;
+        let response = connection.query(&endpoint, deadline, KafkaConnection::describe_quorum, classify).await;
         if response.leader_info().is_some() {
-            let (node_id, address) = (Some(*node_id), endpoint.address.clone());
-            observation.controllers.push(QueriedController { node_id, address, response });
+            let address = endpoint.address.clone();
+            observation.controllers.push(QueriedController { node_id: Some(node_id), address, response });
+            self.forwarding_broker = Some((node_id, endpoint, connection));
+        }
+    }
+
+    /// Corrects the times in the leader's response. Returns how far its clock is behind the timestamps that it has reported.
+    pub fn correct_fetch_times(&mut self, observation: &mut QuorumObservation) -> Duration {
+        let leader = leader_index(&observation.controllers).and_then(|index| observation.controllers.get_mut(index));
+        match leader.map(|leader| &mut leader.response) {
+            Some(ControllerResponse::Leader(info)) => self.fetch_times.correct(info, observation.at),
+            _ => Duration::ZERO,
         }
     }
 }
@@ -154,7 +168,7 @@ impl BrokerPoller {
         peers: &[(NodeId, Endpoint)],
         within: Duration,
     ) -> BrokerObservation {
-        let at = SystemTime::now();
+        let at = steady_now();
         let deadline = Instant::now() + within;
         self.peers.retain(|one, _| peers.iter().any(|(peer, _)| peer == one));
         let mut queries = JoinSet::new();
@@ -238,7 +252,7 @@ pub async fn dial_controllers(
     obstacle: &str,
     within: Duration,
 ) -> QuorumObservation {
-    let at = SystemTime::now();
+    let at = steady_now();
     let deadline = Instant::now() + within;
     let mut dials = JoinSet::new();
     for (node_id, address) in addresses {
@@ -263,6 +277,13 @@ fn classify_own_listener(result: Result<ApiVersions, ConnectionError>) -> (Liste
         Err(error) if error.is_not_leader() => (ListenerState::Open, None),
         Err(error) => (classify_controller(Err(error), true).listener_state(), None),
     }
+}
+
+/// Whether no leader has responded, and a controller may be the leader nevertheless. A name that is missing or leads to
+/// another pod in this pod only makes a running controller look as if it were down.
+fn may_hide_leader(observed: &[QueriedController]) -> bool {
+    let is_follower = |one: &QueriedController| one.response == ControllerResponse::NotLeader;
+    leader_index(observed).is_none() && (observed.is_empty() || !observed.iter().all(is_follower))
 }
 
 /// The index of the leader. If several nodes claim to be the leader, the highest epoch counts.

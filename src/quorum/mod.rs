@@ -4,7 +4,9 @@ mod status;
 mod observation;
 mod node_config;
 mod timeline;
+mod fetch_times;
 mod voters;
+mod peer_links;
 mod controller_reachability;
 mod high_watermark;
 mod history;
@@ -25,6 +27,8 @@ mod io;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
+mod stop_tests;
+#[cfg(test)]
 mod scenarios;
 
 pub use conditions::{REMEDIES, STATUS, condition_with_remedy, quorum_conditions};
@@ -35,9 +39,10 @@ pub use node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT
 pub use observation::{BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation};
 pub use own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
 pub use partitions::BrokerPartitions;
+pub use peer_links::{PeerLink, PeerLinks};
 pub use quorum_state::describe_voter;
 pub use replication::{IncomingReplicas, ReplicationHistory, ReplicationObservation};
-pub use shutdown::{DualClockTime, ShutdownPhase, ShutdownTimeouts};
+pub use shutdown::{ShutdownPhase, ShutdownTimeouts};
 pub use startup::io::{RecoveryScanner, observe_log_dirs};
 pub use startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};
 pub use status::{

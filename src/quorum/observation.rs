@@ -6,7 +6,7 @@ use crate::kafka::{NodeId, QuorumInfo};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumObservation {
-    /// When it began, by this machine's clock.
+    /// When it began, by the steady clock.
     pub at: SystemTime,
     pub controllers: Vec<QueriedController>,
 }
@@ -70,7 +70,7 @@ impl ControllerResponse {
 /// One observation of this broker: by its own listener and by other brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerObservation {
-    /// When it began, by this machine's clock.
+    /// When it began, by the steady clock.
     pub at: SystemTime,
     pub own_listener: ListenerState,
     /// The highest metadata offset that it has applied, if it reports one (`finalized_features_epoch`).

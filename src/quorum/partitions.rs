@@ -6,12 +6,13 @@
 //! has no more replicas than `min.insync.replicas` (most often a single replica) is affected by every stop, now or
 //! later, so waiting for it would never end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::SystemTime;
 
 use crate::base::Reason;
 use crate::kafka::{ListedBroker, NodeId, TopicDescription, TopicPartitionInfo};
+use crate::quorum::peer_links::{PeerLinks, SpareRole, describe_unavailable};
 use crate::quorum::status::StopFinding;
 
 /// The partitions with a replica on one broker, by how a stop would affect them.
@@ -32,6 +33,9 @@ pub struct BrokerPartitions {
     out_of_sync: PartitionSample,
     single_replica: PartitionSample,
     no_spare_replica: PartitionSample,
+    /// The partitions that can do without this broker: by how many of their other in-sync replicas may fail too, and by the
+    /// brokers of these replicas.
+    by_margin: BTreeMap<usize, BTreeMap<NodeId, PartitionSample>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -64,6 +68,7 @@ impl BrokerPartitions {
             out_of_sync: empty(),
             single_replica: empty(),
             no_spare_replica: empty(),
+            by_margin: BTreeMap::new(),
         }
     }
 
@@ -95,6 +100,16 @@ impl BrokerPartitions {
         if isr < min_insync.min(replicas) {
             self.under_min_isr.add(topic, partition.index);
         }
+        // Without a spare replica, a stop ends the writes anyway, but one replica must remain.
+        let needed = if replicas <= min_insync { 1 } else { min_insync };
+        if partition.isr.contains(&self.broker)
+            && let Some(margin) = (isr - 1).checked_sub(needed)
+        {
+            let by_broker = self.by_margin.entry(margin).or_default();
+            for other in partition.isr.iter().filter(|other| **other != self.broker) {
+                by_broker.entry(*other).or_default().add(topic, partition.index);
+            }
+        }
         let category = match (partition.isr.contains(&self.broker), isr) {
             // Waiting does not help: there is no other replica.
             (true, _) if replicas == 1 => &mut self.single_replica,
@@ -122,6 +137,20 @@ impl BrokerPartitions {
             self.would_fall_under_min_isr.finding(Reason::PartitionsAtMinIsr, &would_fall),
         ];
         findings.into_iter().flatten().collect()
+    }
+
+    /// Why the broker must not stop although Kafka lists enough replicas as in sync. With several unavailable brokers, it
+    /// assumes that they have a partition in common.
+    pub(crate) fn spare_blocker(&self, links: &PeerLinks) -> Option<StopFinding> {
+        self.by_margin.iter().find_map(|(margin, by_broker)| {
+            let unavailable = links.unavailable(&by_broker.keys().copied().collect(), SpareRole::Replica);
+            if unavailable.len() <= *margin {
+                return None;
+            }
+            let cause = describe_unavailable(&unavailable)?;
+            let effect = format!("without broker {} too few replicas remain, because {cause}", self.broker);
+            by_broker.get(unavailable.keys().next()?)?.finding(Reason::PartitionsAtMinIsr, &effect)
+        })
     }
 
     /// Effects of a stop of this broker that waiting does not avoid.

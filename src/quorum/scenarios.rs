@@ -11,6 +11,7 @@ use crate::quorum::node_config::{NO_OP_INTERVAL, NodeConfig};
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
+use crate::quorum::peer_links::PeerLinks;
 use crate::quorum::status::{ControllerStatus as M, QuorumState as Q};
 use crate::quorum::stop::StopInputs;
 use crate::quorum::testing::{at, info, node, node_config, observed_controllers};
@@ -292,7 +293,9 @@ fn controller_awaits_pods_without_dns_names() {
          DNS name (2, 3), and 2 are needed; the pods without a DNS name were not created yet, or are not published until \
          they are ready"
     );
-    let stop = StopInputs { evaluator: &evaluator, peers: &[], announced_at: None, now: at(11) }.evaluate();
+    let stop =
+        StopInputs { evaluator: &evaluator, peers: &[], links: &PeerLinks::default(), announced_at: None, now: at(11) }
+            .evaluate();
     assert_eq!(stop.blockers, [], "its stop makes nothing worse");
 }
 

@@ -4,21 +4,13 @@
 //! Kafka has stopped and started again here. Each phase ends by itself. So an announcement that no stop follows does
 //! not block the peers for longer than the pod's grace period.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::quorum::observation::ListenerState;
 use crate::quorum::status::StopFinding;
 
-/// The same moment by both clocks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DualClockTime {
-    /// The system clock, which may be set: for people and peers.
-    pub system: SystemTime,
-    /// The monotonic clock: for durations.
-    pub monotonic: Instant,
-}
-
+/// The times are those of the steady clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ShutdownPhase {
     /// No shutdown is announced, or the last one is over.
@@ -26,14 +18,14 @@ pub enum ShutdownPhase {
     NotAnnounced,
     /// The node waits until it may stop.
     Waiting {
-        announced_at: DualClockTime,
+        announced_at: SystemTime,
         /// Whether it has had to wait for the stop of another node.
         follows_peer: bool,
     },
     /// The node may stop: Kafka is stopping, is down, or is starting again.
     Released {
-        announced_at: DualClockTime,
-        released_at: DualClockTime,
+        announced_at: SystemTime,
+        released_at: SystemTime,
         /// Whether Kafka has been down since the release.
         was_down: bool,
     },
@@ -54,7 +46,7 @@ impl ShutdownPhase {
     /// Announces a shutdown. The caller waits for a release that is newer than this call. After a release, another
     /// call starts a new wait, because no stop may have followed the first one. While Kafka is down there is nothing
     /// to wait for.
-    pub fn announce(self, now: DualClockTime) -> Self {
+    pub fn announce(self, now: SystemTime) -> Self {
         match self {
             Self::NotAnnounced | Self::Released { was_down: false, .. } => {
                 Self::Waiting { announced_at: now, follows_peer: false }
@@ -85,9 +77,9 @@ impl ShutdownPhase {
         may_stop: bool,
         kafka: ListenerState,
         timeouts: ShutdownTimeouts,
-        now: DualClockTime,
+        now: SystemTime,
     ) -> Self {
-        let is_over = |since: DualClockTime, max| now.monotonic.saturating_duration_since(since.monotonic) > max;
+        let is_over = |since: SystemTime, max| now.duration_since(since).is_ok_and(|age| age > max);
         let is_down = kafka == ListenerState::Closed;
         match self {
             Self::NotAnnounced => self,
@@ -96,9 +88,7 @@ impl ShutdownPhase {
                 if may_stop || is_down || is_over(announced_at, max_wait) {
                     Self::Released { announced_at, released_at: now, was_down: is_down }
                 } else {
-                    // If the clock was set back, all observations would seem to be from before the announcement.
-                    let system = announced_at.system.min(now.system);
-                    Self::Waiting { announced_at: DualClockTime { system, ..announced_at }, follows_peer }
+                    self
                 }
             }
             Self::Released { announced_at, released_at, was_down } => {
@@ -115,14 +105,14 @@ impl ShutdownPhase {
     pub fn announced_at(self) -> Option<SystemTime> {
         match self {
             Self::NotAnnounced => None,
-            Self::Waiting { announced_at, .. } | Self::Released { announced_at, .. } => Some(announced_at.system),
+            Self::Waiting { announced_at, .. } | Self::Released { announced_at, .. } => Some(announced_at),
         }
     }
 
     pub fn released_at(self) -> Option<SystemTime> {
         match self {
             Self::NotAnnounced | Self::Waiting { .. } => None,
-            Self::Released { released_at, .. } => Some(released_at.system),
+            Self::Released { released_at, .. } => Some(released_at),
         }
     }
 }
@@ -138,19 +128,13 @@ mod tests {
         grace_period: Duration::from_secs(60),
     };
 
-    /// So many seconds after the start, by the monotonic clock and by the system clock.
-    fn moment(began: Instant, clock: u64, date: u64) -> DualClockTime {
-        DualClockTime { system: at(date), monotonic: began + Duration::from_secs(clock) }
-    }
-
     /// The phase after an announcement at second 10 and these events: `-` the stop is blocked, `f` it is not, `x`
     /// Kafka is down, `s` it does not respond, `?` it was not observed, `c` another announcement, `p` a peer
     /// is stopping.
     fn after(events: &[(u64, char)]) -> ShutdownPhase {
-        let began = Instant::now();
-        let announced = ShutdownPhase::default().announce(moment(began, 10, 10));
+        let announced = ShutdownPhase::default().announce(at(10));
         events.iter().fold(announced, |phase, (second, event)| {
-            let now = moment(began, *second, *second);
+            let now = at(*second);
             let kafka = match event {
                 'c' => return phase.announce(now),
                 'p' => return phase.with_blockers(&[StopFinding::new(Reason::PeerStopping, "")]),
@@ -198,16 +182,6 @@ mod tests {
     fn node_waits_longer_after_the_stop_of_a_peer() {
         check(&[(11, 'p'), (12, '-'), (60, '-')], Some(10), None);
         check(&[(11, 'p'), (12, '-'), (61, '-')], Some(10), Some(61));
-    }
-
-    #[test]
-    fn setting_the_system_clock_does_not_extend_the_wait() {
-        let began = Instant::now();
-        let waiting = ShutdownPhase::default().announce(moment(began, 10, 10_000));
-        for (date, want) in [(9_000, 9_000), (10_001, 10_000), (90_000, 10_000)] {
-            let phase = waiting.after_observation(false, ListenerState::Open, TIMEOUTS, moment(began, 11, date));
-            assert_eq!(phase, ShutdownPhase::Waiting { announced_at: moment(began, 10, want), follows_peer: false });
-        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::open_enum::OpenEnum;
 use crate::base::reporting::{BoundedText, ReasonText, json_format, open_enum};
-use crate::base::{Reason, named_enum};
+use crate::base::{ClockStep, Reason, named_enum};
 use crate::kafka::{NodeId, Uuid};
 
 /// The quorum as this node observes it.
@@ -242,6 +242,17 @@ impl BrokerStatus {
 }
 
 impl StopDecision {
+    /// The same decision by the clock after this step.
+    pub fn after_step(self, step: ClockStep) -> Self {
+        let apply = |at: Option<SystemTime>| at.map(|at| step.apply(at));
+        Self {
+            observed_at: apply(self.observed_at),
+            announced_at: apply(self.announced_at),
+            released_at: apply(self.released_at),
+            ..self
+        }
+    }
+
     /// Whether the only blocker is that this agent cannot observe the cluster. Waiting does not change that.
     pub fn is_unobservable(&self) -> bool {
         matches!(self.blockers.as_slice(), [blocker] if blocker.reason == Reason::QuorumNotObservable)

@@ -8,11 +8,13 @@
 //!   there is a note and no wait.
 //! * A broker waits until its partitions can do without it ([`crate::quorum::partitions`]), and one that leaves the
 //!   cluster until it has none.
+//! * A peer counts for neither unless it can be reached by its name ([`crate::quorum::peer_links`]).
 //! * During an election both wait. It takes seconds.
 //! * A quorum that lacks a majority of running voters, is wedged, or has had no leader for a minute gets no worse if
 //!   a controller stops, and a restart of the controllers may repair it (it does after all their certificates have
 //!   expired). So nothing blocks a dedicated controller then. A serving broker waits: without a leader no other
-//!   broker can take over its partitions, and it could not register again after a restart.
+//!   broker can take over its partitions, and it could not register again after a restart. If there is evidence of a
+//!   working leader nevertheless, the state counts as unknown.
 //! * A broker that does not serve (fenced, listeners not open yet, or frozen and no longer fetching) does not wait.
 //! * Of two nodes that want to stop, the one with the lower node id goes first, and a node that is stopping already
 //!   goes before all others. The other node waits until that one is back, which the quorum and the in-sync replicas
@@ -28,17 +30,20 @@ use crate::base::Reason;
 use crate::cluster::{ProcessRoles, QuorumKind};
 use crate::kafka::NodeId;
 use crate::quorum::evaluator::QuorumEvaluator;
+use crate::quorum::peer_links::{PeerLinks, SpareRole, describe_unavailable};
 use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
 use crate::quorum::removal;
 use crate::quorum::status::{QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
 use crate::quorum::timeline::format_seconds;
 use crate::quorum::visibility::MAX_ELECTION_TIME;
-use crate::quorum::voters::{count_caught_up, majority};
+use crate::quorum::voters::{is_caught_up, majority};
 
+/// All times are those of the steady clock.
 #[derive(Debug, Clone, Copy)]
 pub struct StopInputs<'a> {
     pub evaluator: &'a QuorumEvaluator,
     pub peers: &'a [PeerShutdown],
+    pub links: &'a PeerLinks,
     pub announced_at: Option<SystemTime>,
     pub now: SystemTime,
 }
@@ -49,7 +54,7 @@ pub struct PeerShutdown {
     pub node_id: NodeId,
     pub roles: ProcessRoles,
     pub phase: PeerShutdownPhase,
-    /// When its agent was queried, by this machine's clock.
+    /// When its agent was queried.
     pub queried_at: SystemTime,
 }
 
@@ -121,12 +126,14 @@ impl StopInputs<'_> {
             QuorumState::Forming => reachability.leaderless_state(voters).0,
             state => state,
         };
-        match state {
+        let state = match state {
             QuorumState::Leaderless if reachability.may_hide_leader(voters) => QuorumState::Unknown,
             QuorumState::Healthy | QuorumState::Degraded if quorum.spare_voters.is_none() => QuorumState::Leaderless,
             QuorumState::Leaderless if self.age(quorum.since) >= MAX_ELECTION_TIME => QuorumState::MajorityLost,
             state => state,
-        }
+        };
+        let is_broken = matches!(state, QuorumState::MajorityLost | QuorumState::Wedged);
+        if is_broken && self.evaluator.working_leader().is_some() { QuorumState::Unknown } else { state }
     }
 
     /// Whether the quorum has no working leader, and waiting does not help.
@@ -149,7 +156,9 @@ impl StopInputs<'_> {
             }
             QuorumState::Unknown | QuorumState::Forming => {
                 let message = self.evaluator.quorum.as_ref().map_or("", |quorum| quorum.message.as_str());
-                StopFinding::new(Reason::QuorumUnknown, format!("the state of the quorum is unknown: {message}"))
+                let evidence = self.evaluator.working_leader().map(|one| format!("; but {one}")).unwrap_or_default();
+                let message = format!("the state of the quorum is unknown: {message}{evidence}");
+                StopFinding::new(Reason::QuorumUnknown, message)
             }
             QuorumState::Leaderless => {
                 StopFinding::new(Reason::QuorumLeaderless, "no leader responds; an election may be in progress")
@@ -168,14 +177,21 @@ impl StopInputs<'_> {
 
     /// Whether too few voters are caught up without this one, although there are enough of them.
     fn needed_by_quorum(&self) -> Option<StopFinding> {
-        let (voters, others) = (self.voters().len(), self.other_voters());
-        let (count, majority) = (count_caught_up(&others), majority(voters));
+        let voters = self.voters().len();
+        let majority = majority(voters);
+        let others = self.other_voters();
+        let caught_up = others.iter().filter(|voter| is_caught_up(voter.status)).map(|voter| voter.node_id).collect();
+        let unavailable = self.links.unavailable(&caught_up, SpareRole::Voter);
+        let count = caught_up.len() - unavailable.len();
         if count >= majority || others.len() < majority {
             return None;
         }
-        let (node_id, lagging) = (self.evaluator.config.node_id, describe_lagging_voters(&others));
+        let node_id = self.evaluator.config.node_id;
         let found = format!("without node {node_id} only {count} of {voters} voters are caught up");
-        Some(StopFinding::new(Reason::QuorumMajorityAtRisk, format!("{found}, and {majority} are needed{lagging}")))
+        let lagging = describe_lagging_voters(&others);
+        let cause = describe_unavailable(&unavailable).map(|cause| format!("; {cause}")).unwrap_or_default();
+        let message = format!("{found}, and {majority} are needed{lagging}{cause}");
+        Some(StopFinding::new(Reason::QuorumMajorityAtRisk, message))
     }
 
     fn voters(&self) -> &[QuorumVoter] {
@@ -216,7 +232,12 @@ impl StopInputs<'_> {
             let message = format!("{} replicas of broker {id} are left to move to others", isr.count);
             let draining =
                 (config.is_draining && isr.count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message));
-            return isr.blockers().into_iter().chain(draining).collect();
+            let mut blockers = isr.blockers();
+            if blockers.is_empty() {
+                blockers.extend(isr.spare_blocker(self.links));
+            }
+            blockers.extend(draining);
+            return blockers;
         }
         let longest = format_seconds(MAX_OBSERVATION_AGE);
         let message = format!("no broker has reported the in-sync replicas in the last {longest}");
@@ -285,305 +306,11 @@ impl StopInputs<'_> {
         (voter.status == VoterStatus::Leader).then(|| StopFinding::new(Reason::NodeIsLeader, message))
     }
 
-    /// Zero for a time in the future, which is possible after the clock was set back.
     fn age(&self, at: SystemTime) -> Duration {
         self.now.duration_since(at).unwrap_or_default()
     }
 
-    /// An observation from the future is from before the clock was set back, so its age is unknown.
     fn is_fresh(&self, at: SystemTime) -> bool {
         self.now.duration_since(at).is_ok_and(|age| age <= MAX_OBSERVATION_AGE)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-    use crate::quorum::controller_reachability::ControllerReachability;
-    use crate::quorum::node_config::NodeConfig;
-    use crate::quorum::partitions::BrokerPartitions;
-    use crate::quorum::status::{BrokerEvaluation, BrokerStatus, QuorumEvaluation};
-    use crate::quorum::testing::{
-        at, broker_partitions, directory, info, node, node_config, observed_controllers, partition,
-    };
-    use crate::quorum::voters::{LeaderReport, count_spare};
-
-    const NOW: u64 = 1_000;
-
-    /// A quorum that has been in `state` for so many seconds. Each letter is a voter: `l` the leader, `c` caught up,
-    /// `b` behind, `s` silent. Without an `l` there is no leader.
-    fn quorum(state: QuorumState, seconds_ago: u64, letters: &str) -> QuorumEvaluation {
-        let voters: Vec<_> = (1..).zip(letters.chars().map(|letter| if letter == 's' { 9_000 } else { 100 })).collect();
-        let leader = (1..).zip(letters.chars()).find(|(_, letter)| *letter == 'l').map(|(id, _)| id);
-        let mut response = info(leader.unwrap_or(9), 7, 100, &voters);
-        for (row, letter) in response.voters.iter_mut().zip(letters.chars()) {
-            if letter == 'b' {
-                (row.log_end_offset, row.last_caught_up_timestamp_ms) = (Some(3), Some(0));
-            }
-            if letter == 'l' {
-                row.last_fetch_timestamp_ms = Some(1_000_000);
-            }
-        }
-        let voters = LeaderReport::of(&response, &node_config(1)).unwrap().voters;
-        QuorumEvaluation {
-            state,
-            message: "as evaluated".to_owned(),
-            since: at(NOW - seconds_ago),
-            leader_responded_at: Some(at(NOW)),
-            leader: leader.map(node),
-            epoch: Some(7),
-            epochs_per_minute: 0,
-            high_watermark: Some(100),
-            spare_voters: leader.map(|_| count_spare(&voters)),
-            awaits_pods: false,
-            voters,
-        }
-    }
-
-    fn broker(status: BrokerStatus) -> BrokerEvaluation {
-        BrokerEvaluation { status, message: String::new(), since: at(0), metadata_lag: None }
-    }
-
-    /// The partition of broker 101, with these replicas in sync.
-    fn in_sync(in_sync: &[i32]) -> BrokerPartitions {
-        broker_partitions(NOW - 2, partition(0, &[101, 102, 103], in_sync))
-    }
-
-    /// The observations of a node up to a second ago.
-    fn observed(config: NodeConfig, quorum: &QuorumEvaluation) -> QuorumEvaluator {
-        let mut evaluator = QuorumEvaluator::new(config);
-        evaluator.history.timeline.advance(at(NOW - 1));
-        let responses = observed_controllers(if quorum.state == QuorumState::Forming { "fcc" } else { "fff" });
-        evaluator.history.reachability = ControllerReachability::of(&responses, &evaluator.config.controllers);
-        evaluator.quorum = Some(quorum.clone());
-        evaluator
-    }
-
-    fn stop_inputs(evaluator: &QuorumEvaluator) -> StopInputs<'_> {
-        StopInputs { evaluator, peers: &[], announced_at: None, now: at(NOW) }
-    }
-
-    fn reasons(inputs: &StopInputs<'_>) -> (Vec<String>, Vec<String>) {
-        let stop = inputs.evaluate();
-        let blockers = stop.blockers.into_iter().map(|blocker| blocker.reason.to_string()).collect();
-        (blockers, stop.notes.into_iter().map(|note| note.reason.to_string()).collect())
-    }
-
-    #[test]
-    fn controller_stops_unless_a_working_quorum_needs_it() {
-        use QuorumState::*;
-        for (state, ago, letters, id, want, note) in [
-            (Healthy, 99, "lcc", 2, None, None),
-            (Healthy, 99, "lcc", 1, None, Some("NodeIsLeader")),
-            (Degraded, 99, "lcs", 1, Some("QuorumMajorityAtRisk"), Some("NodeIsLeader")),
-            (Degraded, 99, "lcs", 2, Some("QuorumMajorityAtRisk"), None),
-            // The silent voter itself.
-            (Degraded, 99, "lcs", 3, None, None),
-            (Degraded, 99, "lcb", 2, Some("QuorumMajorityAtRisk"), None),
-            (Degraded, 99, "lcb", 3, None, None),
-            (Degraded, 99, "lbs", 2, Some("QuorumMajorityAtRisk"), None),
-            (Healthy, 99, "lcccc", 2, None, None),
-            (Degraded, 99, "lcccs", 2, None, None),
-            (Degraded, 99, "lccss", 2, Some("QuorumMajorityAtRisk"), None),
-            (Healthy, 99, "lccc", 2, None, None),
-            (Degraded, 99, "lccs", 2, Some("QuorumMajorityAtRisk"), None),
-            (Healthy, 99, "l", 1, None, Some("QuorumNotRedundant")),
-            (Healthy, 99, "lc", 2, None, Some("QuorumNotRedundant")),
-            (Healthy, 99, "ccc", 2, Some("QuorumLeaderless"), None),
-            (Leaderless, 59, "ccc", 2, Some("QuorumLeaderless"), None),
-            (Leaderless, 60, "ccc", 2, None, None),
-            (MajorityLost, 0, "css", 1, None, None),
-            (Wedged, 0, "lcc", 1, None, None),
-            (Forming, 0, "c", 1, None, None),
-            (Unknown, 99, "ccc", 1, Some("QuorumUnknown"), None),
-            (Unstable, 99, "lcc", 2, Some("QuorumUnstable"), None),
-            (Unstable, 99, "lcs", 3, None, None),
-            // A controller that is no voter.
-            (Degraded, 99, "lcs", 4, None, None),
-        ] {
-            let evaluator = observed(node_config(id), &quorum(state, ago, letters));
-            let found = reasons(&stop_inputs(&evaluator));
-            assert_eq!(
-                found,
-                (Vec::from_iter(want.map(str::to_owned)), Vec::from_iter(note.map(str::to_owned))),
-                "{state:?} {letters} {id}"
-            );
-        }
-        let replaced = NodeConfig { directory_id: Some(directory(9)), ..node_config(2) };
-        let evaluator = observed(replaced, &quorum(Degraded, 99, "lcs"));
-        assert_eq!(reasons(&stop_inputs(&evaluator)).0, Vec::<String>::new());
-    }
-
-    #[test]
-    fn broker_stops_if_its_partitions_do_not_need_it() {
-        use BrokerStatus::*;
-        let healthy = quorum(QuorumState::Healthy, 99, "lcc");
-        let (all, some) = (in_sync(&[101, 102, 103]), in_sync(&[101, 102]));
-        let nothing = broker_partitions(NOW, partition(0, &[102], &[]));
-        let states = |state| quorum(state, 99, "css");
-        let (lost, forming, unknown) =
-            (states(QuorumState::MajorityLost), states(QuorumState::Forming), states(QuorumState::Unknown));
-        for (quorum, status, isr, want) in [
-            (&healthy, Unfenced, Some(&all), vec![]),
-            (&healthy, Unfenced, Some(&some), vec!["PartitionsAtMinIsr"]),
-            (&healthy, Stale, Some(&some), vec!["PartitionsAtMinIsr"]),
-            (&healthy, Unknown, Some(&some), vec!["PartitionsAtMinIsr"]),
-            (&healthy, Unfenced, None, vec!["IsrNotObserved"]),
-            (&healthy, Fenced, None, vec![]),
-            (&healthy, Starting, None, vec![]),
-            (&healthy, Frozen, Some(&some), vec![]),
-            (&lost, Unfenced, Some(&all), vec!["LeaderElectionUnavailable"]),
-            (&lost, Unfenced, None, vec!["LeaderElectionUnavailable"]),
-            (&lost, Unfenced, Some(&nothing), vec![]),
-            (&lost, Frozen, Some(&all), vec![]),
-            (&forming, Starting, None, vec![]),
-            (&forming, Unknown, None, vec!["LeaderElectionUnavailable"]),
-            (&unknown, Starting, None, vec![]),
-            (&unknown, Unfenced, Some(&some), vec!["QuorumUnknown", "PartitionsAtMinIsr"]),
-        ] {
-            let mut evaluator = observed(node_config(101), quorum);
-            (evaluator.broker, evaluator.partitions) = (Some(broker(status)), isr.cloned());
-            assert_eq!(reasons(&stop_inputs(&evaluator)).0, want, "{:?} {status:?}", quorum.state);
-            evaluator.config.brokers = [node(101)].into();
-            let want: Vec<_> = want.into_iter().filter(|reason| *reason == "QuorumUnknown").collect();
-            assert_eq!(reasons(&stop_inputs(&evaluator)).0, want, "{:?} alone", quorum.state);
-        }
-    }
-
-    #[test]
-    fn agent_that_cannot_observe_the_quorum_keeps_known_blockers() {
-        let mut evaluator = observed(node_config(101), &quorum(QuorumState::Unknown, 99, "css"));
-        evaluator.quorum_obstacle = Some("no login".to_owned());
-        assert_eq!(reasons(&stop_inputs(&evaluator)).0, ["QuorumNotObservable"]);
-        evaluator.partitions = Some(in_sync(&[101, 102]));
-        assert_eq!(reasons(&stop_inputs(&evaluator)).0, ["QuorumNotObservable", "PartitionsAtMinIsr"]);
-    }
-
-    #[test]
-    fn broker_that_leaves_waits_for_its_last_replica() {
-        let mut evaluator = observed(node_config(101), &quorum(QuorumState::Healthy, 99, "lcc"));
-        evaluator.config.is_draining = true;
-        evaluator.partitions = Some(in_sync(&[101, 102, 103]));
-        assert_eq!(reasons(&stop_inputs(&evaluator)).0, ["ReplicasNotMoved"]);
-        evaluator.partitions = Some(broker_partitions(NOW - 2, partition(0, &[102, 103], &[102, 103])));
-        assert_eq!(reasons(&stop_inputs(&evaluator)).0, [""; 0]);
-    }
-
-    #[test]
-    fn missing_or_old_observations_block_a_stop() {
-        let nothing = QuorumEvaluator::new(node_config(101));
-        assert_eq!(reasons(&stop_inputs(&nothing)).0, ["QuorumNotObserved", "IsrNotObserved"]);
-        assert_eq!(stop_inputs(&nothing).evaluate().observed_at, None);
-        let mut complete = observed(node_config(101), &quorum(QuorumState::Healthy, 99, "lcc"));
-        complete.partitions = Some(in_sync(&[101, 102, 103]));
-        let stop_at = |second| StopInputs { now: at(second), ..stop_inputs(&complete) }.evaluate();
-        assert_eq!(stop_at(NOW).observed_at, Some(at(NOW - 2)));
-        assert_eq!(stop_at(NOW + 28).blockers, []);
-        let old: Vec<_> = stop_at(NOW + 31).blockers.into_iter().map(|blocker| blocker.reason.to_string()).collect();
-        assert_eq!(old, ["QuorumUnknown", "IsrNotObserved"]);
-        // The clock was set back.
-        assert_eq!(stop_at(NOW - 3).blockers, stop_at(NOW + 31).blockers);
-        complete.partitions_failure = Some("no response".to_owned());
-        let failed = stop_inputs(&complete).evaluate();
-        assert_eq!(failed.blockers[0].message, "the in-sync replicas are unknown: no response");
-        assert!(failed.removal_blockers.iter().any(|blocker| blocker.message.ends_with(": no response")));
-    }
-
-    /// Why node `id`, announced so many seconds ago, must wait for a peer. `peers` are (node id, announced, released,
-    /// seconds since it was queried).
-    fn peer_refusal(id: i32, announced_ago: Option<u64>, peers: &[(i32, bool, bool, u64)]) -> Option<String> {
-        let evaluator = observed(node_config(id), &quorum(QuorumState::Healthy, 99, "lcccc"));
-        let peers: Vec<_> = peers
-            .iter()
-            .map(|&(id, announced, released, ago)| PeerShutdown {
-                node_id: node(id),
-                roles: if id < 100 { ProcessRoles::Controller } else { ProcessRoles::Broker },
-                phase: match (announced, released) {
-                    (_, true) => PeerShutdownPhase::Released,
-                    (true, false) => PeerShutdownPhase::Announced,
-                    (false, false) => PeerShutdownPhase::NotAnnounced,
-                },
-                queried_at: at(NOW - ago),
-            })
-            .collect();
-        let announced_at = announced_ago.map(|ago| at(NOW - ago));
-        let found = reasons(&StopInputs { peers: &peers, announced_at, ..stop_inputs(&evaluator) }).0;
-        assert!(found.len() <= 1);
-        found.first().cloned()
-    }
-
-    #[test]
-    fn peer_with_lower_node_id_stops_first() {
-        for (id, announced_ago, peers, want) in [
-            (2, Some(10), &[][..], None),
-            (2, Some(10), &[(1, false, false, 1)][..], None),
-            (2, Some(10), &[(1, true, false, 1)], Some("PeerStopAnnounced")),
-            (2, Some(10), &[(3, true, false, 1)], None),
-            (2, Some(10), &[(3, true, true, 1)], Some("PeerStopping")),
-            (2, Some(10), &[(3, true, false, 1), (1, true, true, 1)], Some("PeerStopping")),
-            // Not announced itself: an announced peer goes first.
-            (2, None, &[(3, true, false, 1)], Some("PeerStopAnnounced")),
-            (2, None, &[(3, false, false, 1)], None),
-            // The peer may have announced its stop since it was queried.
-            (2, Some(2), &[(3, false, false, 0)], Some("PeerNotQueried")),
-            (2, Some(10), &[(3, false, false, 8)], Some("PeerNotQueried")),
-            (2, Some(10), &[(3, false, false, 7)], None),
-            // Unreachable: its last report still counts for a while.
-            (2, Some(50), &[(1, true, true, 30)], Some("PeerStopping")),
-            (2, Some(50), &[(1, true, true, 31)], None),
-            // A node without a common role, and this node's own entry.
-            (2, Some(10), &[(101, true, true, 1)], None),
-            (2, Some(10), &[(2, true, true, 1)], None),
-        ] {
-            assert_eq!(peer_refusal(id, announced_ago, peers).as_deref(), want, "{id} {announced_ago:?} {peers:?}");
-        }
-    }
-
-    #[test]
-    fn independent_brokers_stop_together_unless_they_vote() {
-        for (roles, may_stop_with, want) in [
-            (ProcessRoles::Broker, 104, vec![]),
-            (ProcessRoles::Broker, 105, vec!["PeerStopping"]),
-            (ProcessRoles::Combined, 104, vec!["PeerStopping"]),
-        ] {
-            let phase = PeerShutdownPhase::Released;
-            let peers = [PeerShutdown { node_id: node(104), roles, phase, queried_at: at(NOW) }];
-            let config = NodeConfig { roles, ..node_config(101) };
-            let mut evaluator = observed(config, &quorum(QuorumState::Healthy, 99, "lcc"));
-            evaluator.partitions.insert(in_sync(&[101, 102, 103])).may_stop_with = [node(may_stop_with)].into();
-            assert_eq!(reasons(&StopInputs { peers: &peers, ..stop_inputs(&evaluator) }).0, want, "{roles}");
-        }
-    }
-
-    #[test]
-    fn controllers_of_a_broken_quorum_do_not_wait_for_peers() {
-        let peers = [PeerShutdown {
-            node_id: node(1),
-            roles: ProcessRoles::Combined,
-            phase: PeerShutdownPhase::Released,
-            queried_at: at(NOW),
-        }];
-        for (state, roles, want) in [
-            (QuorumState::Forming, ProcessRoles::Controller, vec![]),
-            (QuorumState::MajorityLost, ProcessRoles::Controller, vec![]),
-            (QuorumState::MajorityLost, ProcessRoles::Combined, vec!["LeaderElectionUnavailable", "PeerStopping"]),
-        ] {
-            let evaluator = observed(NodeConfig { roles, ..node_config(2) }, &quorum(state, 99, "css"));
-            let found = reasons(&StopInputs { peers: &peers, ..stop_inputs(&evaluator) }).0;
-            assert_eq!(found, want, "{state:?} {roles}");
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn of_several_announced_nodes_exactly_one_may_stop(ids in prop::collection::btree_set(1i32..6, 2..5)) {
-            let may_go = ids.iter().filter(|id| {
-                let peers: Vec<_> = ids.iter().filter(|one| one != id).map(|one| (*one, true, false, 0)).collect();
-                peer_refusal(**id, Some(5), &peers).is_none()
-            });
-            prop_assert_eq!(may_go.collect::<Vec<_>>(), [ids.first().unwrap()]);
-        }
     }
 }

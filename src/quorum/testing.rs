@@ -2,11 +2,14 @@
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::Reason;
 use crate::cluster::{ProcessRoles, QuorumKind};
 use crate::kafka::{ListedBroker, NodeId, QuorumInfo, ReplicaState, TopicDescription, TopicPartitionInfo, Uuid};
 use crate::quorum::node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
 use crate::quorum::observation::{ControllerResponse, QueriedController};
 use crate::quorum::partitions::BrokerPartitions;
+use crate::quorum::peer_links::PeerLink;
+use crate::quorum::status::StopFinding;
 
 /// So many seconds after a fixed time in 2026.
 pub(crate) fn at(seconds: u64) -> SystemTime {
@@ -110,4 +113,9 @@ pub(crate) fn broker_partitions(second: u64, partition: TopicPartitionInfo) -> B
     let mut isr = BrokerPartitions::new(node(101), at(second));
     isr.add_topic(&TopicDescription { name: "orders".to_owned(), partitions: vec![partition] }, 2);
     isr
+}
+
+pub(crate) fn failed_link(id: i32, reason: Reason) -> PeerLink {
+    let failure = Some(StopFinding::new(reason, format!("cannot connect to host{id}:9093")));
+    PeerLink { failure, ..PeerLink::reached(node(id), None) }
 }

@@ -1,9 +1,9 @@
 //! Time as measured by the observations. It only moves forward and has no jumps.
 //!
-//! Observations have timestamps of the system clock, which may be set back, set forward, or stop while the machine
-//! sleeps. An age computed across such a jump would raise a false alarm. So the intervals between observations are
-//! added up, and one that is negative or longer than `MAX_INTERVAL` counts as zero. Timestamps for people are
-//! computed back from the last observation.
+//! Observations have timestamps of the steady clock ([`steady_now`](crate::base::steady_now)). While the agent is frozen, it
+//! observes nothing, and an age computed across that gap would raise a false alarm. So the intervals between observations
+//! are added up, and one that is negative or longer than `MAX_INTERVAL` counts as zero. Timestamps for people are computed
+//! back from the last observation.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,12 +1,13 @@
 //! Evaluates a leader's response: how each voter follows, how many more may fail, and this node's own row.
 //!
-//! Timestamps in the response are by the leader's clock. The leader's own row has the time of the response, so only
-//! differences are used.
+//! The leader's own row has the time of the response, so only differences of timestamps are used. They have been corrected
+//! for steps of the leader's clock ([`crate::quorum::fetch_times`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::kafka::{NodeId, QuorumInfo, ReplicaState};
+use crate::quorum::fetch_times::response_time_ms;
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::status::{QuorumVoter, VoterStatus};
 
@@ -34,10 +35,7 @@ impl LeaderReport {
         let leader = info.leader_id.filter(|_| !info.voters.is_empty())?;
         let rows = || info.voters.iter().chain(&info.observers);
         let leaders_row = rows().find(|row| row.replica_id == leader);
-        // A leader that removes itself from the voters has no row. The latest fetch of any replica is then nearest.
-        let now_ms = leaders_row
-            .and_then(|row| row.last_fetch_timestamp_ms)
-            .or_else(|| rows().filter_map(|row| row.last_fetch_timestamp_ms).max());
+        let now_ms = response_time_ms(info);
         // After a disk was replaced, the leader keeps the row of the old directory for 300 s: among the voters, or among
         // the observers once it was removed. So the latest fetch decides.
         let voters = info.voters.iter().map(|row| (row, false));
@@ -69,8 +67,7 @@ impl LeaderReport {
 
     /// Compares a row with the leader's. `now_ms` is the time of the response.
     fn evaluate_replica(&self, row: &ReplicaState, now_ms: Option<i64>, fetch_timeout: Duration) -> QuorumVoter {
-        // A timestamp in the leader's future is from before its clock was set back. A live voter replaces it with its
-        // next fetch; a dead one would look alive until the clock has caught up.
+        // A timestamp far in the leader's future proves no fetch.
         let ago = |then_ms: Option<i64>| {
             let ms = now_ms?.saturating_sub(then_ms?);
             let distance = Duration::from_millis(ms.unsigned_abs());

@@ -21,7 +21,7 @@ pub(crate) struct ClusterEndpoints {
     nodes: Option<Rc<QuorumClientConfig>>,
     pub controllers: Vec<ControllerEndpoint>,
     pub own_broker: Option<Endpoint>,
-    other_brokers: Vec<(NodeId, Endpoint)>,
+    pub other_brokers: Vec<(NodeId, Endpoint)>,
 }
 
 const PEER_BROKERS_PER_ROUND: usize = 2;

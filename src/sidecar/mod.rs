@@ -31,6 +31,7 @@ pub use quorum::metadata_follower::ObservedLeader;
 pub use quorum::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
 pub use quorum::peer_queries::PeerReports;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -42,14 +43,16 @@ use tokio::sync::{Notify, mpsc, watch as watch_channel};
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 use tokio::time::timeout;
 
-use crate::agent_api::AgentServerContext;
+use crate::agent_api::{AgentServerContext, PeerCheckRequest};
 use crate::base::Reason;
 use crate::kubernetes::RUN_FOLDER_VARIABLE;
 use crate::node::{AttachArgs, InputArgs};
 use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs};
 use crate::sidecar::access::access_loop;
+use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::broker_loop;
-use crate::sidecar::quorum::{quorum_loop, startup_loop};
+use crate::sidecar::quorum::stop_check::StopCheck;
+use crate::sidecar::quorum::{peer_loop, quorum_loop, startup_loop};
 use crate::sidecar::setup::SidecarSetup;
 use crate::sidecar::tls::{channel_loop, renewal_loop};
 use crate::{agent_api, program};
@@ -146,7 +149,8 @@ async fn run_loops(
         watchdog: context.state.watchdog.clone(),
         scale_down: context.state.scale_down.clone(),
         scale_down_policy: context.state.scale_down_policy.subscribe(),
-        prestop_calls: Arc::clone(&prestop_calls),
+        peer_checks: start_quorum_loops(&mut loops, &context, Arc::clone(&prestop_calls)),
+        prestop_calls,
         max_prestop_wait: context.shutdown_timeouts.max_wait,
     };
     let mut server = spawn_local(agent_api::serve(sockets, serving, async move {
@@ -162,7 +166,6 @@ async fn run_loops(
     let (rebalance_orders, received_rebalances) = mpsc::channel(ORDER_QUEUE_LENGTH);
     loops.spawn_local(dispatch::dispatch(Rc::clone(&context), received_orders, renewal_loops, rebalance_orders));
     loops.spawn_local(channel_loop::run(Rc::clone(&context)));
-    loops.spawn_local(quorum_loop::run(Rc::clone(&context), prestop_calls));
     loops.spawn_local(broker_loop::run(Rc::clone(&context), received_rebalances));
     loops.spawn_local(config_loop::run(Rc::clone(&context), inputs.clone()));
     loops.spawn_local(access_loop::run(Rc::clone(&context), inputs.settings.clone(), received_access_requests));
@@ -187,4 +190,20 @@ async fn run_loops(
     drop(stop);
     let _ = timeout(RESPONSE_GRACE, server).await;
     Ok(())
+}
+
+/// Starts the two loops that share the stop check. Returns the queue of the one that queries the peers.
+fn start_quorum_loops(
+    loops: &mut JoinSet<()>,
+    context: &Rc<SidecarContext>,
+    prestop_calls: Arc<Notify>,
+) -> mpsc::Sender<PeerCheckRequest> {
+    let peers = quorum::peer_queries::peers(context);
+    let stop_check = Rc::new(RefCell::new(StopCheck::new(context.controllers().node_config.clone(), &peers)));
+    loops.spawn_local(quorum_loop::run(Rc::clone(context), Rc::clone(&stop_check), prestop_calls));
+    let (peer_checks, received_checks) = mpsc::channel(ORDER_QUEUE_LENGTH);
+    if context.inputs.is_some() {
+        loops.spawn_local(peer_loop::run(Rc::clone(context), stop_check, received_checks));
+    }
+    peer_checks
 }

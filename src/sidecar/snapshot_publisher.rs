@@ -8,8 +8,8 @@ use std::time::SystemTime;
 
 use tokio::sync::watch;
 
-use crate::base::Reason;
 use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
+use crate::base::{ClockStep, Reason};
 use crate::health::{AgentEvent, CertificateSnapshot, Snapshot};
 use crate::kafka::NodeId;
 
@@ -41,9 +41,29 @@ impl SnapshotPublisher {
     pub(crate) fn update(&self, change: impl FnOnce(&mut Snapshot)) {
         self.snapshots.send_modify(|snapshot| {
             let snapshot = Arc::make_mut(snapshot);
+            self.follow_clock(snapshot, ClockStep::until_now());
             change(snapshot);
             snapshot.taken_at = SystemTime::now();
         });
+    }
+
+    /// Moves the times in the snapshot together with the wall clock, so that their ages stay the same. A deadline in the
+    /// future stays, because it may be the date of a certificate.
+    fn follow_clock(&self, snapshot: &mut Snapshot, clock_step: ClockStep) {
+        let step = clock_step.since(std::mem::replace(&mut snapshot.clock_step, clock_step));
+        if step.is_zero() {
+            return;
+        }
+        snapshot.observed_at = snapshot.observed_at.map(|at| step.apply(at));
+        snapshot.stop = snapshot.stop.take().map(|stop| stop.after_step(step));
+        let mut all = self.conditions.borrow_mut();
+        for condition in all.values_mut().flatten() {
+            condition.since = step.apply(condition.since);
+            if condition.affects_service(snapshot.taken_at) {
+                condition.deadline = step.apply(condition.deadline);
+            }
+        }
+        snapshot.conditions = all.values().flatten().cloned().collect();
     }
 
     pub(crate) fn update_certificate(&self, name: &str, change: impl FnOnce(&mut CertificateSnapshot)) {
@@ -74,13 +94,48 @@ impl SnapshotPublisher {
 
     /// Replaces the conditions of `owner`. A condition that it had before keeps its `since`.
     pub(crate) fn set_conditions(&self, owner: &str, current: impl IntoIterator<Item = HealthCondition>) {
-        let mut all = self.conditions.borrow_mut();
-        let previous = all.remove(owner).unwrap_or_default();
-        let keep_since = |one: HealthCondition| {
-            let since = previous.iter().find(|old| old.reason == one.reason).map_or(one.since, |old| old.since);
-            HealthCondition { since, ..one }
-        };
-        all.insert(owner.to_owned(), current.into_iter().map(keep_since).collect());
-        self.update(|snapshot| snapshot.conditions = all.values().flatten().cloned().collect());
+        let current: Vec<HealthCondition> = current.into_iter().collect();
+        self.update(|snapshot| {
+            let mut all = self.conditions.borrow_mut();
+            let previous = all.remove(owner).unwrap_or_default();
+            let keep_since = |one: HealthCondition| {
+                let since = previous.iter().find(|old| old.reason == one.reason).map_or(one.since, |old| old.since);
+                HealthCondition { since, ..one }
+            };
+            all.insert(owner.to_owned(), current.into_iter().map(keep_since).collect());
+            snapshot.conditions = all.values().flatten().cloned().collect();
+        });
+    }
+
+    /// The same for conditions whose times are those of the steady clock.
+    pub(crate) fn set_steady_conditions(&self, owner: &str, current: Vec<HealthCondition>) {
+        let step = ClockStep::until_now();
+        self.set_conditions(owner, current.into_iter().map(|condition| condition.after_step(step)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health;
+    use crate::health::testing::{at, full_snapshot};
+
+    #[test]
+    fn step_of_the_clock_changes_no_verdict() {
+        let (publisher, _) = SnapshotPublisher::new(full_snapshot());
+        let due = HealthCondition::new(Reason::SettingsRefused, "", at(50), at(50));
+        let expiry = HealthCondition::new(Reason::CertificateExpiresSoon, "", at(50), at(9_000));
+        for stepped_to in [at(60) - std::time::Duration::from_hours(1), at(3_660)] {
+            publisher.conditions.borrow_mut().insert("test".to_owned(), vec![due.clone(), expiry.clone()]);
+            let mut snapshot = full_snapshot();
+            let want = health::safe_to_stop(&snapshot, at(60));
+            assert!(want.checks[0].passes());
+            publisher.follow_clock(&mut snapshot, ClockStep::between(at(60), stepped_to));
+            snapshot.taken_at = stepped_to;
+            assert_eq!(health::safe_to_stop(&snapshot, stepped_to), want);
+            assert_eq!(health::outdated_observation(&snapshot), None);
+            assert!(snapshot.conditions[0].affects_service(stepped_to));
+            assert_eq!(snapshot.conditions[1].deadline, at(9_000));
+        }
     }
 }

@@ -102,6 +102,7 @@ pub(crate) fn serving(
         watchdog,
         scale_down: watch::Sender::default(),
         scale_down_policy: watch::Sender::default().subscribe(),
+        peer_checks: mpsc::channel(1).0,
         prestop_calls: Arc::default(),
         max_prestop_wait: LONG_TIMEOUT,
     }

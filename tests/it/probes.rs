@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use kraftlet::agent_api::{AgentServerContext, AgentSockets, AgentTarget, MAX_WAITING_PER_SOURCE};
 use kraftlet::base::Reason;
+use kraftlet::base::reporting::HealthCondition;
 use kraftlet::health::{Snapshot, Watchdog};
 use kraftlet::membership::ScaleDownPolicy;
 use kraftlet::quorum::{
@@ -115,6 +116,42 @@ fn probes_respond_from_the_snapshot() {
         ] {
             assert!(metrics.contains(want), "want {want} in {metrics}");
         }
+    }));
+}
+
+#[test]
+fn verdict_waits_for_a_new_query_of_the_peers() {
+    let (publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
+    let (peer_checks, mut requests) = mpsc::channel(1);
+    let serving = AgentServerContext { peer_checks, ..serving(snapshots, mpsc::channel(1).0) };
+    run(with_agent(serving, async |address, _| {
+        let finds_crash = async {
+            let request = requests.recv().await.unwrap();
+            let blocker = StopFinding::new(Reason::PartitionsAtMinIsr, "node 1 does not count");
+            publish.send_modify(|snapshot| Arc::make_mut(snapshot).stop.as_mut().unwrap().blockers.push(blocker));
+            request.reply.send(()).unwrap();
+        };
+        let (verdict, ()) = tokio::join!(probe(address, "/v1/safe-to-stop"), finds_crash);
+        assert!(verdict.starts_with("503 ") && verdict.contains("node 1 does not count"), "{verdict}");
+
+        // The query does not end.
+        publish.send_replace(Arc::new(stoppable_snapshot()));
+        let verdict = probe(address, "/v1/safe-to-stop").await;
+        assert!(verdict.starts_with("503 ") && verdict.contains("could not be queried in time"), "{verdict}");
+    }));
+}
+
+#[test]
+fn verdict_notes_that_the_pod_could_not_start_again() {
+    let mut snapshot = stoppable_snapshot();
+    let now = SystemTime::now();
+    snapshot.conditions.push(HealthCondition::new(Reason::SettingsRefused, "unknown key", now, now));
+    let (_publish, snapshots) = watch::channel(Arc::new(snapshot));
+    run(with_agent(serving(snapshots, mpsc::channel(1).0), async |address, _| {
+        let target = AgentTarget::Direct(address.to_string());
+        let report = agent_api::fetch_stop_report(&target, (Instant::now() + LONG_TIMEOUT).into()).await.unwrap();
+        assert!(report.safe && report.at.is_some());
+        assert_eq!(report.stop.unwrap().notes, [StopFinding::new(Reason::SettingsRefused, "unknown key")]);
     }));
 }
 

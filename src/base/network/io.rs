@@ -19,15 +19,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> ByteStream for S {}
 /// Connects to `address` (`host:port`, with an IPv6 address in brackets): to the first of its IP addresses that
 /// accepts.
 pub async fn connect_tcp(address: &str, deadline: Instant) -> Result<TcpStream, DialError> {
-    let (host, port) = host_and_port(address)?;
-    let lookup = look_up(host.to_owned(), port);
-    let resolved = if is_below_localhost(host) {
-        resolve_local(address, port, lookup, deadline).await
-    } else {
-        resolve(address, lookup, deadline).await?
-    };
+    let resolved = resolve_address(address, deadline).await?;
     let connected = timeout_at(deadline, connect(address, resolved)).await;
     connected.unwrap_or_else(|_| Err(DialError::ConnectTimedOut { address: address.to_owned() }))
+}
+
+/// The addresses that [`connect_tcp`] would try.
+pub async fn resolve_address(address: &str, deadline: Instant) -> Result<Vec<SocketAddr>, DialError> {
+    let (host, port) = host_and_port(address)?;
+    let lookup = look_up(host.to_owned(), port);
+    if is_below_localhost(host) {
+        return Ok(resolve_local(address, port, lookup, deadline).await);
+    }
+    resolve(address, lookup, deadline).await
 }
 
 /// A lookup blocks one of the few threads that also fetch certificates, until the resolver returns, even if its

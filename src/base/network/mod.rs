@@ -13,4 +13,4 @@ pub use http_server::io::{
 };
 pub use http_server::rate_limiter::{AGENT_RATES, HandshakeLimiter, RateLimiter, SERVICE_RATES, TokenBucketRate};
 pub use http_server::table::ConnectionLimits;
-pub use io::{ByteStream, connect_tcp, host_and_port};
+pub use io::{ByteStream, connect_tcp, host_and_port, resolve_address};

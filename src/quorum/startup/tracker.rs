@@ -71,10 +71,10 @@ const MAX_RESPONSE_LEAD: Duration = Duration::from_secs(30);
 
 impl OwnListenerObservation {
     /// `index` is this node's own among the controllers of the observation.
-    pub fn of_controller(observation: &QuorumObservation, index: Option<usize>) -> Self {
+    pub fn of_controller(observation: &QuorumObservation, index: Option<usize>, at: SystemTime) -> Self {
         let controller = index.and_then(|index| observation.controllers.get(index));
         let state = controller.map(|one| one.response.listener_state()).unwrap_or_default();
-        Self { at: observation.at, state }
+        Self { at, state }
     }
 }
 
@@ -289,6 +289,7 @@ mod tests {
             OwnListenerObservation::of_controller(
                 &QuorumObservation { at: at(1), controllers: vec![controller] },
                 Some(0),
+                at(1),
             )
             .state
         };
@@ -300,6 +301,6 @@ mod tests {
         assert_eq!(controller(ControllerResponse::Unreachable(String::new())), ListenerState::Unknown);
         assert_eq!(controller(ControllerResponse::NotQueried), ListenerState::Unknown);
         let empty = QuorumObservation { at: at(1), controllers: Vec::new() };
-        assert_eq!(OwnListenerObservation::of_controller(&empty, Some(0)).state, ListenerState::Unknown);
+        assert_eq!(OwnListenerObservation::of_controller(&empty, Some(0), at(1)).state, ListenerState::Unknown);
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::task::spawn_local;
 
 use crate::base::reporting::HealthCondition;
-use crate::base::{Reason, error_chain};
+use crate::base::{Reason, error_chain, steady_now};
 use crate::kafka::{ClusterId, ConnectionError, Endpoint, InitialVoter, KafkaConnection, NodeId, QuorumInfo};
 use crate::membership::{VoterChange, VoterPlan, VoterPlanner};
 use crate::node::NodeInputs;
@@ -60,7 +60,7 @@ impl VoterChanges {
         match self.planner.plan(info, &wanted, &self.known, now) {
             VoterPlan::Complete => self.end_wait(),
             VoterPlan::Waiting(message) => {
-                let since = self.waiting.take().map_or_else(SystemTime::now, |(since, _)| since);
+                let since = self.waiting.take().map_or_else(steady_now, |(since, _)| since);
                 self.waiting = Some((since, message));
             }
             VoterPlan::Change(change) => {

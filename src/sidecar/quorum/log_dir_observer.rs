@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use std::{fs, io};
 
 use nix::errno::Errno;
@@ -13,7 +13,7 @@ use tokio::task::spawn_blocking;
 
 use crate::base::disk::{SymlinkHandling, device_name};
 use crate::base::reporting::{BoundedText, ReasonText};
-use crate::base::{Reason, disk};
+use crate::base::{Reason, disk, steady_now};
 use crate::health::{FreeSpaceHistory, LogDirSnapshot, is_read_only};
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
@@ -67,7 +67,7 @@ impl LogDirObserver {
     }
 
     fn publish(&mut self, publisher: &SnapshotPublisher, observed: ObservedLogDirs) {
-        let now = SystemTime::now();
+        let now = steady_now();
         let (mut snapshots, mut conditions) = (Vec::new(), Vec::new());
         for (log_dir, found) in observed {
             let (history, logged) = self.histories.entry(log_dir.clone()).or_default();
@@ -82,7 +82,7 @@ impl LogDirObserver {
             conditions.extend(condition);
             snapshots.extend(found.ok());
         }
-        publisher.set_conditions("log directories", conditions);
+        publisher.set_steady_conditions("log directories", conditions);
         publisher.update(|snapshot| snapshot.log_dirs = snapshots);
     }
 }
@@ -123,6 +123,7 @@ fn observe_log_dir(log_dir: &Path, mounts: &str) -> io::Result<LogDirSnapshot> {
         path: BoundedText::new(log_dir.display()),
         free_bytes: (space.blocks_available() as u64).saturating_mul(block_size),
         size_bytes: (space.blocks() as u64).saturating_mul(block_size),
+        free_inodes: (space.files() > 0).then(|| space.files_available() as u64),
         read_only: is_read_only(mounts, &device_name(device)),
     })
 }

@@ -1,10 +1,13 @@
-//! Observes the quorum, and the start, the partitions and the disks of this node.
+//! Observes the quorum, the other nodes, and the start, the partitions and the disks of this node.
 
 pub(super) mod log_dir_observer;
 pub(super) mod startup_loop;
 pub(super) mod metadata_follower;
 pub(super) mod partition_reader;
 pub(super) mod partition_watch;
+pub(super) mod listener_checks;
 pub(super) mod peer_queries;
+pub(super) mod stop_check;
+pub(super) mod peer_loop;
 pub(super) mod port_checks;
 pub(super) mod quorum_loop;

@@ -7,7 +7,7 @@ use tokio::task::spawn_local;
 use tokio::time::Instant;
 
 use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
-use crate::base::{Reason, error_chain};
+use crate::base::{Reason, error_chain, steady_now};
 use crate::quorum::{
     BrokerStatus, ControllerEndpoint, MAX_OBSERVATION_AGE, QuorumEvaluator, QuorumObservation, ReplicationHistory,
     STATUS, condition_with_remedy,
@@ -77,7 +77,7 @@ impl PartitionWatch {
     ) {
         let broker = evaluator.config.node_id;
         let status = evaluator.broker.as_ref().map_or(BrokerStatus::Unknown, |broker| broker.status);
-        self.replication.record_status(status, SystemTime::now());
+        self.replication.record_status(status, steady_now());
         if let Some(finished) = self.task.take_result().await {
             self.record(finished, evaluator);
             self.publish(publisher, self.conditions(evaluator, status));
@@ -112,7 +112,7 @@ impl PartitionWatch {
         match finished.result {
             Ok(None) => {
                 self.idle_interval = STOP_INTERVAL;
-                self.replication.record(Default::default(), SystemTime::now());
+                self.replication.record(Default::default(), steady_now());
                 evaluator.partitions = None;
             }
             Ok(Some(report)) => {
@@ -131,7 +131,7 @@ impl PartitionWatch {
                     self.idle_interval = LONG_INTERVAL;
                     self.stop_interval = SHORT_INTERVAL;
                 }
-                let since = failed_since.unwrap_or_else(SystemTime::now);
+                let since = failed_since.unwrap_or_else(steady_now);
                 self.failure = Some(ReadFailure { since, is_denied, message: error_chain(&error) });
             }
         }
@@ -149,7 +149,7 @@ impl PartitionWatch {
 
     fn conditions(&self, evaluator: &QuorumEvaluator, status: BrokerStatus) -> Vec<HealthCondition> {
         let broker = evaluator.config.node_id;
-        let now = SystemTime::now();
+        let now = steady_now();
         let Some(ReadFailure { since, is_denied, message }) = &self.failure else {
             return self.replication.conditions(broker, now);
         };
@@ -172,6 +172,6 @@ impl PartitionWatch {
             publisher.publish_warning(condition.reason.clone(), condition.message.as_str());
         }
         self.logged = conditions.iter().map(|condition| condition.reason.clone()).collect();
-        publisher.set_conditions("partitions", conditions);
+        publisher.set_steady_conditions("partitions", conditions);
     }
 }

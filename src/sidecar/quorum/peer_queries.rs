@@ -1,90 +1,166 @@
-//! Queries the agents of the other nodes: whether they are about to stop, and which quorum they report.
+//! Queries other nodes: whether their Kafka responds, and from their agents whether they are about to stop and what they
+//! observe.
 
-use std::rc::Rc;
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
 use crate::agent_api;
 use crate::agent_api::{AgentError, AgentTarget};
-use crate::base::error_chain;
 use crate::base::network::DialError;
+use crate::base::{Reason, error_chain, steady_now};
 use crate::cluster::{ClusterNode, ProcessRoles};
 use crate::health::PeerStatus;
 use crate::kafka::NodeId;
 use crate::program::run_concurrently;
-use crate::quorum::{PeerShutdown, QuorumEvaluation, UnknownPeer};
+use crate::quorum::{PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer};
+use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::{SidecarContext, agent_tls_client};
+use crate::sidecar::quorum::listener_checks::ListenerChecks;
 
-/// The result of one query of all peers. A peer on which no agent runs is in none of the lists.
+/// The result of one query of some peers. A peer on which no agent runs has only its link.
 #[derive(Debug, Default)]
 pub struct PeerReports {
+    pub links: BTreeMap<NodeId, PeerLink>,
     pub stops: Vec<PeerShutdown>,
     pub quorums: Vec<(NodeId, QuorumEvaluation)>,
+    /// The links that the agents of the peers report as broken.
+    pub links_of_peers: BTreeMap<NodeId, Vec<PeerLink>>,
     pub unknown: Vec<UnknownPeer>,
 }
 
-/// For all agents, which are queried concurrently.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// An attached agent has no peers, because the properties do not name the other agents.
-pub(crate) async fn query_peer_agents(context: Rc<SidecarContext>) -> PeerReports {
-    let mut reports = PeerReports::default();
-    let Some(inputs) = &context.inputs else { return reports };
-    let client = match agent_tls_client(&context) {
-        Ok(client) => client,
-        Err(error) => return PeerReports { unknown: unknown_peers(&context, &error.message), ..reports },
-    };
-    let queried_at = SystemTime::now();
-    let deadline = Instant::now() + QUERY_TIMEOUT;
-    let mut queries = Vec::new();
-    for node in peers(&context) {
-        let (node_id, roles) = (node.node_id, node.pool.roles);
-        match AgentTarget::between_nodes(&inputs.cluster, &node, client.as_ref()) {
-            Some(target) => {
-                queries.push(async move { (node_id, roles, agent_api::fetch_peer_status(&target, deadline).await) });
-            }
-            None => reports.unknown.push(unknown_peer(&node, "the settings give its agent no valid address")),
-        }
-    }
-    for (node_id, roles, response) in run_concurrently(queries.len(), queries).await {
-        reports.add(node_id, roles, queried_at, response);
-    }
-    reports
+#[derive(Default)]
+pub(crate) struct PeerQueries {
+    endpoints: ClusterEndpoints,
+    listeners: ListenerChecks,
 }
 
-/// All peers, with the same cause.
-pub(crate) fn unknown_peers(context: &SidecarContext, cause: &str) -> Vec<UnknownPeer> {
-    peers(context).iter().map(|node| unknown_peer(node, cause)).collect()
+type AgentResponse = Result<PeerStatus, AgentError>;
+
+/// For all peers, which are queried concurrently.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl PeerQueries {
+    pub(crate) async fn query(&mut self, context: &SidecarContext, peers: &[ClusterNode]) -> PeerReports {
+        self.endpoints.refresh(context);
+        let queried_at = steady_now();
+        let deadline = Instant::now() + QUERY_TIMEOUT;
+        let node_ids: Vec<NodeId> = peers.iter().map(|node| node.node_id).collect();
+        let (links, responses) = tokio::join!(
+            self.listeners.check(&self.endpoints, &node_ids, deadline),
+            query_agents(context, peers, deadline)
+        );
+        let mut reports = PeerReports { links, ..PeerReports::default() };
+        for (node, response) in peers.iter().zip(responses) {
+            match response {
+                Ok(response) => reports.add(node.node_id, node.pool.roles, queried_at, response),
+                Err(cause) => reports.unknown.push(unknown_peer(node, &cause)),
+            }
+        }
+        reports
+    }
+}
+
+/// One result for each peer. The outer error is why its agent was not queried.
+async fn query_agents(
+    context: &SidecarContext,
+    peers: &[ClusterNode],
+    deadline: Instant,
+) -> Vec<Result<AgentResponse, String>> {
+    let Some(inputs) = &context.inputs else { return Vec::new() };
+    let client = agent_tls_client(context).map_err(|error| error.message);
+    let queries = peers.iter().map(|node| {
+        let target = client.clone().and_then(|client| {
+            let target = AgentTarget::between_nodes(&inputs.cluster, node, client.as_ref());
+            target.ok_or_else(|| "the settings give its agent no valid address".to_owned())
+        });
+        async move { Ok(agent_api::fetch_peer_status(&target?, deadline).await) }
+    });
+    run_concurrently(peers.len(), queries).await
 }
 
 impl PeerReports {
-    pub fn add(
-        &mut self,
-        node_id: NodeId,
-        roles: ProcessRoles,
-        queried_at: SystemTime,
-        response: Result<PeerStatus, AgentError>,
-    ) {
+    /// Adds the response of an agent. `links` must have the result of the check of its Kafka already, if there is one.
+    pub fn add(&mut self, node_id: NodeId, roles: ProcessRoles, queried_at: SystemTime, response: AgentResponse) {
+        let is_kafka_checked = self.links.contains_key(&node_id);
+        let link = self.links.entry(node_id).or_insert(PeerLink::reached(node_id, None));
         match response {
+            // Without TLS, or with a wildcard certificate, only this shows that the name leads to another node.
+            Ok(PeerStatus { node_id: Some(other), .. }) if other != node_id => {
+                let cause = format!("the name of node {node_id} leads to node {other}");
+                link.failure = Some(StopFinding::new(Reason::AgentNodeIdMismatch, &cause));
+                link.is_broker_only = false;
+                self.unknown.push(UnknownPeer { node_id, roles, cause });
+            }
             Ok(status) => {
+                if let Some(broker) = status.broker.filter(|one| !one.status.may_serve() && link.failure.is_none()) {
+                    let message = format!("its agent reports the broker as {}: {}", broker.status, broker.message);
+                    link.failure = Some(StopFinding::new(Reason::KafkaNotRunning, message));
+                    link.is_broker_only = roles.is_controller();
+                }
                 self.stops.push(PeerShutdown { node_id, roles, phase: status.shutdown, queried_at });
                 self.quorums.extend(status.quorum.map(|quorum| (node_id, quorum)));
+                self.links_of_peers.insert(node_id, status.broken_links);
             }
             // No agent runs there, so none has announced a stop. A missing DNS name does not prove that: without
             // `publishNotReadyAddresses`, a pod loses its name as soon as it is deleted.
             Err(AgentError::Unreachable(DialError::ConnectionRefused { .. })) => {}
-            Err(error) => self.unknown.push(UnknownPeer { node_id, roles, cause: error_chain(&error) }),
+            Err(error) => {
+                let cause = error_chain(&error);
+                if !is_kafka_checked {
+                    link.failure = Some(StopFinding::new(agent_failure_reason(&error), &cause));
+                }
+                self.unknown.push(UnknownPeer { node_id, roles, cause });
+            }
         }
     }
 }
 
-fn peers(context: &SidecarContext) -> Vec<ClusterNode> {
+/// The reason that the same failure of a Kafka listener has.
+fn agent_failure_reason(error: &AgentError) -> Reason {
+    match error {
+        AgentError::Unreachable(dial_error) => dial_error.reason(),
+        AgentError::NotAuthenticated { .. } => Reason::TlsHandshakeFailed,
+        _ => Reason::PeerNotResponding,
+    }
+}
+
+/// The other nodes. An attached agent has none, because the properties do not name the other agents.
+pub(crate) fn peers(context: &SidecarContext) -> Vec<ClusterNode> {
     let mut nodes = context.controllers().nodes.clone();
     nodes.retain(|node| node.node_id != context.channels.node_id);
     nodes
 }
 
-fn unknown_peer(node: &ClusterNode, cause: &str) -> UnknownPeer {
+pub(crate) fn unknown_peer(node: &ClusterNode, cause: &str) -> UnknownPeer {
     UnknownPeer { node_id: node.node_id, roles: node.pool.roles, cause: cause.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::parse_peer_status;
+    use crate::quorum::testing::{at, node};
+
+    fn link_after(status: &str) -> PeerLink {
+        let mut reports = PeerReports::default();
+        reports.add(node(2), ProcessRoles::Combined, at(0), Ok(parse_peer_status(status.as_bytes()).unwrap()));
+        reports.links.remove(&node(2)).unwrap()
+    }
+
+    #[test]
+    fn peer_fails_if_its_agent_reports_kafka_down() {
+        for (status, want) in [("Unfenced", false), ("Starting", true), ("Fenced", true), ("Frozen", true)] {
+            let broker = format!(r#"{{"status": "{status}", "message": "", "since": "2027-01-15T08:00:00Z"}}"#);
+            let link = link_after(&format!(r#"{{"stop": null, "node": {{"nodeId": 2}}, "broker": {broker}}}"#));
+            assert_eq!([link.failure.is_some(), link.is_broker_only], [want; 2], "{status}");
+        }
+    }
+
+    #[test]
+    fn peer_fails_if_its_name_leads_to_another_node() {
+        let failure = link_after(r#"{"stop": null, "node": {"nodeId": 1}}"#).failure.unwrap();
+        assert_eq!(failure.message, "the name of node 2 leads to node 1");
+    }
 }

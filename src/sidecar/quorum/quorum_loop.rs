@@ -1,24 +1,25 @@
 //! The loop that observes the cluster: the state of the quorum, this node's part in it, and whether the node may
 //! shut down. It publishes the results in the snapshot, and logs each change once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use tokio::sync::Notify;
-use tokio::task::{spawn_blocking, spawn_local};
+use tokio::task::spawn_blocking;
 use tokio::time::{sleep_until, timeout_at};
 
-use crate::base::Reason;
 use crate::base::reporting::{HealthCondition, ReasonText};
-use crate::kafka::{MetaProperties, NodeId, Uuid};
+use crate::base::{Reason, steady_now};
+use crate::kafka::{MetaProperties, Uuid};
 use crate::node::QuorumClientConfig;
 use crate::quorum::{
-    BrokerPoller, BrokerStatus, DualClockTime, ListenerPort, ListenerState, NodeConfig, OwnListenerObservation,
-    PeerShutdown, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller, QuorumState, ShutdownPhase,
-    StopDecision, StopFinding, StopInputs, dial_controllers, quorum_conditions,
+    BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, ListenerPort, ListenerState, NodeConfig,
+    OwnListenerObservation, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller, QuorumState,
+    ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
 };
 use crate::sidecar::background_task::BackgroundTask;
 use crate::sidecar::cluster_queries::ClusterEndpoints;
@@ -26,8 +27,8 @@ use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::upgrade_check::UpgradeCheck;
 use crate::sidecar::membership::voter_changes::VoterChanges;
 use crate::sidecar::quorum::partition_watch::PartitionWatch;
-use crate::sidecar::quorum::peer_queries::{PeerReports, query_peer_agents, unknown_peers};
 use crate::sidecar::quorum::port_checks::{access_obstacles, check_ports};
+use crate::sidecar::quorum::stop_check::StopCheck;
 use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::{cluster, membership, storage};
 
@@ -48,11 +49,7 @@ const BROKER_ROUNDS: usize = 3;
 /// they are read in every round.
 const REFRESH_ROUNDS: usize = 15;
 
-/// The interval for observing the disk and other agents, while no shutdown depends on the result.
-const IDLE_INTERVAL: Duration = Duration::from_secs(15);
-
-/// The interval for other agents after a failed query, so that several more fail before the last report is outdated.
-const PEER_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+const DISK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The interval of an agent that cannot observe the quorum, while its listeners accept connections. Each round opens new
 /// ones. It is shorter than the period of the readiness probe.
@@ -71,11 +68,9 @@ struct QuorumLoop {
     /// The directory id of the metadata log, and whether it has records.
     disk_task: BackgroundTask<(Option<Uuid>, bool)>,
     partitions: PartitionWatch,
-    peer_agents_task: BackgroundTask<PeerReports>,
-    peer_stops: BTreeMap<NodeId, PeerShutdown>,
+    stop_check: Rc<RefCell<StopCheck>>,
     voter_changes: VoterChanges,
     upgrade: UpgradeCheck,
-    shutdown: ShutdownPhase,
     kafka: ListenerState,
     ports: Vec<ListenerPort>,
     round: usize,
@@ -95,7 +90,7 @@ impl LoggedConditions {
 }
 
 /// Never returns. `prestop_calls` is notified by each preStop call.
-pub(crate) async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>) {
+pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<StopCheck>>, prestop_calls: Arc<Notify>) {
     let heartbeat = context.state.watchdog.watch_loop("quorum", HEARTBEAT_TIMEOUT, Instant::now());
     let offset = OFFSET_STEP * (context.channels.node_id.get().unsigned_abs() % OFFSETS);
     let mut logged = LoggedConditions::default();
@@ -112,29 +107,26 @@ pub(crate) async fn run(context: Rc<SidecarContext>, prestop_calls: Arc<Notify>)
         broker_observer: BrokerPoller::default(),
         disk_task: BackgroundTask::default(),
         partitions: PartitionWatch::default(),
-        peer_agents_task: BackgroundTask::default(),
-        peer_stops: BTreeMap::new(),
+        stop_check,
         voter_changes: VoterChanges::default(),
         upgrade: UpgradeCheck::default(),
-        shutdown: ShutdownPhase::default(),
         kafka: ListenerState::Unknown,
         ports: Vec::new(),
         round: 0,
     };
-    state.evaluator.record_unknown_peers(unknown_peers(&context, "its agent has not been queried yet"));
     loop {
         heartbeat.record(Instant::now());
         state.refresh_config(&context).await;
         state.observe(&context).await;
         state.observe_ports(&context).await;
-        state.run_background_tasks(&context).await;
-        let stop = state.evaluate_stop(&context);
-        state.publish(&context.publisher, stop, &mut logged);
+        state.observe_partitions(&context).await;
+        state.advance_shutdown(&context);
+        state.publish(&context.publisher, &mut logged);
         state.round = state.round.wrapping_add(1);
         let next = Instant::now() + state.interval() + offset;
         if timeout_at(next.into(), prestop_calls.notified()).await.is_ok() {
-            let previous = state.shutdown;
-            state.enter_phase(&context.publisher, previous.announce(now()), &[]);
+            let previous = state.shutdown();
+            state.enter_phase(&context.publisher, previous.announce(steady_now()), &[]);
             // The first preStop call triggers an observation at once. Further calls wait for the next regular one.
             if previous != ShutdownPhase::NotAnnounced {
                 sleep_until(next.into()).await;
@@ -154,7 +146,7 @@ impl QuorumLoop {
             // other pods as at the first start, because their addresses need not be names of a headless Service.
             config.formed = self.controllers.node_config.formed || (has_records && context.inputs.is_some());
         }
-        if self.disk_task.is_due(IDLE_INTERVAL) {
+        if self.disk_task.is_due(DISK_INTERVAL) {
             let log_dir = self.controllers.metadata_log_dir.clone();
             let observe = |log_dir: PathBuf| (directory_id(&log_dir), storage::has_metadata_records(&log_dir));
             // In the background, because a disk may hang.
@@ -168,7 +160,6 @@ impl QuorumLoop {
             // It identifies the controllers by their order.
             self.controller_observer = QuorumPoller::default();
             self.controllers = controllers;
-            self.peer_agents_task = BackgroundTask::default();
         }
         self.evaluator.config.is_optional = self.controllers.node_config.is_optional;
         self.evaluator.config.is_draining = self.controllers.is_draining();
@@ -177,6 +168,10 @@ impl QuorumLoop {
             self.endpoints.refresh(context);
         }
         self.evaluator.access = access_obstacles(context, &self.endpoints);
+    }
+
+    fn shutdown(&self) -> ShutdownPhase {
+        self.stop_check.borrow().shutdown
     }
 
     fn interval(&self) -> Duration {
@@ -199,6 +194,7 @@ impl QuorumLoop {
         if let Some(broker) = self.endpoints.peer_brokers(self.round).first() {
             self.controller_observer.query_broker(&mut observation, broker, QUERY_TIMEOUT).await;
         }
+        self.evaluator.leader_clock_behind = self.controller_observer.correct_fetch_times(&mut observation);
         (observation, own_index)
     }
 
@@ -213,7 +209,7 @@ impl QuorumLoop {
         let has_obstacle = evaluator.quorum_obstacle.is_some() || evaluator.broker_obstacle().is_some();
         // An attached agent cannot tell which of the bootstrap servers is its own controller.
         let is_unknown = evaluator.access.is_some() && self.kafka == ListenerState::Unknown;
-        let needs_state = is_unknown && self.shutdown != ShutdownPhase::NotAnnounced;
+        let needs_state = is_unknown && self.shutdown() != ShutdownPhase::NotAnnounced;
         if !may_await_pods && !has_obstacle && !needs_state {
             return self.ports.clear();
         }
@@ -226,8 +222,10 @@ impl QuorumLoop {
 
     async fn observe(&mut self, context: &Rc<SidecarContext>) {
         let (node_id, roles) = (self.evaluator.config.node_id, self.evaluator.config.roles);
+        // The observations of the own listener are compared with the times of files, so they have the wall clock's time.
+        let queried_at = SystemTime::now();
         let (observation, own_index) = self.observe_controllers().await;
-        let own_listener = OwnListenerObservation::of_controller(&observation, own_index);
+        let own_listener = OwnListenerObservation::of_controller(&observation, own_index, queried_at);
         if roles.is_controller() {
             self.kafka = own_listener.state;
         }
@@ -253,8 +251,9 @@ impl QuorumLoop {
         if roles.is_broker() && (!is_unfenced || self.round.is_multiple_of(BROKER_ROUNDS)) {
             let peer_brokers = self.endpoints.peer_brokers(self.round / BROKER_ROUNDS);
             let own_broker = self.endpoints.own_broker.as_ref();
+            let queried_at = SystemTime::now();
             let observation = self.broker_observer.observe(node_id, own_broker, &peer_brokers, QUERY_TIMEOUT).await;
-            let own_listener = OwnListenerObservation { at: observation.at, state: observation.own_listener };
+            let own_listener = OwnListenerObservation { at: queried_at, state: observation.own_listener };
             if !roles.is_controller() {
                 self.kafka = own_listener.state;
             }
@@ -263,46 +262,33 @@ impl QuorumLoop {
         }
     }
 
-    /// Collects the results of the background tasks and starts the next ones: more often while a shutdown depends
-    /// on them.
-    async fn run_background_tasks(&mut self, context: &Rc<SidecarContext>) {
-        if let Some(reports) = self.peer_agents_task.take_result().await {
-            // A report from before the clock was set back would never become outdated.
-            self.peer_stops.retain(|_, stop| stop.queried_at <= SystemTime::now());
-            self.peer_stops.extend(reports.stops.iter().map(|stop| (stop.node_id, *stop)));
-            self.evaluator.record_peers(&reports.quorums);
-            self.evaluator.record_unknown_peers(reports.unknown);
-        }
-        let is_shutting_down = self.shutdown != ShutdownPhase::NotAnnounced;
+    async fn observe_partitions(&mut self, context: &SidecarContext) {
         if self.evaluator.config.roles.is_broker() {
-            let (publisher, evaluator) = (&context.publisher, &mut self.evaluator);
-            self.partitions.advance(publisher, &self.endpoints, evaluator, is_shutting_down, self.round).await;
-        }
-        let is_needed = is_shutting_down || self.evaluator.disagreement.is_some();
-        let has_failed = self.evaluator.unknown_peers().next().is_some();
-        let interval = if has_failed && !is_needed { PEER_RETRY_INTERVAL } else { task_interval(is_needed) };
-        if self.peer_agents_task.is_due(interval) {
-            self.peer_agents_task.start(spawn_local(query_peer_agents(Rc::clone(context))));
+            let is_stopping = self.shutdown() != ShutdownPhase::NotAnnounced;
+            self.partitions
+                .advance(&context.publisher, &self.endpoints, &mut self.evaluator, is_stopping, self.round)
+                .await;
         }
     }
 
     /// Evaluates whether the node may shut down, and advances the phase of its shutdown.
-    fn evaluate_stop(&mut self, context: &SidecarContext) -> StopDecision {
-        let now = now();
-        let peers: Vec<PeerShutdown> = self.peer_stops.values().copied().collect();
-        let announced_at = self.shutdown.announced_at();
-        let stop = StopInputs { evaluator: &self.evaluator, peers: &peers, announced_at, now: now.system }.evaluate();
-        let is_observed = announced_at.is_some_and(|at| stop.observed_at.is_some_and(|observed_at| at < observed_at));
+    fn advance_shutdown(&mut self, context: &SidecarContext) {
+        self.stop_check.borrow_mut().record_round(&mut self.evaluator);
+        let stop = self.stop_check.borrow().evaluate();
+        let is_after_announcement = |at: Option<SystemTime>| stop.announced_at.is_some() && stop.announced_at < at;
+        let are_peers_queried =
+            context.inputs.is_none() || is_after_announcement(self.stop_check.borrow().all_queried_at);
+        let is_observed = is_after_announcement(stop.observed_at) && are_peers_queried;
         let may_stop = (is_observed && stop.blockers.is_empty()) || stop.is_unobservable();
-        let phase = self.shutdown.with_blockers(&stop.blockers);
-        let phase = phase.after_observation(may_stop, self.kafka, context.shutdown_timeouts, now);
+        let phase = self.shutdown().with_blockers(&stop.blockers);
+        let phase = phase.after_observation(may_stop, self.kafka, context.shutdown_timeouts, steady_now());
         self.enter_phase(&context.publisher, phase, &stop.blockers);
-        StopDecision { announced_at: self.shutdown.announced_at(), released_at: self.shutdown.released_at(), ..stop }
     }
 
     /// Sets the phase of this node's shutdown, and logs a new one. `blockers` are the reasons against it.
-    fn enter_phase(&mut self, publisher: &SnapshotPublisher, phase: ShutdownPhase, blockers: &[StopFinding]) {
-        match (std::mem::replace(&mut self.shutdown, phase), phase) {
+    fn enter_phase(&self, publisher: &SnapshotPublisher, phase: ShutdownPhase, blockers: &[StopFinding]) {
+        let previous = std::mem::replace(&mut self.stop_check.borrow_mut().shutdown, phase);
+        match (previous, phase) {
             (ShutdownPhase::NotAnnounced, ShutdownPhase::Waiting { .. }) => {
                 let message =
                     "a shutdown of this node was announced; it waits until the cluster can run without this node";
@@ -325,16 +311,24 @@ impl QuorumLoop {
     }
 
     /// Publishes everything in one change, so that readers always get a consistent snapshot.
-    fn publish(&self, publisher: &SnapshotPublisher, stop: StopDecision, logged: &mut LoggedConditions) {
+    fn publish(&self, publisher: &SnapshotPublisher, logged: &mut LoggedConditions) {
         let evaluator = &self.evaluator;
         let mut current = quorum_conditions(evaluator);
-        current.extend(self.voter_changes.condition(SystemTime::now()));
+        current.extend(self.voter_changes.condition(steady_now()));
         let mut previous = None;
         publisher.update(|snapshot| {
-            previous = std::mem::replace(&mut snapshot.quorum, evaluator.quorum.clone());
-            snapshot.broker = evaluator.broker.clone();
-            snapshot.controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
-            snapshot.stop = Some(stop);
+            let step = snapshot.clock_step;
+            let quorum = evaluator.quorum.clone().map(|quorum| QuorumEvaluation {
+                since: step.apply(quorum.since),
+                leader_responded_at: quorum.leader_responded_at.map(|at| step.apply(at)),
+                ..quorum
+            });
+            previous = std::mem::replace(&mut snapshot.quorum, quorum);
+            snapshot.broker =
+                evaluator.broker.clone().map(|one| BrokerEvaluation { since: step.apply(one.since), ..one });
+            let controller = evaluator.controller.clone().filter(|_| evaluator.config.roles.is_controller());
+            snapshot.controller = controller.map(|one| ControllerEvaluation { since: step.apply(one.since), ..one });
+            self.stop_check.borrow().publish(snapshot);
             snapshot.cannot_observe = evaluator.quorum_obstacle.is_some();
             snapshot.ports.clone_from(&self.ports);
             snapshot.unfinished.removed_controllers.clone_from(&self.upgrade.state.removed_controllers);
@@ -344,20 +338,12 @@ impl QuorumLoop {
         if let Some(quorum) = &evaluator.quorum {
             log_quorum_change(publisher, previous.as_ref(), quorum);
         }
-        for one in logged.add_due(&current, SystemTime::now()) {
+        for one in logged.add_due(&current, steady_now()) {
             let remedy = one.remedy.as_ref().map(|remedy| format!("; to find the cause: {remedy}"));
             publisher.publish_warning(one.reason.clone(), &format!("{}{}", one.message, remedy.unwrap_or_default()));
         }
-        publisher.set_conditions("quorum", current);
+        publisher.set_steady_conditions("quorum", current);
     }
-}
-
-fn now() -> DualClockTime {
-    DualClockTime { system: SystemTime::now(), monotonic: Instant::now() }
-}
-
-fn task_interval(is_needed: bool) -> Duration {
-    if is_needed { OBSERVE_INTERVAL } else { IDLE_INTERVAL }
 }
 
 /// The directory id of the metadata log; `None` while the directory is not formatted.

@@ -11,8 +11,8 @@ use kraftlet::health::{DocumentError, MAX_BYTES, Snapshot};
 use kraftlet::kafka::{Endpoint, NodeId, QuorumInfo, ReplicaState, Uuid};
 use kraftlet::quorum::{
     AccessObstacles, BrokerObservation, BrokerPartitions, ControllerEndpoint, ControllerResponse, FETCH_TIMEOUT,
-    LogDir, LogDirLock, NO_OP_INTERVAL, NodeConfig, OwnListenerObservation, QueriedController, QuorumEvaluator,
-    QuorumObservation, QuorumPoller, SESSION_TIMEOUT, StartupTracker, StopInputs, quorum_conditions,
+    LogDir, LogDirLock, NO_OP_INTERVAL, NodeConfig, OwnListenerObservation, PeerLinks, QueriedController,
+    QuorumEvaluator, QuorumObservation, QuorumPoller, SESSION_TIMEOUT, StartupTracker, StopInputs, quorum_conditions,
 };
 use kraftlet::sidecar::PeerReports;
 use tokio::net::TcpListener;
@@ -232,6 +232,8 @@ fn publish(evaluator: &mut QuorumEvaluator, peers: PeerReports, now: SystemTime)
     snapshot.controller = evaluator.controller.clone();
     snapshot.broker = evaluator.broker.clone();
     snapshot.conditions = quorum_conditions(evaluator);
-    snapshot.stop = Some(StopInputs { evaluator, peers: &peers.stops, announced_at: None, now }.evaluate());
+    let links = PeerLinks { own: peers.links, of_peers: peers.links_of_peers };
+    snapshot.stop =
+        Some(StopInputs { evaluator, peers: &peers.stops, links: &links, announced_at: None, now }.evaluate());
     snapshot
 }

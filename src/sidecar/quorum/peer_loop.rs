@@ -1,0 +1,145 @@
+//! The loop that queries the other nodes.
+//!
+//! All of them are queried when a stop depends on it: for each request for a verdict, and every second after a stop was
+//! announced. So a verdict notices a crash long before Kafka does. Otherwise a few are queried in turn, for `doctor`, at a
+//! cost that does not depend on the size of the cluster.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use crate::agent_api::PeerCheckRequest;
+use crate::base::steady_now;
+use crate::cluster::ClusterNode;
+use crate::sidecar::context::SidecarContext;
+use crate::sidecar::quorum::peer_queries::{PeerQueries, peers};
+use crate::sidecar::quorum::stop_check::StopCheck;
+
+struct PeerLoop {
+    context: Rc<SidecarContext>,
+    stop_check: Rc<RefCell<StopCheck>>,
+    queries: PeerQueries,
+    /// When the last query began that was completed.
+    queried_at: Option<Instant>,
+    /// The number of queries of a few peers.
+    turn: usize,
+}
+
+const STOP_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// All peers in a cluster of three, so that their connections are kept.
+const PEERS_PER_TURN: usize = 2;
+
+/// A query serves all requests within this time after its start. Any pod can request a verdict, so this also limits what
+/// requests cost the other nodes.
+const MAX_QUERY_AGE: Duration = Duration::from_millis(500);
+
+/// A query takes one second at most.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Never returns.
+pub(crate) async fn run(
+    context: Rc<SidecarContext>,
+    stop_check: Rc<RefCell<StopCheck>>,
+    mut requests: mpsc::Receiver<PeerCheckRequest>,
+) {
+    let heartbeat = context.state.watchdog.watch_loop("peers", HEARTBEAT_TIMEOUT, Instant::now());
+    let mut state = PeerLoop { context, stop_check, queries: PeerQueries::default(), queried_at: None, turn: 0 };
+    loop {
+        heartbeat.record(Instant::now());
+        // A request cancels a regular query, which may be waiting for a failed peer.
+        tokio::select! {
+            Some(request) = requests.recv() => state.serve(request).await,
+            () = state.query_when_due() => {}
+        }
+    }
+}
+
+impl PeerLoop {
+    async fn serve(&mut self, request: PeerCheckRequest) {
+        let all_queried_at = self.stop_check.borrow().all_queried_at;
+        if all_queried_at.is_none_or(|at| at + MAX_QUERY_AGE < request.requested_at) {
+            self.query(&peers(&self.context)).await;
+        }
+        // The caller may have stopped waiting.
+        let _ = request.reply.send(());
+    }
+
+    async fn query_when_due(&mut self) {
+        if let Some(queried_at) = self.queried_at {
+            sleep(STOP_INTERVAL).await;
+            if !self.stop_check.borrow().needs_all_peers() && queried_at.elapsed() < IDLE_INTERVAL {
+                return;
+            }
+        }
+        self.turn = self.turn.wrapping_add(1);
+        let selected = select_peers(peers(&self.context), &self.stop_check.borrow(), self.turn);
+        self.query(&selected).await;
+    }
+
+    async fn query(&mut self, selected: &[ClusterNode]) {
+        let began = Instant::now();
+        let began_at = steady_now();
+        let reports = self.queries.query(&self.context, selected).await;
+        self.queried_at = Some(began);
+        let all = peers(&self.context);
+        let mut stop_check = self.stop_check.borrow_mut();
+        stop_check.record_peers(reports, &all);
+        if all.iter().all(|peer| selected.iter().any(|node| node.node_id == peer.node_id)) {
+            stop_check.all_queried_at = Some(began_at);
+        }
+        self.context.publisher.update(|snapshot| stop_check.publish(snapshot));
+    }
+}
+
+/// The peers of a regular query.
+fn select_peers(mut peers: Vec<ClusterNode>, stop_check: &StopCheck, turn: usize) -> Vec<ClusterNode> {
+    if stop_check.needs_all_peers() {
+        return peers;
+    }
+    let first = turn.wrapping_mul(PEERS_PER_TURN).checked_rem(peers.len()).unwrap_or(0);
+    peers.rotate_left(first);
+    let is_selected =
+        |(index, node): &(usize, ClusterNode)| *index < PEERS_PER_TURN || stop_check.is_unsettled(node.node_id);
+    peers.into_iter().enumerate().filter(is_selected).map(|(_, node)| node).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::base::Reason;
+    use crate::quorum::PeerLink;
+    use crate::quorum::testing::{at, failed_link, node, node_config};
+    use crate::sidecar::quorum::peer_queries::PeerReports;
+    use crate::sidecar::testing;
+
+    #[test]
+    fn idle_agent_queries_two_of_a_hundred_peers() {
+        let pools = "{statefulSet: kafka, roles: [broker, controller], replicas: 3, nodeIds: {first: 0, last: 2}}, \
+                     {statefulSet: more, roles: [broker], replicas: 97, nodeIds: {first: 3, last: 99}}";
+        let peers = testing::node_inputs("kafka-0", pools, "").cluster.nodes(Some("prod"));
+        let mut stop_check = StopCheck::new(node_config(101), &peers);
+        let selected = |stop_check: &StopCheck, turn| -> BTreeSet<i32> {
+            select_peers(peers.clone(), stop_check, turn).iter().map(|node| node.node_id.get()).collect()
+        };
+        assert_eq!(selected(&stop_check, 0).len(), 100);
+
+        let links = peers.iter().map(|peer| (peer.node_id, PeerLink::reached(peer.node_id, None))).collect();
+        stop_check.record_peers(PeerReports { links, ..PeerReports::default() }, &peers);
+        assert_eq!(selected(&stop_check, 3), [6, 7].into());
+        assert_eq!((0..50).flat_map(|turn| selected(&stop_check, turn)).collect::<BTreeSet<_>>().len(), 100);
+
+        let links = [(node(40), failed_link(40, Reason::KafkaNotRunning))].into();
+        stop_check.record_peers(PeerReports { links, ..PeerReports::default() }, &peers);
+        assert_eq!(selected(&stop_check, 3), [6, 7, 40].into());
+
+        stop_check.shutdown = stop_check.shutdown.announce(at(0));
+        assert_eq!(selected(&stop_check, 3).len(), 100);
+    }
+}

@@ -1,0 +1,97 @@
+//! The stop check of this node, which the quorum loop and the peer loop share. Each publishes it after its own
+//! observation, so that a slow response in one loop does not delay what the other has found.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use crate::base::steady_now;
+use crate::cluster::ClusterNode;
+use crate::health::Snapshot;
+use crate::kafka::NodeId;
+use crate::quorum::{
+    NodeConfig, PeerLinks, PeerShutdown, PeerShutdownPhase, QuorumEvaluation, QuorumEvaluator, ShutdownPhase,
+    StopDecision, StopInputs, UnknownPeer,
+};
+use crate::sidecar::quorum::peer_queries::{PeerReports, unknown_peer};
+
+pub(crate) struct StopCheck {
+    /// A copy of that of the quorum loop after its last round.
+    evaluator: QuorumEvaluator,
+    pub shutdown: ShutdownPhase,
+    stops: BTreeMap<NodeId, PeerShutdown>,
+    links: PeerLinks,
+    unknown: Vec<UnknownPeer>,
+    /// Those of the last query, until the quorum loop has compared them with its own.
+    quorums: Option<Vec<(NodeId, QuorumEvaluation)>>,
+    /// When the last query of all peers began.
+    pub all_queried_at: Option<SystemTime>,
+}
+
+impl StopCheck {
+    pub(crate) fn new(config: NodeConfig, peers: &[ClusterNode]) -> Self {
+        Self {
+            evaluator: QuorumEvaluator::new(config),
+            shutdown: ShutdownPhase::default(),
+            stops: BTreeMap::new(),
+            links: PeerLinks::default(),
+            unknown: peers.iter().map(|node| unknown_peer(node, "its agent has not been queried yet")).collect(),
+            quorums: None,
+            all_queried_at: None,
+        }
+    }
+
+    /// Passes the last reports of the peers to the evaluator of the quorum loop, and takes its observations.
+    pub(crate) fn record_round(&mut self, evaluator: &mut QuorumEvaluator) {
+        if let Some(quorums) = self.quorums.take() {
+            evaluator.record_peers(&quorums);
+        }
+        evaluator.record_unknown_peers(self.unknown.clone());
+        self.evaluator.clone_from(evaluator);
+    }
+
+    /// `reports` must cover each peer that [`Self::is_unsettled`]. Nodes that are not among `peers` are forgotten.
+    pub(crate) fn record_peers(&mut self, reports: PeerReports, peers: &[ClusterNode]) {
+        self.stops.extend(reports.stops.iter().map(|stop| (stop.node_id, *stop)));
+        self.links.of_peers.retain(|node_id, _| !reports.links.contains_key(node_id));
+        self.links.of_peers.extend(reports.links_of_peers);
+        self.links.own.extend(reports.links);
+        let is_peer = |node_id: &NodeId| peers.iter().any(|node| node.node_id == *node_id);
+        self.links.own.retain(|node_id, _| is_peer(node_id));
+        self.links.of_peers.retain(|node_id, _| is_peer(node_id));
+        self.evaluator.record_peers(&reports.quorums);
+        self.evaluator.record_unknown_peers(reports.unknown.clone());
+        self.quorums = Some(reports.quorums);
+        self.unknown = reports.unknown;
+    }
+
+    /// Whether this peer has not been queried yet, or its last report may block a stop.
+    pub(crate) fn is_unsettled(&self, node_id: NodeId) -> bool {
+        self.links.own.get(&node_id).is_none_or(|link| link.failure.is_some())
+            || self.links.of_peers.get(&node_id).is_some_and(|links| !links.is_empty())
+            || self.unknown.iter().any(|peer| peer.node_id == node_id)
+            || self.stops.get(&node_id).is_some_and(|stop| stop.phase != PeerShutdownPhase::NotAnnounced)
+    }
+
+    /// Whether all peers have to be queried every second.
+    pub(crate) fn needs_all_peers(&self) -> bool {
+        self.shutdown != ShutdownPhase::NotAnnounced || self.evaluator.disagreement.is_some()
+    }
+
+    /// Its times are those of the steady clock.
+    pub(crate) fn evaluate(&self) -> StopDecision {
+        let peers: Vec<PeerShutdown> = self.stops.values().copied().collect();
+        let inputs = StopInputs {
+            evaluator: &self.evaluator,
+            peers: &peers,
+            links: &self.links,
+            announced_at: self.shutdown.announced_at(),
+            now: steady_now(),
+        };
+        StopDecision { released_at: self.shutdown.released_at(), ..inputs.evaluate() }
+    }
+
+    pub(crate) fn publish(&self, snapshot: &mut Snapshot) {
+        snapshot.stop = Some(self.evaluate().after_step(snapshot.clock_step));
+        snapshot.peers = self.links.own.values().cloned().collect();
+    }
+}
