@@ -13,17 +13,17 @@ use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fs, thread};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use aws_lc_rs::digest;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use kraftlet::kubernetes::SIDECAR_CONTAINER;
 use serde_json::{Value, json};
 
 use crate::cluster::TestCluster;
 use crate::cluster::files::replace_file;
-use crate::process::{ProcessOutput, run_command};
+use crate::process::{ProcessOutput, run_command, tail};
 use crate::repository;
 
-#[derive(Debug)]
 pub struct ApiStandIn {
     socket_folder: tempfile::TempDir,
     cluster_folder: PathBuf,
@@ -31,13 +31,31 @@ pub struct ApiStandIn {
     objects: Arc<Mutex<ApiObjects>>,
 }
 
+/// The part of the kubelet.
+pub trait PodSource: Send + Sync {
+    /// All pods, as the API server lists them.
+    fn pods(&self) -> Vec<Value>;
+    fn connect(&self, pod: &str, port: u16) -> Result<TcpStream>;
+    fn log(&self, pod: &str, container: &str, is_previous: bool) -> Result<String>;
+    /// `options` are the `DeleteOptions` of a deletion or an eviction.
+    fn delete(&self, pod: &str, options: &Value) -> Result<()>;
+}
+
+/// Pods that always run and are ready, by their names.
+struct FixedPods(BTreeMap<String, FixedPod>);
+
+struct FixedPod {
+    address: String,
+    kafka_log: PathBuf,
+}
+
 #[derive(Debug)]
 struct ApiObjects {
-    /// The address of each pod.
-    hosts: BTreeMap<String, String>,
     config_map: BTreeMap<String, String>,
     events: Vec<Value>,
 }
+
+const SETTINGS_KEY: &str = "cluster.yaml";
 
 /// The user name that the stand-in reports.
 pub const USER: &str = "on-call@example.com";
@@ -51,9 +69,17 @@ const BINARY_FRAME: u8 = 0x82;
 impl ApiStandIn {
     /// The nodes must be initialised.
     pub fn start(cluster: &TestCluster) -> Result<Self> {
-        let hosts = cluster.nodes.iter().map(|(pod, node)| Ok((pod.clone(), node.host()?))).collect::<Result<_>>()?;
-        let config_map = BTreeMap::from([("cluster.yaml".to_owned(), fs::read_to_string(cluster.settings_file())?)]);
-        let objects = Arc::new(Mutex::new(ApiObjects { hosts, config_map, events: Vec::new() }));
+        let mut pods = BTreeMap::new();
+        for (name, node) in &cluster.nodes {
+            pods.insert(name.clone(), FixedPod { address: node.host()?, kafka_log: node.kafka.log.clone() });
+        }
+        Self::with_pods(cluster, Arc::new(FixedPods(pods)))
+    }
+
+    /// For a cluster whose processes belong to `pods`.
+    pub fn with_pods(cluster: &TestCluster, pods: Arc<dyn PodSource>) -> Result<Self> {
+        let config_map = BTreeMap::from([(SETTINGS_KEY.to_owned(), fs::read_to_string(cluster.settings_file())?)]);
+        let objects = Arc::new(Mutex::new(ApiObjects { config_map, events: Vec::new() }));
         // The path of a socket has at most 108 bytes, so it is not in the folder of the case.
         let socket_folder = tempfile::tempdir_in("/tmp")?;
         let listener = UnixListener::bind(socket_folder.path().join("api"))?;
@@ -61,8 +87,9 @@ impl ApiStandIn {
         thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
                 let objects = Arc::clone(&shared);
+                let pods = Arc::clone(&pods);
                 // The plugin reports what goes wrong with a request.
-                thread::spawn(move || serve(stream, &objects));
+                thread::spawn(move || serve(stream, &objects, &*pods));
             }
         });
         let kraftlet = cluster.programs.kraftlet.clone();
@@ -83,8 +110,19 @@ impl ApiStandIn {
 
     /// Writes the keys of the ConfigMap to the files that `init` and the agents read.
     pub fn update_mounts(&self) -> Result<()> {
-        let config_map = lock(&self.objects).config_map.clone();
-        Ok(config_map.iter().try_for_each(|(key, text)| replace_file(&self.cluster_folder.join(key), text))?)
+        for (key, text) in &lock(&self.objects).config_map {
+            let file = self.cluster_folder.join(key);
+            if !fs::read_to_string(&file).is_ok_and(|present| present == *text) {
+                replace_file(&file, text)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Edits the settings in the ConfigMap, and updates the mounts.
+    pub fn edit_settings(&self, edit: impl FnOnce(&str) -> String) -> Result<()> {
+        lock(&self.objects).config_map.entry(SETTINGS_KEY.to_owned()).and_modify(|text| *text = edit(text));
+        self.update_mounts()
     }
 
     pub fn events(&self) -> Vec<Value> {
@@ -92,16 +130,53 @@ impl ApiStandIn {
     }
 }
 
+impl PodSource for FixedPods {
+    fn pods(&self) -> Vec<Value> {
+        let pod = |(name, pod): (&String, &FixedPod)| {
+            let status = json!({
+                "phase": "Running", "podIP": pod.address, "conditions": [{"type": "Ready", "status": "True"}],
+                "initContainerStatuses": [{"name": SIDECAR_CONTAINER, "state": {"running": {}}}],
+            });
+            pod_object(name, &status)
+        };
+        self.0.iter().map(pod).collect()
+    }
+
+    fn connect(&self, pod: &str, port: u16) -> Result<TcpStream> {
+        Ok(TcpStream::connect((self.0.get(pod).context("the pod is unknown")?.address.as_str(), port))?)
+    }
+
+    fn log(&self, pod: &str, _: &str, _: bool) -> Result<String> {
+        let bytes = fs::read(&self.0.get(pod).context("the pod is unknown")?.kafka_log)?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    fn delete(&self, pod: &str, _: &Value) -> Result<()> {
+        bail!("only the case can stop {pod}")
+    }
+}
+
+/// A pod of the cluster `demo`, into which kraftlet is injected.
+pub fn pod_object(name: &str, status: &Value) -> Value {
+    let cluster = json!({"kraftlet.dev/cluster": "demo"});
+    json!({
+        "metadata": {"name": name, "namespace": "default", "labels": cluster, "annotations": cluster},
+        "spec": {"initContainers": [{"name": SIDECAR_CONTAINER}], "containers": [{"name": "kafka"}]},
+        "status": status,
+    })
+}
+
 fn lock(objects: &Mutex<ApiObjects>) -> MutexGuard<'_, ApiObjects> {
     objects.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Responds to the one request of a connection.
-fn serve(mut stream: UnixStream, objects: &Mutex<ApiObjects>) -> Result<()> {
+fn serve(mut stream: UnixStream, objects: &Mutex<ApiObjects>, pods: &dyn PodSource) -> Result<()> {
     let mut reader = BufReader::new(stream.try_clone()?);
     let head = Vec::from_iter(reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()));
     let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
-    let target = head.first().and_then(|line| line.split(' ').nth(1)).context("there is no request")?;
+    let (method, target) = head.first().and_then(|line| line.split_once(' ')).context("there is no request")?;
+    let target = target.trim_end_matches(" HTTP/1.1");
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     if let Some(pod) = path.strip_suffix("/portforward").and_then(|path| path.rsplit('/').next()) {
         let key = format!("{}258EAFA5-E914-47DA-95CA-C5AB0DC85B11", header("sec-websocket-key").unwrap_or_default());
@@ -111,49 +186,73 @@ fn serve(mut stream: UnixStream, objects: &Mutex<ApiObjects>) -> Result<()> {
             "HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\nupgrade: websocket\r\n\
              sec-websocket-accept: {accept}\r\nsec-websocket-protocol: v4.channel.k8s.io\r\n\r\n"
         )?;
-        let host = lock(objects).hosts.get(pod).cloned().context("the pod is unknown")?;
-        return forward(reader, stream, &host, query.rsplit('=').next().unwrap_or_default().parse()?);
+        let port = query.rsplit('=').next().unwrap_or_default().parse()?;
+        return forward(reader, stream, pods.connect(pod, port), port);
     }
     let mut body = vec![0; header("content-length").unwrap_or("0").parse()?];
     reader.read_exact(&mut body)?;
-    let response = respond(&mut lock(objects), path, serde_json::from_slice(&body).unwrap_or_default())?.to_string();
-    Ok(write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{response}", response.len())?)
+    let request = ApiRequest { method, path, query, body: serde_json::from_slice(&body).unwrap_or_default() };
+    let (status, response) = match request.respond(objects, pods) {
+        Ok(response) => ("200 OK", response),
+        Err(error) => {
+            let message = format!("{error:#}");
+            let status =
+                json!({"kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404, "message": message});
+            ("404 Not Found", status.to_string())
+        }
+    };
+    Ok(write!(stream, "HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{response}", response.len())?)
 }
 
-fn respond(objects: &mut ApiObjects, path: &str, body: Value) -> Result<Value> {
-    let pod = |(name, host): (&String, &String)| {
-        let cluster = json!({"kraftlet.dev/cluster": "demo"});
-        json!({
-            "metadata": {"name": name, "namespace": "default", "labels": cluster, "annotations": cluster},
-            "spec": {"initContainers": [{"name": "kraftlet"}], "containers": [{"name": "kafka"}]},
-            "status": {
-                "phase": "Running", "podIP": host, "conditions": [{"type": "Ready", "status": "True"}],
-                "initContainerStatuses": [{"name": "kraftlet", "state": {"running": {}}}],
-            },
-        })
-    };
-    Ok(match path.rsplit('/').next().unwrap_or_default() {
-        "pods" => json!({"metadata": {}, "items": Vec::from_iter(objects.hosts.iter().map(pod))}),
-        "selfsubjectreviews" => json!({"status": {"userInfo": {"username": USER}}}),
-        "events" => {
-            objects.events.push(body.clone());
-            body
-        }
-        "demo" => {
-            let changes: Option<BTreeMap<String, String>> = serde_json::from_value(body["data"].clone())?;
-            objects.config_map.extend(changes.into_iter().flatten());
-            json!({"metadata": {"name": "demo"}, "data": objects.config_map})
-        }
-        _ => anyhow::bail!("the stand-in does not have {path}"),
-    })
+struct ApiRequest<'a> {
+    method: &'a str,
+    path: &'a str,
+    query: &'a str,
+    body: Value,
+}
+
+impl ApiRequest<'_> {
+    fn respond(self, objects: &Mutex<ApiObjects>, pods: &dyn PodSource) -> Result<String> {
+        let parameter = |name: &str| self.query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
+        let list = |items: Vec<Value>| json!({"metadata": {}, "items": items});
+        let segments: Vec<&str> = self.path.split('/').collect();
+        let response = match (self.method, segments.as_slice()) {
+            ("GET", [.., "pods"]) => list(pods.pods()),
+            ("GET", [.., "pods", pod, "log"]) => {
+                let log =
+                    pods.log(pod, parameter("container").unwrap_or_default(), parameter("previous") == Some("true"))?;
+                return Ok(tail(&log, parameter("tailLines").map_or(Ok(usize::MAX), str::parse)?));
+            }
+            ("POST", [.., "pods", _, "eviction"]) if parameter("dryRun").is_some() => json!({}),
+            ("POST", [.., "pods", pod, "eviction"]) => {
+                pods.delete(pod, &self.body["deleteOptions"]).map(|()| json!({}))?
+            }
+            ("DELETE", [.., "pods", pod]) => pods.delete(pod, &self.body).map(|()| json!({}))?,
+            ("POST", [.., "selfsubjectreviews"]) => json!({"status": {"userInfo": {"username": USER}}}),
+            ("GET", [.., "statefulsets", _]) => json!({}),
+            ("GET", [.., "events"]) => list(Vec::new()),
+            ("POST", [.., "events"]) => {
+                lock(objects).events.push(self.body.clone());
+                self.body
+            }
+            (_, [.., "configmaps", "demo"]) => {
+                let changes: Option<BTreeMap<String, String>> = serde_json::from_value(self.body["data"].clone())?;
+                let mut objects = lock(objects);
+                objects.config_map.extend(changes.into_iter().flatten());
+                json!({"metadata": {"name": "demo"}, "data": objects.config_map})
+            }
+            _ => bail!("the stand-in does not have {}", self.path),
+        };
+        Ok(response.to_string())
+    }
 }
 
 /// WebSocket (RFC 6455) with the channels of `v4.channel.k8s.io`: 0 has the data of the port, and 1 its errors.
-fn forward(mut from_client: impl Read, mut to_client: UnixStream, host: &str, port: u16) -> Result<()> {
+fn forward(mut from_client: impl Read, mut to_client: UnixStream, agent: Result<TcpStream>, port: u16) -> Result<()> {
     for channel in [0, 1] {
         send_frame(&mut to_client, channel, &port.to_le_bytes())?;
     }
-    let mut agent = match TcpStream::connect((host, port)) {
+    let mut agent = match agent {
         Ok(agent) => agent,
         Err(error) => return Ok(send_frame(&mut to_client, 1, error.to_string().as_bytes())?),
     };
