@@ -15,6 +15,7 @@ use anyhow::{Context, Error, Result, bail};
 use jiff::Timestamp;
 
 use crate::cluster::TestCluster;
+use crate::cluster::node::TestNode;
 use crate::process::{ChildProcess, append_to};
 use crate::wait;
 
@@ -45,11 +46,16 @@ impl ClientIdentities {
 
     /// Writes the properties of the clients. The CA of the nodes and the `client.properties` of a broker must exist.
     pub fn write_properties(&self, cluster: &TestCluster) -> Result<PathBuf> {
+        self.write_properties_like(cluster.first_broker()?)
+    }
+
+    /// As [`Self::write_properties`], for a cluster of which not all nodes are initialised.
+    pub fn write_properties_like(&self, broker: &TestNode) -> Result<PathBuf> {
         let truststore = self.folder.join("load.truststore.pem");
-        let anchors = [cluster.folder.join("ca/ca.crt"), self.ca_folder("next").join("ca.crt")];
+        let anchors = [self.folder.join("ca/ca.crt"), self.ca_folder("next").join("ca.crt")];
         let anchors = anchors.iter().map(fs::read_to_string).collect::<Result<Vec<_>, _>>()?;
         fs::write(&truststore, anchors.concat())?;
-        let broker_client = fs::read_to_string(cluster.first_broker()?.run_folder().join("client.properties"))?;
+        let broker_client = fs::read_to_string(broker.run_folder().join("client.properties"))?;
         let is_copied = |line: &&str| line.starts_with("bootstrap.servers=") || line.starts_with("security.protocol=");
         let mut text: String = broker_client.lines().filter(is_copied).map(|line| format!("{line}\n")).collect();
         let keystore = self.folder.join("clients/pods/clients-0/run/tls/node/keystore.pem");
@@ -59,6 +65,21 @@ impl ClientIdentities {
         let properties = self.folder.join("load.properties");
         fs::write(&properties, text)?;
         Ok(properties)
+    }
+
+    /// Exchanges the CA of the nodes with the next one. Holds the lock that kraftlet uses, because key and certificate
+    /// must be replaced together.
+    pub fn replace_ca(&self) -> Result<()> {
+        let current = self.folder.join("ca");
+        let next = self.ca_folder("next");
+        let lock = fs::File::open(&current)?;
+        lock.lock()?;
+        for name in ["ca.key", "ca.crt"] {
+            let old = fs::read(current.join(name))?;
+            fs::write(current.join(name), fs::read(next.join(name))?)?;
+            fs::write(next.join(name), old)?;
+        }
+        Ok(())
     }
 
     /// The folder of the CA `clients` or `next`.

@@ -5,6 +5,7 @@ pub mod renewals;
 pub mod demo;
 pub mod faulty_nodes;
 pub mod rolling_stop;
+pub mod faults;
 pub mod empty_disk;
 pub mod last_replica;
 pub mod lost_quorum;
@@ -67,6 +68,7 @@ pub fn all() -> Vec<TestCase> {
         membership::cases(),
         drain::cases(),
         upgrade::cases(),
+        faults::cases(),
         rolling_stop::cases(),
         renewal_faults::cases(),
         revocation::cases(),

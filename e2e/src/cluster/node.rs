@@ -70,10 +70,8 @@ impl TestNode {
         Ok(finished)
     }
 
-    /// The value for the variable CLASSPATH that init has printed. Kafka's scripts put it before Kafka's own jars.
     pub(crate) fn engine_class_path(&self) -> Option<String> {
-        let (_, rest) = self.last_init_output.split_once("Kafka finds the engine with CLASSPATH=")?;
-        rest.split_once(", which").map(|(value, _)| value.to_owned())
+        engine_class_path(&self.last_init_output)
     }
 
     /// The value of a key in `server.properties`.
@@ -129,6 +127,12 @@ impl TestNode {
     pub(crate) fn check_running(&self) -> Result<()> {
         self.kafka.process.iter().chain(&self.sidecar.process).try_for_each(ChildProcess::check_running)
     }
+}
+
+/// The value for the variable CLASSPATH that init has printed. Kafka's scripts put it before Kafka's own jars.
+pub(crate) fn engine_class_path(init_output: &str) -> Option<String> {
+    let (_, rest) = init_output.split_once("Kafka finds the engine with CLASSPATH=")?;
+    rest.split_once(", which").map(|(value, _)| value.to_owned())
 }
 
 impl NodeProcess {

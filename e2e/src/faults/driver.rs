@@ -84,7 +84,6 @@ pub fn drive(
             certificates: 0,
             time_to_heal: TIME_TO_HEAL,
         };
-        // The scope waits for its threads, so they must also end if the script panics.
         let _end = EndOnDrop(&run.has_ended);
         let result = driver.begin().and_then(|()| script(&mut driver)).and_then(|()| driver.finish());
         let history = driver.history();
@@ -185,6 +184,11 @@ impl<'scope, 'run: 'scope> Driver<'scope, 'run> {
 
     fn finish(&mut self) -> Result<()> {
         self.heal()?;
+        self.read_records()
+    }
+
+    /// Reads the whole topic, for the rule that no record is lost.
+    pub fn read_records(&self) -> Result<()> {
         let from = self.run.recorder.now();
         let records =
             wait::poll(wait::DEADLINE, "the topic is read", || Ok(self.run.client.read()?.context("a timeout")))?;
@@ -228,8 +232,9 @@ impl<'scope, 'run: 'scope> Driver<'scope, 'run> {
         Ok(())
     }
 
-    /// Waits until a broker serves it, because otherwise its later refusal would show nothing. Returns its name.
-    fn present_new_certificate(&mut self) -> Result<String> {
+    /// Makes the client try a new certificate. Waits until a broker serves it, because otherwise its later
+    /// refusal would show nothing. Returns its name.
+    pub fn present_new_certificate(&mut self) -> Result<String> {
         self.certificates += 1;
         let name = format!("client-{}", self.certificates);
         self.run.client.try_certificate(&name, &self.run.system.issue_client_certificate(&name)?)?;
@@ -282,7 +287,8 @@ impl SharedRun<'_> {
     }
 }
 
-struct EndOnDrop<'a>(&'a AtomicBool);
+/// Sets the flag by which the threads of a scope end. The scope waits for them, also after a panic.
+pub struct EndOnDrop<'a>(pub &'a AtomicBool);
 
 impl Drop for EndOnDrop<'_> {
     fn drop(&mut self) {

@@ -21,3 +21,4 @@ pub mod client;
 pub mod system;
 pub mod driver;
 pub mod seeds;
+pub mod processes;

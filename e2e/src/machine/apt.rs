@@ -25,9 +25,20 @@ pub const PIP: SystemProgram = program(&["pip3"], &["python3-pip"]);
 pub const PYTHON: SystemProgram = program(&["python3"], &["python3"]);
 pub const MKFS: SystemProgram = program(&["mkfs.ext4"], &["e2fsprogs"]);
 pub const DEBOOTSTRAP: SystemProgram = program(&["debootstrap"], &["debootstrap"]);
+pub const IP: SystemProgram = program(&["ip"], &["iproute2"]);
+pub const NFT: SystemProgram = program(&["nft"], &["nftables"]);
 pub const QEMU_ARM64: SystemProgram = program(&["qemu-aarch64"], &["qemu-user"]);
 pub const GCC_ARM64: SystemProgram =
     program(&["aarch64-linux-gnu-gcc"], &["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross"]);
+
+/// A library to preload, in its build for programs with threads.
+pub const FAKETIME: SystemProgram = program(
+    &[
+        "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
+        "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
+    ],
+    &["libfaketime"],
+);
 
 /// The first is Debian's build without a user interface. Ubuntu has no such package.
 pub const BROWSER: SystemProgram =
@@ -43,7 +54,7 @@ pub const NODE_PROGRAMS: [SystemProgram; 11] = [
     program(&["runc"], &["runc"]),
     program(&["/usr/lib/cni/bridge"], &["containernetworking-plugins"]),
     program(&["iptables"], &["iptables"]),
-    program(&["ip"], &["iproute2"]),
+    IP,
     program(&["sysctl"], &["procps"]),
     program(&["/bin/busybox"], &["busybox-static"]),
     program(&["curl"], &["curl"]),
