@@ -1,4 +1,4 @@
-//! A clock that never steps, for ages, rates and durations inside one process.
+//! Reads a clock that never steps, for ages, rates and durations inside one process.
 //!
 //! NTP or a person may set the wall clock at any time. The dates of certificates and the timestamps that other programs
 //! read need it nevertheless, so [`ClockStep`] converts a steady time when it is published.

@@ -51,10 +51,9 @@ impl Snapshot {
 
     /// The causes are empty for a healthy node. One with an expired leaf is unhealthy even if it has no condition.
     pub fn health_and_causes(&self, now: SystemTime) -> (NodeHealth, Vec<String>) {
-        // `now` may be from a machine whose clock is behind that of the pod.
-        let now = now.max(self.taken_at);
         let is_expired = |not_after: Option<SystemTime>| not_after.is_some_and(|at| at <= now);
-        let due = self.conditions.iter().filter(|one| one.affects_service(now));
+        // `now` may be from a machine whose clock is behind that of the pod.
+        let due = self.conditions.iter().filter(|one| one.affects_service(now.max(self.taken_at)));
         let (unobservable, conditions): (Vec<_>, Vec<_>) =
             due.partition(|one| one.reason == Reason::QuorumNotObservable);
         let channels = self.channels.iter().filter(|one| is_expired(one.leaf.and_then(|leaf| leaf.not_after)));
