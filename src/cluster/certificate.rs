@@ -8,7 +8,7 @@ use jiff::{Span, SpanRelativeTo, Unit};
 
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{CertificateSettings, StoreType};
-use crate::cluster::source::ConfiguredSource;
+use crate::cluster::source::{ConfiguredSource, SIGNER_NAME};
 use crate::cluster::template::Template;
 use crate::kubernetes::is_dns_name;
 use crate::pki::{KeyAlgorithm, MAX_COMMON_NAME, MAX_LIFETIME, MIN_LIFETIME, RenewPoint};
@@ -95,6 +95,18 @@ impl CertificateConfig {
     /// The principal of a peer with this certificate (KafkaPrincipalBuilder, without mapping rules).
     pub fn principal(&self) -> String {
         format!("User:CN={}", self.common_name)
+    }
+
+    /// Whether kraftlet's signer issues it.
+    pub fn is_from_signer(&self) -> bool {
+        match &self.source {
+            ConfiguredSource::Signer(_) => true,
+            ConfiguredSource::PodCertificate(signer_name) => signer_name == SIGNER_NAME,
+            ConfiguredSource::Mounted(_)
+            | ConfiguredSource::Secret(_)
+            | ConfiguredSource::CertManager(_)
+            | ConfiguredSource::LocalCa(_) => false,
+        }
     }
 }
 

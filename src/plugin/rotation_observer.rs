@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::base::{Reason, error_chain};
 use crate::certificates::AnchorFingerprints;
-use crate::cluster::{CertificateConfig, Cluster, ClusterPod, ConfiguredSource, ReloadSetting, SIGNER_NAME};
+use crate::cluster::{CertificateConfig, Cluster, ClusterPod, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
 use crate::kubernetes::{ApiResource, MODE_ANNOTATION, ResourcePath, TRUST_CONFIG_MAP};
 use crate::pki;
@@ -44,7 +44,7 @@ impl<'a> RotationObserver<'a> {
         quiet_period: Duration,
     ) -> Result<Self, CommandError> {
         let settings = read_settings(session, &session.pods).await?;
-        if !used_certificates(&settings).any(is_from_signer) {
+        if !used_certificates(&settings).any(CertificateConfig::is_from_signer) {
             return Err(other_source_refusal(&settings, &session.flags));
         }
         let mut published = signer::published_data(session).await?;
@@ -73,7 +73,10 @@ impl<'a> RotationObserver<'a> {
         let (stores, unknown_nodes) = self.observe_nodes(&settings, &pods, &cas).await;
         let policy = settings.clients.as_ref();
         let clients = application_pods::observe_clients(session, &pods, self.orders_port, policy, self.quiet_period);
-        let listeners = settings.listeners.iter().filter(|one| settings.certificate(one).is_some_and(is_from_signer));
+        let listeners = settings
+            .listeners
+            .iter()
+            .filter(|one| settings.certificate(one).is_some_and(CertificateConfig::is_from_signer));
         let observation = RotationObservation {
             signing: cas.signing.fingerprint(),
             next: cas.next.as_ref().map(Certificate::fingerprint),
@@ -138,7 +141,7 @@ fn node_store(
     settings: &Cluster,
     cas: &CaGenerations,
 ) -> Option<NodeStore> {
-    let config = settings.certificates.get(certificate.name.as_str()).filter(|config| is_from_signer(config))?;
+    let config = settings.certificates.get(certificate.name.as_str()).filter(|config| config.is_from_signer())?;
     let trust = &certificate.trust;
     let named = fingerprints(cas.all());
     // The files in `trust` add anchors that stay.
@@ -184,17 +187,6 @@ fn earlier_settings_hold(
 
 fn used_certificates(settings: &Cluster) -> impl Iterator<Item = &CertificateConfig> {
     settings.listeners.iter().filter_map(|listener| settings.certificate(listener))
-}
-
-fn is_from_signer(certificate: &CertificateConfig) -> bool {
-    match &certificate.source {
-        ConfiguredSource::Signer(_) => true,
-        ConfiguredSource::PodCertificate(signer_name) => signer_name == SIGNER_NAME,
-        ConfiguredSource::Mounted(_)
-        | ConfiguredSource::Secret(_)
-        | ConfiguredSource::CertManager(_)
-        | ConfiguredSource::LocalCa(_) => false,
-    }
 }
 
 fn fingerprints<'a>(certificates: impl IntoIterator<Item = &'a Certificate>) -> AnchorFingerprints {
