@@ -82,11 +82,12 @@ struct ClusterPodStatus {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct ClusterPodCondition {
     r#type: String,
     status: String,
     message: String,
+    last_transition_time: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -169,6 +170,17 @@ impl ClusterPod {
 
     pub fn created_at(&self) -> Option<Timestamp> {
         self.metadata.creation_timestamp.as_ref()?.parse().ok()
+    }
+
+    /// When the grace period of a pod that is being deleted ends.
+    pub fn deletion_deadline(&self) -> Option<Timestamp> {
+        self.metadata.deletion_timestamp.as_ref()?.parse().ok()
+    }
+
+    /// `None` if the pod is ready, or has no such condition yet.
+    pub fn not_ready_since(&self) -> Option<Timestamp> {
+        let condition = self.status.conditions.iter().find(|one| one.r#type == "Ready" && one.status != "True")?;
+        condition.last_transition_time.as_ref()?.parse().ok()
     }
 
     /// Empty until the pod has one.

@@ -1,6 +1,6 @@
 //! Queries every agent for the status of its node and for its own liveness.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
@@ -40,12 +40,14 @@ pub(crate) async fn query_agents(nodes: &DoctorNodes) -> Result<Vec<AgentReport>
 
 /// Reads the status of an agent and calls its liveness probe, each within `timeout`.
 pub async fn query_agent(pod: String, node_id: Option<NodeId>, target: AgentTarget, timeout: Duration) -> AgentReport {
+    let sent_at = SystemTime::now();
     let status = fetch_status(&pod, &target, timeout).await;
+    let queried = sent_at..SystemTime::now();
     let liveness = match &status {
         Ok(_) => agent_api::check_liveness(&target, Instant::now() + timeout).await,
         Err(_) => Ok(()),
     };
-    AgentReport { pod, node_id, status, liveness }
+    AgentReport { pod, node_id, status, queried, liveness }
 }
 
 /// Reads the status of an agent for a person. `pod` is the name by which the agent was selected.

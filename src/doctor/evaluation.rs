@@ -8,7 +8,8 @@ use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{
-    agents, changed_node, clock, disk, engine, formation, listeners, properties, quorum, recovery, stores,
+    agents, changed_node, clock, disk, engine, formation, listeners, properties, quorum, recovery, restart_advice,
+    stores,
 };
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::observation::ClusterObservation;
@@ -43,6 +44,7 @@ impl ClusterObservation<'_> {
         let down = changed_node::nodes_without_listeners(&report.all, &snapshots);
         changed_node::check_changed_nodes(&down, &snapshots, &[], &mut report.all);
         report.all.extend(agents::unexplained_health(&self.agents, &report.all, now));
+        restart_advice::withdraw_harmful_restarts(&mut report.all);
         report
     }
 

@@ -16,9 +16,12 @@ mod evaluation;
 mod output;
 
 pub use agents::{MAX_CONCURRENT, fetch_status, query_agent};
-pub use checks::agents::{check_agents, snapshots, unexplained_health};
-pub use checks::changed_node::{DownNode, check_changed_nodes};
-pub use checks::clients::check_clients;
+pub use checks::agents::{AgentReport, check_agents, snapshots, unexplained_health};
+pub use checks::changed_node::{DownNode, check_changed_nodes, nodes_that_cannot_join};
+pub use checks::clients::{check_clients, is_waiting_application, waiting_applications};
+pub use checks::comparison::clocks::compare_clocks;
+pub use checks::comparison::links::compare_links;
+pub use checks::comparison::traits::{NodeDetails, add_differences, lacks_cause};
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
 pub use checks::finding::{DoctorFinding, DoctorSeverity, NextCommand};
 pub use checks::installation::{
@@ -28,11 +31,17 @@ pub use checks::installation::{
 };
 pub use checks::kafka_log::{last_error, own_denied_request};
 pub use checks::lost_quorum::check_lost_quorum;
+pub use checks::machines::check_machine;
 pub use checks::next_command::{DoctorLocation, ShellQuoted};
-pub use checks::pods::{check_pods, different_reports, outdated_template, template_unknown};
+pub use checks::pods::{check_pods, different_reports};
 pub use checks::recovery::check_recovery;
 pub use checks::report::DoctorReport;
+pub use checks::restart_advice::withdraw_harmful_restarts;
+pub use checks::settings::check_settings;
 pub use checks::single_failure::{PlacedNode, check_single_failures};
+pub use checks::stateful_sets::{
+    blocked_update, outdated_template, pod_not_injected, pods_missing, stateful_sets_unknown, template_unknown,
+};
 pub use output::DoctorView;
 
 use std::path::PathBuf;

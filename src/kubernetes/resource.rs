@@ -23,6 +23,8 @@ impl ApiResource {
     pub const LEASES: Self = Self("/apis/coordination.k8s.io/v1", "leases");
     /// The newer of the two Event APIs, which has a reason, an action and a note.
     pub const EVENTS: Self = Self("/apis/events.k8s.io/v1", "events");
+    /// The older Event API, which `kubectl events` reads.
+    pub const CORE_EVENTS: Self = Self("/api/v1", "events");
     pub const TOKEN_REVIEWS: Self = Self("/apis/authentication.k8s.io/v1", "tokenreviews");
     pub const SELF_REVIEWS: Self = Self("/apis/authentication.k8s.io/v1", "selfsubjectreviews");
     pub const SELF_ACCESS_REVIEWS: Self = Self("/apis/authorization.k8s.io/v1", "selfsubjectaccessreviews");

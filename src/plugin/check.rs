@@ -37,6 +37,14 @@ pub(crate) struct KubectlCheckArgs {
     output: OutputFormat,
 }
 
+/// The Deployments of the installation; `None` for one that does not exist.
+struct Deployments {
+    webhook: Option<Value>,
+    signer: Option<Value>,
+}
+
+const NO_SIGNER: &str = "the signer, which is not installed";
+
 /// The names in manifests/chart.
 const NAMESPACE: &str = "kraftlet-system";
 const CONFIGURATION: &str = "kraftlet";
@@ -90,6 +98,29 @@ async fn check(cluster: &ClusterArgs, api: &ApiClient, is_before_installation: b
     Ok(report)
 }
 
+/// For `doctor`: whether the webhook works, and the signer if the cluster needs it.
+pub(crate) async fn check_services(api: &ApiClient, needs_signer: bool, report: &mut DoctorReport) -> ApiResult<()> {
+    let mutating = api.find::<Value>(&ApiResource::MUTATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
+    let mut deployments = Deployments::read(api).await?;
+    if !needs_signer {
+        deployments.signer = None;
+    } else if deployments.signer.is_none() {
+        report.add_unchecked(NO_SIGNER);
+    }
+    if !deployments.check_replicas(api, report).await? {
+        return Ok(());
+    }
+    let now = api_server_time(api).await?;
+    if deployments.signer.is_some() {
+        check_signer(api, now, report).await?;
+    }
+    // Pods from `kraftlet inject` or from admission policies need no webhook.
+    match mutating {
+        Some(mutating) => check_webhook(api, &mutating, now, report).await,
+        None => Ok(()),
+    }
+}
+
 async fn check_components(
     cluster: &ClusterArgs,
     api: &ApiClient,
@@ -97,22 +128,12 @@ async fn check_components(
     report: &mut DoctorReport,
 ) -> ApiResult<()> {
     let now = api_server_time(api).await?;
-    let find = async |resource: ApiResource, name| api.find::<Value>(&resource.named(NAMESPACE, name)?).await;
-    let webhook = find(ApiResource::DEPLOYMENTS, WEBHOOK).await?;
-    let signer = find(ApiResource::DEPLOYMENTS, SIGNER).await?;
-    let has_signer = signer.is_some();
-    let deployments: Vec<Value> = webhook.into_iter().chain(signer).collect();
-    // They are only evidence, so they may be unreadable.
-    let pods = api.list(&ApiResource::PODS.in_namespace(NAMESPACE)?, COMPONENT).await.unwrap_or_default();
-    let unavailable: Vec<_> = deployments.iter().filter_map(|one| doctor::check_replicas(one, &pods)).collect();
-    let is_down = unavailable.iter().any(|one| one.severity == DoctorSeverity::Critical);
-    report.add_checks(deployments.len(), unavailable);
-    if is_down {
-        report.add_unchecked("whether webhook and signer work, until this is repaired");
+    let deployments = Deployments::read(api).await?;
+    if !deployments.check_replicas(api, report).await? {
         return Ok(());
     }
-    report.add_check(doctor::check_images(&deployments));
-    if let Some(image) = deployments.iter().find_map(doctor::injected_image) {
+    report.add_check(doctor::check_images(&deployments.all()));
+    if let Some(image) = deployments.webhook.as_ref().and_then(doctor::injected_image) {
         match ClusterSession::open_all(cluster, api).await {
             Ok(all) => {
                 report.add_check(doctor::check_agent_versions(image, all.iter().flat_map(|session| &session.pods)))
@@ -121,18 +142,53 @@ async fn check_components(
             Err(error) => report.add_unchecked(format_args!("the images of the agents: {}", error.message())),
         }
     }
+    check_webhook(api, mutating, now, report).await?;
+    if deployments.signer.is_none() {
+        report.add_unchecked(NO_SIGNER);
+        return Ok(());
+    }
+    check_signer(api, now, report).await
+}
+
+impl Deployments {
+    async fn read(api: &ApiClient) -> ApiResult<Self> {
+        let webhook = api.find(&ApiResource::DEPLOYMENTS.named(NAMESPACE, WEBHOOK)?).await?;
+        let signer = api.find(&ApiResource::DEPLOYMENTS.named(NAMESPACE, SIGNER)?).await?;
+        Ok(Self { webhook, signer })
+    }
+
+    fn all(&self) -> Vec<Value> {
+        self.webhook.iter().chain(&self.signer).cloned().collect()
+    }
+
+    /// Returns whether each Deployment has an available replica.
+    async fn check_replicas(&self, api: &ApiClient, report: &mut DoctorReport) -> ApiResult<bool> {
+        let deployments = self.all();
+        // They are only evidence, so they may be unreadable.
+        let pods = api.list(&ApiResource::PODS.in_namespace(NAMESPACE)?, COMPONENT).await.unwrap_or_default();
+        let unavailable: Vec<_> = deployments.iter().filter_map(|one| doctor::check_replicas(one, &pods)).collect();
+        let is_down = unavailable.iter().any(|one| one.severity == DoctorSeverity::Critical);
+        report.add_checks(deployments.len(), unavailable);
+        if is_down {
+            report.add_unchecked("whether webhook and signer work, until this is repaired");
+        }
+        Ok(!is_down)
+    }
+}
+
+async fn check_webhook(api: &ApiClient, mutating: &Value, now: SystemTime, report: &mut DoctorReport) -> ApiResult<()> {
     let validating = api.find(&ApiResource::VALIDATING_WEBHOOKS.cluster_scoped(CONFIGURATION)?).await?;
     for configuration in [mutating, &validating.unwrap_or_default()] {
         report.add_check(doctor::check_ca_bundles(configuration, now));
     }
     report.add_check(call_webhook(api).await?);
-    if !has_signer {
-        report.add_unchecked("the signer, which is not installed");
-        return Ok(());
-    }
-    let lease = find(ApiResource::LEASES, SIGNER_LEASE).await?;
+    Ok(())
+}
+
+async fn check_signer(api: &ApiClient, now: SystemTime, report: &mut DoctorReport) -> ApiResult<()> {
+    let lease = api.find::<Value>(&ApiResource::LEASES.named(NAMESPACE, SIGNER_LEASE)?).await?;
     report.add_check(doctor::check_signer_leader(&lease.unwrap_or_default(), now));
-    let ca = find(ApiResource::CONFIG_MAPS, SERVING_CA_CONFIG_MAP).await?;
+    let ca = api.find::<Value>(&ApiResource::CONFIG_MAPS.named(NAMESPACE, SERVING_CA_CONFIG_MAP)?).await?;
     report.add_check(doctor::check_signer_ca(&ca.unwrap_or_default(), now));
     Ok(())
 }

@@ -11,12 +11,12 @@ use crate::fake_api_server::FakeApiObjects;
 use crate::fake_kubectl_proxy::FakeCluster;
 use crate::kubectl::{PROXY_SCRIPT, run_plugin};
 
-const MUTATING: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/kraftlet";
-const WEBHOOK: &str = "/apis/apps/v1/namespaces/kraftlet-system/deployments/kraftlet-webhook";
-const SIGNER: &str = "/apis/apps/v1/namespaces/kraftlet-system/deployments/kraftlet-signer";
-const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kraftlet-system/leases/kraftlet-signer";
+pub(crate) const MUTATING: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/kraftlet";
+pub(crate) const WEBHOOK: &str = "/apis/apps/v1/namespaces/kraftlet-system/deployments/kraftlet-webhook";
+pub(crate) const SIGNER: &str = "/apis/apps/v1/namespaces/kraftlet-system/deployments/kraftlet-signer";
+pub(crate) const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kraftlet-system/leases/kraftlet-signer";
 const SIGNER_CA: &str = "/api/v1/namespaces/kraftlet-system/configmaps/kraftlet-serving-ca";
-const CONFIG_MAPS: &str = "/api/v1/namespaces/prod/configmaps";
+pub(crate) const CONFIG_MAPS: &str = "/api/v1/namespaces/prod/configmaps";
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -34,20 +34,28 @@ fn lease(renewed_at: SystemTime) -> Value {
     json!({"spec": {"holderIdentity": "signer-a", "renewTime": Timestamp::try_from(renewed_at).unwrap().to_string()}})
 }
 
-/// Checks an installation that works, after `change`. `want` are the severities and reasons of the findings.
-fn check(line: &str, change: impl FnOnce(&FakeApiObjects), want_code: i32, want: &str) -> Value {
-    let (cluster, now) = (FakeCluster::default(), SystemTime::now());
-    let objects = &cluster.objects;
+/// Adds an installation that works.
+pub(crate) fn install(objects: &FakeApiObjects) {
+    let now = SystemTime::now();
     objects.put("/version", json!({"minor": "30+", "gitVersion": "v1.30.4-eks"}));
     objects.put(MUTATING, configuration(&ca(now)));
     for (path, name) in [(WEBHOOK, "webhook"), (SIGNER, "signer")] {
         let spec = json!({"replicas": 2, "template": {"spec": {"containers": [{"name": name, "image": "k:1"}]}}});
-        objects.put(path, json!({"metadata": {"name": name}, "spec": spec, "status": {"availableReplicas": 2}}));
+        objects.put(
+            path,
+            json!({"metadata": {"name": format!("kraftlet-{name}")}, "spec": spec, "status": {"availableReplicas": 2}}),
+        );
     }
     objects.put(LEASE, lease(now));
     objects.put(SIGNER_CA, json!({"data": {"ca.crt": ca(now)}}));
     objects.set_refusal(CONFIG_MAPS, 422, "admission webhook \"settings\" denied the request: kraftlet: no name");
-    change(objects);
+}
+
+/// Checks an installation that works, after `change`. `want` are the severities and reasons of the findings.
+fn check(line: &str, change: impl FnOnce(&FakeApiObjects), want_code: i32, want: &str) -> Value {
+    let cluster = FakeCluster::default();
+    install(&cluster.objects);
+    change(&cluster.objects);
     let (code, output, errors) = run_plugin(&cluster, PROXY_SCRIPT, &format!("{line} -o json"));
     let report: Value = serde_json::from_str(&output).unwrap_or_default();
     let describe = |one: &Value| format!("{} {}", one["severity"], one["reason"]).replace('"', "");
@@ -72,13 +80,19 @@ fn faults_of_the_webhook_are_found() {
     let without_image = |all: &FakeApiObjects| {
         all.edit(WEBHOOK, |webhook| webhook["status"]["availableReplicas"] = json!(0));
         all.put(MUTATING, configuration(""));
-        let metadata = json!({"name": "webhook-a", "labels": {"kraftlet.dev/component": "webhook"}});
+        let metadata = json!({"name": "kraftlet-webhook-a", "labels": {"kraftlet.dev/component": "webhook"}});
         let status =
             json!({"containerStatuses": [{"name": "w", "state": {"waiting": {"reason": "ImagePullBackOff"}}}]});
-        all.put("/api/v1/namespaces/kraftlet-system/pods/webhook-a", json!({"metadata": metadata, "status": status}));
+        all.put(
+            "/api/v1/namespaces/kraftlet-system/pods/kraftlet-webhook-a",
+            json!({"metadata": metadata, "status": status}),
+        );
     };
     let report = check("check", without_image, 1, "critical ReplicasUnavailable");
-    assert_eq!(report["findings"][0]["evidence"], json!(["webhook-a: container w is waiting (ImagePullBackOff)"]));
+    assert_eq!(
+        report["findings"][0]["evidence"],
+        json!(["kraftlet-webhook-a: container w is waiting (ImagePullBackOff)"])
+    );
     let other_image = |webhook: &mut Value| {
         webhook["spec"]["template"]["spec"]["containers"][0]["env"] =
             json!([{"name": "KRAFTLET_IMAGE", "value": "k:2"}]);

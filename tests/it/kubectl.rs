@@ -100,7 +100,10 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
 pub(crate) fn cluster() -> FakeCluster {
     let proxied = FakeCluster::default();
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 2}}));
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
     for node_id in 0..2 {
+        let machine = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+        proxied.objects.put(&format!("/api/v1/nodes/worker-{node_id}"), machine);
         let name = format!("events-{node_id}");
         let pod = json!({
             "metadata": {

@@ -3,6 +3,7 @@
 //! New observations take precedence over the agents' conditions. A condition that a finding covers already is left
 //! out, and so are all conditions of the quorum if a finding has its state.
 
+use std::ops::Range;
 use std::time::SystemTime;
 
 use crate::agent_api::AgentError;
@@ -21,6 +22,8 @@ pub struct AgentReport {
     /// The node id that the settings have for this pod, if they were read.
     pub node_id: Option<NodeId>,
     pub status: Result<Snapshot, AgentError>,
+    /// When the status was requested and received, by this machine's clock.
+    pub queried: Range<SystemTime>,
     /// The result of its liveness probe. `Ok` if there is no status.
     pub liveness: Result<(), AgentError>,
 }
@@ -29,6 +32,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// A failing renewal has two or three. A compromised agent could list thousands.
 const MAX_RENEWAL_ERRORS: usize = 16;
+
+pub(crate) const FROZEN_REMEDY: &str =
+    "if it lasts, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
 
 /// Checks all agents. `known` has the findings of all other checks.
 pub fn check_agents(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
@@ -175,9 +181,7 @@ fn is_resolved_by_restart(condition: &HealthCondition, snapshot: &Snapshot) -> b
 
 fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapshot, now: SystemTime) -> DoctorFinding {
     let HealthCondition { reason, message, since, deadline, .. } = condition;
-    let is_renewal = snapshot.certificates.iter().any(|one| one.renewals_by_reason.contains_key(reason));
-    let area = if is_renewal { DoctorArea::Renewal } else { DoctorArea::Agent };
-    let checked = CheckedObject::of_pod(area, pod, "condition");
+    let checked = CheckedObject::of_pod(condition_area(condition, snapshot), pod, "condition");
     let report = format!("reported by the agent of {pod} since {:.0}", rfc3339(*since));
     let found = if condition.affects_service(now) || *reason == Reason::UnsignedTokensAccepted {
         checked.critical(reason.clone(), message).with_evidence(report)
@@ -188,7 +192,22 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
         checked.warning(reason.clone(), message).with_evidence(evidence)
     };
     // The remedy of a condition is written for the agent's own pod.
-    found.with_next(if *reason == Reason::LogDirOffline { NextCommand::Describe } else { NextCommand::Status })
+    match reason.known() {
+        Some(Reason::BrokerFrozen) => found.with_evidence(FROZEN_REMEDY).with_next(NextCommand::PlanRestart),
+        _ if found.area == DoctorArea::Disk => found.with_next(NextCommand::Describe),
+        _ => found.with_next(NextCommand::Status),
+    }
+}
+
+fn condition_area(condition: &HealthCondition, snapshot: &Snapshot) -> DoctorArea {
+    use Reason::{DiskInodesLow, LogDirNearlyFull, LogDirOffline, LogDirReadOnly, LogDirUnreadable};
+    let is_renewal = snapshot.certificates.iter().any(|one| one.renewals_by_reason.contains_key(&condition.reason));
+    match condition.reason.known() {
+        Some(DiskInodesLow | LogDirNearlyFull | LogDirOffline | LogDirReadOnly | LogDirUnreadable) => DoctorArea::Disk,
+        Some(Reason::ClockNotSynchronized) => DoctorArea::Clock,
+        _ if is_renewal => DoctorArea::Renewal,
+        _ => DoctorArea::Agent,
+    }
 }
 
 #[cfg(test)]
@@ -205,7 +224,7 @@ mod tests {
         snapshot.agent.version = BoundedText::new(VERSION);
         change(&mut snapshot);
         let node_id = Some(full_snapshot().node.node_id);
-        AgentReport { pod: pod.to_owned(), node_id, status: Ok(snapshot), liveness: Ok(()) }
+        AgentReport { pod: pod.to_owned(), node_id, status: Ok(snapshot), queried: at(60)..at(60), liveness: Ok(()) }
     }
 
     fn failed_query(error: AgentError) -> AgentReport {

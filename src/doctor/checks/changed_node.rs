@@ -1,12 +1,12 @@
 //! Checks whether a node is down after a change that other nodes do not have yet.
 //!
-//! The change may be the cause. Then each further restart takes one more node down, so no finding may advise one.
+//! The change may be the cause. Then each further restart takes one more node down.
 
 use std::time::Duration;
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::health::Snapshot;
 
 /// A node that does not start.
@@ -24,15 +24,29 @@ const START_DURATION: Duration = Duration::from_secs(30);
 pub(crate) fn nodes_without_listeners(known: &[DoctorFinding], snapshots: &[&Snapshot]) -> Vec<DownNode> {
     let down_node = |finding: &DoctorFinding| {
         let snapshot = snapshots.iter().find(|snapshot| finding.pod() == Some(snapshot.node.pod.as_str()))?;
-        let uptime = snapshot.taken_at.duration_since(snapshot.agent.started_at).unwrap_or_default();
+        let started_at = snapshot.clock_step.apply(snapshot.agent.started_at);
+        let uptime = snapshot.taken_at.duration_since(started_at).unwrap_or_default();
         let has_present_settings = snapshot.restart_pending == Some(false);
         (uptime >= START_DURATION).then(|| DownNode { finding: finding.clone(), has_present_settings })
     };
     known.iter().filter(|finding| finding.reason == Reason::KafkaNotRunning).filter_map(down_node).collect()
 }
 
-/// Adds a finding for each node that is down after a change, and withdraws all advice to restart. `outdated_pods`
-/// were created from an earlier template of their StatefulSet.
+/// The nodes whose Kafka runs and cannot join the others, so that no container fails.
+pub fn nodes_that_cannot_join(known: &[DoctorFinding], snapshots: &[&Snapshot]) -> Vec<DownNode> {
+    let reasons = [Reason::LoginRejected, Reason::NodeAddressMismatch, Reason::NodeCutOff, Reason::NodePrincipalDenied];
+    let down_node = |snapshot: &&Snapshot| {
+        let mut of_pod = known.iter().filter(|finding| finding.pod() == Some(snapshot.node.pod.as_str()));
+        let is_not_ready = of_pod.clone().any(|finding| finding.reason == Reason::PodNotReady);
+        let finding = of_pod.find(|finding| reasons.iter().any(|reason| finding.reason == *reason))?;
+        let has_present_settings = snapshot.restart_pending == Some(false);
+        is_not_ready.then(|| DownNode { finding: finding.clone(), has_present_settings })
+    };
+    snapshots.iter().filter_map(down_node).collect()
+}
+
+/// Adds a finding for each node that is down after a change. `outdated_pods` were created from an earlier template of
+/// their StatefulSet.
 pub fn check_changed_nodes(
     down: &[DownNode],
     snapshots: &[&Snapshot],
@@ -45,9 +59,10 @@ pub fn check_changed_nodes(
         pending.flat_map(|snapshot| snapshot.changed_keys.iter().flatten()).map(BoundedText::as_str).collect();
     keys.sort_unstable();
     keys.dedup();
-    let mut changed_pod = None;
     for DownNode { finding, has_present_settings } in down {
         let Some(pod) = finding.pod() else { continue };
+        let mut outdated_pods = outdated_pods.to_vec();
+        outdated_pods.retain(|other| stateful_set(other) == stateful_set(pod));
         let (change, others) = if *has_present_settings && !unchanged_pods.is_empty() {
             (format!("the settings ({})", keys.join(", ")), unchanged_pods.join(", "))
         } else if !outdated_pods.is_empty() && !outdated_pods.contains(&pod) {
@@ -61,29 +76,11 @@ pub fn check_changed_nodes(
             .with_evidence(format_args!("still without the change: {others}"))
             .with_evidence("if the change is the cause, undo it, then delete only the pod that is down");
         findings.push(DoctorFinding { next: finding.next.clone(), ..changed });
-        changed_pod = Some(pod);
-    }
-    let Some(changed_pod) = changed_pod else { return };
-    for finding in findings.iter_mut().filter(|finding| advises_restart(finding)) {
-        let warning = format!("do not restart this pod while {changed_pod} is down after a change");
-        finding.cause = BoundedText::new(format_args!("{warning}: {}", finding.cause));
-        finding.next = Some(NextCommand::Status);
     }
 }
 
-fn advises_restart(finding: &DoctorFinding) -> bool {
-    let reasons = [
-        Reason::DedicatedControllerNotReloadable,
-        Reason::EngineJarMismatch,
-        Reason::InlinePemNotReloadable,
-        Reason::RaftClientNotReloadable,
-        Reason::RestartNeeded,
-        Reason::RestartNeededForLeaf,
-        Reason::RestartNeededForTrust,
-        Reason::RestartPending,
-        Reason::StoreNotUpdated,
-    ];
-    finding.next == Some(NextCommand::Restart) || finding.reason.known().is_some_and(|reason| reasons.contains(&reason))
+fn stateful_set(pod: &str) -> Option<&str> {
+    pod.rsplit_once('-').map(|(stateful_set, _)| stateful_set)
 }
 
 #[cfg(test)]
@@ -100,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_changed_node_that_stays_down_holds_restarts() {
+    fn only_a_changed_node_that_stays_down_is_reported() {
         let changed: &[&str] = &["num.io.threads"];
         for (name, down, other, want) in [
             ("down after the change", snapshot("demo-2", &[], 30), changed, true),
@@ -108,16 +105,12 @@ mod tests {
             ("down before the change", snapshot("demo-2", changed, 30), changed, false),
             ("no change", snapshot("demo-2", &[], 30), &[], false),
         ] {
-            let object = |pod| CheckedObject::of_pod(DoctorArea::Kafka, pod, "Kafka");
-            let mut findings = vec![
-                object("demo-0").warning(Reason::RestartNeeded, "restart it"),
-                object("demo-2").critical(Reason::KafkaNotRunning, "down"),
-            ];
+            let kafka = CheckedObject::of_pod(DoctorArea::Kafka, "demo-2", "Kafka");
+            let mut findings = vec![kafka.critical(Reason::KafkaNotRunning, "down")];
             let snapshots = [&snapshot("demo-0", other, 60), &down];
             check_changed_nodes(&nodes_without_listeners(&findings, &snapshots), &snapshots, &[], &mut findings);
             let is_reported = findings.iter().any(|finding| finding.reason == Reason::NodeDownAfterChange);
-            let is_held = findings[0].cause.as_str().starts_with("do not restart this pod while demo-2 is down");
-            assert_eq!((is_reported, is_held), (want, want), "{name}");
+            assert_eq!(is_reported, want, "{name}");
         }
     }
 }

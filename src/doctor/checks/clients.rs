@@ -5,11 +5,17 @@ use std::time::{Duration, SystemTime};
 use crate::access::{ClusterClients, FailedHandshakes, FailureCause, expiring_clients};
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, rfc3339};
+use crate::cluster::ClusterPod;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::doctor::checks::kafka_log::without_secrets;
 use crate::health::Snapshot;
+use crate::kubernetes::{CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, SettingsReference};
 
 /// A client that still fails has tried again within this time.
 const RECENT: Duration = Duration::from_mins(10);
+
+/// The signer issues the first certificate of an application within seconds.
+const MAX_INIT_DURATION: Duration = Duration::from_mins(1);
 
 /// `snapshots` name the listeners for clients. Other checks report failures between the nodes.
 pub fn check_clients(found: &ClusterClients, snapshots: &[&Snapshot], now: SystemTime) -> Vec<DoctorFinding> {
@@ -35,6 +41,26 @@ pub fn check_clients(found: &ClusterClients, snapshots: &[&Snapshot], now: Syste
         findings.push(clients.warning(Reason::ClientCertificatesExpiring, cause).with_evidence_lines(expiring));
     }
     findings.into_iter().map(|finding| finding.with_next(NextCommand::Clients)).collect()
+}
+
+/// Whether `pod` is an application that has waited too long for its first certificate. `settings` is the name of the
+/// cluster's ConfigMap in `namespace`.
+pub fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str, now: SystemTime) -> bool {
+    let annotation = pod.metadata.annotations.get(CLIENT_ANNOTATION);
+    let is_of_cluster = annotation.and_then(|text| text.parse::<SettingsReference>().ok()).is_some_and(|reference| {
+        reference.name() == settings && reference.namespace(&pod.metadata.namespace) == namespace
+    });
+    let is_late = pod.created_at().is_some_and(|created| SystemTime::from(created) + MAX_INIT_DURATION < now);
+    is_of_cluster && is_late && pod.is_running(CLIENT_INIT_CONTAINER)
+}
+
+/// `log` is that of the init container of the first pod, if it could be read.
+pub fn waiting_applications(pods: &[ClusterPod], log: Option<&str>) -> DoctorFinding {
+    let cause = format!("pods do not start, because their container {CLIENT_INIT_CONTAINER} gets no certificate");
+    let last_line = log.and_then(|log| log.lines().last()).map(without_secrets);
+    let names = pods.iter().map(|pod| format!("pod {} in namespace {}", pod.name(), pod.metadata.namespace));
+    let found = CheckedObject::new(DoctorArea::Kafka, "applications").warning(Reason::ClientFilesNotWritten, cause);
+    found.with_evidence_lines(last_line).with_evidence_lines(names)
 }
 
 /// Leaves out what port scans, health checks and clients that stop cause, as the alert `KraftletClientHandshakesFailing`

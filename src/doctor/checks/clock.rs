@@ -19,12 +19,12 @@ pub(crate) struct ClockSample {
 }
 
 /// Synchronized clocks differ by milliseconds. With this difference, one of them is not synchronized.
-const MIN_DIFFERENCE: Duration = Duration::from_secs(5);
+pub(crate) const MIN_DIFFERENCE: Duration = Duration::from_secs(5);
 
 /// New leaves are backdated by five minutes at most, and by seconds if they are valid for minutes
 /// (`src/pki/sign.rs`). A clock that is a minute behind may reject a new leaf as not valid yet; one that is
 /// ahead rejects leaves too early.
-const HARMFUL_DIFFERENCE: Duration = Duration::from_secs(60);
+pub(crate) const HARMFUL_DIFFERENCE: Duration = Duration::from_secs(60);
 
 /// The leader's time has a resolution of milliseconds.
 const RESOLUTION: Duration = Duration::from_millis(1);

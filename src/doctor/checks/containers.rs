@@ -97,11 +97,7 @@ impl ContainerFault {
                 DoctorFinding { severity: *severity, ..finding }.with_evidence(history(pod, exit))
             }
             Self::KafkaNotReady(_) => match log {
-                Ok(log) => {
-                    let line = kafka_log::own_denied_request(log)?;
-                    let reason = Reason::NodePrincipalDenied;
-                    object(DoctorArea::Kafka, "Kafka").critical(reason, describe_kind(reason)).with_evidence(line)
-                }
+                Ok(log) => evaluate_rejection(&object(DoctorArea::Kafka, "Kafka"), log)?,
                 Err(error) => {
                     let cause = describe_unread_log(pod, error);
                     return Some(object(DoctorArea::Kafka, "Kafka").unknown(Reason::LogNotRead, cause));
@@ -159,6 +155,13 @@ fn evaluate_kafka_exit(kafka: &CheckedObject, exit: &ContainerExit, log: &Contai
     finding.with_evidence_lines(context)
 }
 
+/// The finding about a running Kafka that the other nodes do not accept.
+fn evaluate_rejection(kafka: &CheckedObject, log: &str) -> Option<DoctorFinding> {
+    let denied = kafka_log::own_denied_request(log).map(|line| (Reason::NodePrincipalDenied, line));
+    let (reason, line) = denied.or_else(|| Some((Reason::LoginRejected, kafka_log::own_failed_login(log)?)))?;
+    Some(kafka.critical(reason, describe_kind(reason)).with_evidence(line))
+}
+
 fn describe_kind(reason: Reason) -> &'static str {
     match reason {
         Reason::KafkaOutOfMemory => "Kafka has run out of memory",
@@ -171,6 +174,9 @@ fn describe_kind(reason: Reason) -> &'static str {
         Reason::NodePrincipalDenied => {
             "the controllers deny this node, whose principal must be a super user or have the ACL ClusterAction on the \
              cluster"
+        }
+        Reason::LoginRejected => {
+            "Kafka cannot log in at the other nodes: its SASL user or password differs from theirs"
         }
         _ => "Kafka has ended with a fatal error",
     }

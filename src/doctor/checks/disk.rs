@@ -4,16 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::base::Reason;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::health::MIN_FREE_BYTES;
+use crate::health::{MIN_FREE_BYTES, MIN_FREE_INODES};
 use crate::storage::{
     DesiredStorage, DirectoryAccess, LogDirState, LogDirStatus, ObservedLogDir, ObservedStorage, StorageCheck,
 };
 
 /// Half of a segment with the default `log.segment.bytes`. Retention deletes only whole segments, maybe too late.
 const LOW_FREE_BYTES: u64 = 512 * 1024 * 1024;
-
-/// Each new segment of a partition has three or four files, so this is enough for 250 segments.
-const LOW_FREE_FILES: u64 = 1000;
 
 /// Checks all log directories. The file systems of `read_only_devices` are read-only. The mount of this process alone
 /// may be read-only as well, which is no finding.
@@ -31,7 +28,8 @@ pub(crate) fn evaluate(
         findings.extend(of_dir.into_iter().map(|one| one.with_next(NextCommand::Explain)));
         if let LogDirState::Present(contents) = &dir.state {
             let access = &contents.access;
-            findings.extend(evaluate_free_space(&log_dir, access, read_only_devices.contains(&access.device)));
+            let of_space = evaluate_free_space(&log_dir, access, read_only_devices.contains(&access.device));
+            findings.extend(of_space.into_iter().map(|one| one.with_next(NextCommand::Describe)));
         }
     }
     findings
@@ -69,9 +67,9 @@ fn evaluate_free_space(log_dir: &CheckedObject, access: &DirectoryAccess, is_rea
         let cause = format!("the disk is nearly full: {free} free; want {}", mebibytes(LOW_FREE_BYTES));
         findings.push(log_dir.warning(Reason::LogDirNearlyFull, cause));
     }
-    if let Some(files) = access.free_files.filter(|files| *files < LOW_FREE_FILES) {
+    if let Some(files) = access.free_files.filter(|files| *files < MIN_FREE_INODES) {
         let severity = if files == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
-        let cause = format!("the file system has {files} free inodes; want {LOW_FREE_FILES}");
+        let cause = format!("the file system has {files} free inodes; want {MIN_FREE_INODES}");
         findings.push(log_dir.finding(severity, Reason::DiskInodesLow, cause));
     }
     findings

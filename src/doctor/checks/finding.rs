@@ -26,7 +26,12 @@ pub enum DoctorSeverity {
 /// The area of a finding, ordered from causes to consequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DoctorArea {
-    /// Kubernetes, webhook and signer.
+    /// The machine of a pod, which Kubernetes calls a node.
+    Machine,
+    Clock,
+    /// The names of the nodes, and the connections between them.
+    Network,
+    /// Kubernetes, webhook, signer, and the ConfigMap of the settings.
     Installation,
     /// Log directories and their file systems.
     Disk,
@@ -38,7 +43,6 @@ pub enum DoctorArea {
     Files,
     /// kraftlet's `SslEngineFactory` in Kafka.
     Engine,
-    Clock,
     /// Kafka's listeners.
     Kafka,
     /// The controller quorum and a node's part in it.
@@ -49,9 +53,9 @@ pub enum DoctorArea {
 
 named_enum!(DoctorSeverity: Outage = "outage", Critical = "critical", Unknown = "unknown", Warning = "warning");
 
-named_enum!(DoctorArea: Installation = "installation", Disk = "disk", Renewal = "renewal",
-    Certificates = "certificates", Files = "files", Engine = "engine", Clock = "clock", Kafka = "kafka",
-    Quorum = "quorum", Agent = "agent");
+named_enum!(DoctorArea: Machine = "machine", Clock = "clock", Network = "network", Installation = "installation",
+    Disk = "disk", Renewal = "renewal", Certificates = "certificates", Files = "files", Engine = "engine",
+    Kafka = "kafka", Quorum = "quorum", Agent = "agent");
 
 /// What a person can do about a finding. Each is safe to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +64,8 @@ pub enum NextCommand {
     Status,
     /// Restarts the pods with a pending restart, each when it is safe.
     Restart,
+    /// Shows whether the node's pod can be restarted now.
+    PlanRestart,
     /// Shows the Kubernetes Events, which tell why a pod was not created.
     Events,
     /// Shows why a node's containers do not run: events, exit codes, termination messages.
@@ -82,6 +88,12 @@ pub enum NextCommand {
     Rebalance,
     /// Prints the plan for the recovery of the quorum.
     RecoverQuorum,
+    /// Prints the plan for the replacement of the node.
+    Replace,
+    /// Shows the stage of a CA rotation, and what it waits for.
+    RotateCa,
+    /// Checks webhook and signer.
+    Check,
     /// Shows the log of this Deployment of the installation.
     Log(&'static str),
     /// Shows this machine's time.
@@ -107,7 +119,7 @@ pub struct DoctorFinding {
     /// The affected object, for example `demo-1: listener CLIENT`.
     pub subject: BoundedText,
     pub cause: BoundedText,
-    /// At most [`DoctorFinding::MAX_EVIDENCE`] lines, and in a report one for each reason that the finding explains.
+    /// At most [`DoctorFinding::MAX_EVIDENCE`] lines, and in a report up to four for the findings that it explains.
     pub evidence: Vec<BoundedText>,
     /// Its text depends on where the doctor runs.
     #[serde(skip)]

@@ -47,7 +47,8 @@ mod tests {
             let mut snapshot = full_snapshot();
             snapshot.quorum.as_mut().unwrap().state = state;
             let now = snapshot.agent.started_at + Duration::from_secs(hours * 3600);
-            let agent = AgentReport { pod: "demo-0".to_owned(), node_id: None, status: Ok(snapshot), liveness: Ok(()) };
+            let pod = "demo-0".to_owned();
+            let agent = AgentReport { pod, node_id: None, status: Ok(snapshot), queried: now..now, liveness: Ok(()) };
             assert_eq!(evaluate(formation, &[agent], now).is_some(), want, "{formation:?} {state:?} {hours}");
         }
     }

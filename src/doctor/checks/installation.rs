@@ -85,7 +85,11 @@ pub fn check_replicas(deployment: &Value, pods: &[ClusterPod]) -> Option<DoctorF
     let severity = if available == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
     let conditions = list(deployment.get("status"), "conditions").iter();
     let failed = conditions.filter(|one| text(one, "status") == Some("False") || text(one, "type") == Some(FAILURE));
-    let cause = format!("{available} of {wanted} replicas are available");
+    let cause = if deployment.pointer("/spec/replicas") == Some(&Value::from(0)) {
+        "it is scaled to 0 replicas".to_owned()
+    } else {
+        format!("{available} of {wanted} replicas are available")
+    };
     let finding = object(format_args!("Deployment {}", object_name(deployment)));
     let finding = finding.finding(severity, Reason::ReplicasUnavailable, cause).with_next(NextCommand::Events);
     let own = pods.iter().filter(|pod| pod.name().starts_with(object_name(deployment)));

@@ -85,8 +85,9 @@ pub fn last_error(log: &str) -> Option<LoggedError> {
     let position = entries.iter().rposition(|entry| entry.is_fatal).or(entries.len().checked_sub(1))?;
     let entry = entries.get(position)?;
     let mut lines = entry.lines.clone();
-    if entry.is_fatal && lines.len() == 1 {
-        // `Shutdown broker because all log dirs have failed` has no exception. The error before it has the cause.
+    if entry.is_fatal && lines.iter().skip(1).all(|line| line.contains("FatalExitError")) {
+        // `Shutdown broker because all log dirs have failed` has no exception, and a `FatalExitError` has no cause. The
+        // error before them has it.
         let earlier = entries.iter().take(position).rfind(|earlier| earlier.lines.len() > 1 || earlier.is_fatal);
         lines.extend(earlier.iter().flat_map(|earlier| &earlier.lines));
     }
@@ -97,6 +98,19 @@ pub fn last_error(log: &str) -> Option<LoggedError> {
         lines: lines.into_iter().map(without_secrets).collect(),
         is_fatal: entry.is_fatal,
     })
+}
+
+/// The root cause of each error in `log`, or its message if it has no exception. The newest error comes first.
+pub(crate) fn newest_errors(log: &str) -> Vec<BoundedText> {
+    error_entries(log).iter().rev().filter_map(|entry| entry.lines.last().copied()).map(without_secrets).collect()
+}
+
+/// The recent line in which a running Kafka logs that another node has rejected its login (`NetworkClient`).
+pub(crate) fn own_failed_login(log: &str) -> Option<BoundedText> {
+    let is_failed_login =
+        |line: &&str| line.contains("failed authentication due to") && !line.contains("SSL handshake");
+    let line = log.lines().rev().take(RECENT_LINES).find(is_failed_login)?;
+    Some(without_secrets(level_and_message(line).map_or(line, |(_, message)| message)))
 }
 
 /// The recent line in which a running Kafka logs that a controller has denied its own request
@@ -201,6 +215,17 @@ mod tests {
         check(&log(full), "KafkaDiskFailed", full, true);
         let files = "java.nio.file.FileSystemException: /data/a-0: Too many open files";
         check(&log(files), "KafkaOutOfFileDescriptors", files, true);
+    }
+
+    #[test]
+    fn fatal_exit_error_has_the_cause_of_the_error_before() {
+        let heap = "java.lang.OutOfMemoryError: Java heap space";
+        let log = format!(
+            "[2026-01-01 10:00:00,000] ERROR Error while loading the metadata (a.B)\n{heap}\n\
+             [2026-01-01 10:00:01,000] ERROR Exiting Kafka due to fatal exception (a.B)\n\
+             org.apache.kafka.common.internals.FatalExitError\n"
+        );
+        check(&log, "KafkaOutOfMemory", heap, true);
     }
 
     #[test]

@@ -25,8 +25,8 @@ impl DoctorLocation {
     /// The command to run here. `pod` is the affected pod.
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
         use NextCommand::{
-            Clients, ContainerLog, Date, Describe, Doctor, Events, Explain, Log, Rebalance, RecoverQuorum, Renew,
-            Restart, Status, Unblock, Upgrade,
+            Check, Clients, ContainerLog, Date, Describe, Doctor, Events, Explain, Log, PlanRestart, Rebalance,
+            RecoverQuorum, Renew, Replace, Restart, RotateCa, Status, Unblock, Upgrade,
         };
         let quoted = ShellQuoted(pod);
         match self {
@@ -46,6 +46,10 @@ impl DoctorLocation {
                     RecoverQuorum => format!("kubectl kraftlet recover-quorum{flag}"),
                     Unblock => format!("kubectl kraftlet upgrade{flag} --unblock"),
                     Rebalance => format!("kubectl kraftlet rebalance{flag} {quoted}"),
+                    PlanRestart => format!("kubectl kraftlet restart{flag} {quoted} --dry-run"),
+                    Replace => format!("kubectl kraftlet replace{flag} {quoted}"),
+                    RotateCa => format!("kubectl kraftlet rotate-ca{flag} --dry-run"),
+                    Check => format!("kubectl kraftlet check{flag}"),
                     Status | Restart | Events | Log(_) => "kraftlet status --all".to_owned(),
                 }
             }
@@ -55,7 +59,8 @@ impl DoctorLocation {
                     format!("kraftlet explain --pod-name {quoted} --settings {}", ShellQuoted(settings))
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
-                Status | Restart | Events | Log(_) | Clients | Upgrade | Unblock | Rebalance | RecoverQuorum => {
+                Status | Restart | Events | Log(_) | Clients | Upgrade | Unblock | Rebalance | RecoverQuorum
+                | PlanRestart | Replace | RotateCa | Check => {
                     format!("kraftlet status --all --settings {}", ShellQuoted(settings))
                 }
             },
@@ -67,6 +72,10 @@ impl DoctorLocation {
                 Unblock => format!("kubectl kraftlet upgrade{flags} --cluster {cluster} --unblock"),
                 Rebalance => format!("kubectl kraftlet rebalance{flags} --cluster {cluster} {quoted}"),
                 RecoverQuorum => format!("kubectl kraftlet recover-quorum{flags} --cluster {cluster}"),
+                PlanRestart => format!("kubectl kraftlet restart{flags} --cluster {cluster} {quoted} --dry-run"),
+                Replace => format!("kubectl kraftlet replace{flags} --cluster {cluster} {quoted}"),
+                RotateCa => format!("kubectl kraftlet rotate-ca{flags} --cluster {cluster} --dry-run"),
+                Check => format!("kubectl kraftlet check{flags}"),
                 Events => format!("kubectl events{flags}"),
                 Log(deployment) => format!("kubectl logs deployment/{deployment} --all-pods{flags}"),
                 Describe => format!("kubectl describe pod {quoted}{flags}"),

@@ -3,40 +3,25 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
+use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
 use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
 use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::difference_reason;
 use crate::health::{NodeInfo, Snapshot};
-use crate::kubernetes::ApiError;
 use crate::{agent_api, health};
 
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.
 const START_DURATION: Duration = Duration::from_mins(5);
 
-/// Checks all pods. `missing` has a message for each StatefulSet with too few pods.
-pub fn check_pods(
-    pods: &[ClusterPod],
-    snapshots: &[&Snapshot],
-    missing: &Result<Vec<String>, ApiError>,
-    now: SystemTime,
-) -> Vec<DoctorFinding> {
-    let mut findings = Vec::new();
-    let stateful_set = CheckedObject::new(DoctorArea::Kafka, "StatefulSet");
-    if let Err(error) = missing {
-        let cause = if error.is_forbidden() { "no permission to get StatefulSets".into() } else { error_chain(error) };
-        let cause = format!("not checked: whether pods are missing: {cause}");
-        findings.push(stateful_set.unknown(error.reason(), cause));
-    }
-    for message in missing.iter().flatten() {
-        let cause = "it has fewer pods than replicas; its Events show why none is created";
-        let found = stateful_set.critical(Reason::PodsMissing, cause).with_evidence(message);
-        findings.push(found.with_next(NextCommand::Events));
-    }
-    findings.extend(pods.iter().filter_map(|pod| not_ready(pod, snapshots, now)));
+/// Checks all pods.
+pub fn check_pods(pods: &[ClusterPod], snapshots: &[&Snapshot], now: SystemTime) -> Vec<DoctorFinding> {
+    // A controller that runs is not ready while the quorum lacks the others, so the nodes that are down come first.
+    let mut pods: Vec<&ClusterPod> = pods.iter().collect();
+    pods.sort_by_cached_key(|pod| !is_down(pod, snapshots));
+    let mut findings: Vec<DoctorFinding> = pods.iter().filter_map(|pod| not_ready(pod, snapshots, now)).collect();
     // Pods with the same node id replace each other in the quorum.
     for (node_id, pods) in group_pods(snapshots, |node| Some(node.node_id)) {
         if pods.len() > 1 {
@@ -51,32 +36,30 @@ pub fn check_pods(
     findings
 }
 
+/// Whether a pod was created so recently that it may still be starting.
+pub(crate) fn is_new(pod: &ClusterPod, now: SystemTime) -> bool {
+    pod.created_at().is_some_and(|created| now < SystemTime::from(created) + START_DURATION)
+}
+
+/// Whether the agent of a pod does not respond, or a peer does not reach its Kafka.
+fn is_down(pod: &ClusterPod, snapshots: &[&Snapshot]) -> bool {
+    let Some(own) = snapshots.iter().find(|one| one.node.pod.as_str() == pod.name()) else { return true };
+    let mut links = snapshots.iter().flat_map(|snapshot| &snapshot.peers);
+    links.any(|link| link.node_id == own.node.node_id && link.failure.is_some())
+}
+
 fn not_ready(pod: &ClusterPod, snapshots: &[&Snapshot], now: SystemTime) -> Option<DoctorFinding> {
     let cause = pod.not_ready_reason()?;
     // The agent serves the readiness probe. Its end has a finding of its own.
     if containers::container_faults(pod, now).iter().any(|fault| matches!(fault, ContainerFault::AgentEnded(_))) {
         return None;
     }
-    let is_new = pod.created_at().is_some_and(|created| now < SystemTime::from(created) + START_DURATION);
     let starting =
-        is_new.then_some("the pod is less than five minutes old; if it is still starting, check again later");
+        is_new(pod, now).then_some("the pod is less than five minutes old; if it is still starting, check again later");
     let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == pod.name());
     let failed = snapshot.map(|snapshot| health::readyz(snapshot, now).failures()).unwrap_or_default();
     let found = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "pod").critical(Reason::PodNotReady, cause);
     Some(found.with_evidence_lines(starting).with_evidence_lines(failed).with_next(NextCommand::Describe))
-}
-
-/// The finding about `pods` that were created before the last change of their StatefulSet.
-pub fn outdated_template(pods: &[&str]) -> Option<DoctorFinding> {
-    let cause = "its template has changed; with updateStrategy OnDelete, only a restart applies that to these pods";
-    let found = CheckedObject::new(DoctorArea::Files, "StatefulSet").warning(Reason::PodTemplateOutdated, cause);
-    (!pods.is_empty()).then(|| found.with_evidence(pods.join(", ")).with_next(NextCommand::Restart))
-}
-
-/// The finding about a StatefulSet whose outdated pods are not known.
-pub fn template_unknown(message: &str) -> DoctorFinding {
-    let cause = format!("not checked: whether pods have an outdated template: {message}");
-    CheckedObject::new(DoctorArea::Files, "StatefulSet").unknown(Reason::HealthUnknown, cause)
 }
 
 /// A finding for each difference between the quorums that the agents report.
@@ -138,7 +121,7 @@ mod tests {
         cluster::testing::pod(name, json!({"phase": "Pending"}))
     }
 
-    fn check(all: &[(&str, bool, &Snapshot)], missing: &[&str], want: &[(DoctorSeverity, &str, &str)]) {
+    fn check(all: &[(&str, bool, &Snapshot)], want: &[(DoctorSeverity, &str, &str)]) {
         let (mut pending, mut snapshots) = (Vec::new(), Vec::new());
         for (pod, is_ready, snapshot) in all {
             pending.extend((!is_ready).then(|| pending_pod(pod)));
@@ -146,19 +129,9 @@ mod tests {
             snapshot.node.pod = BoundedText::new(pod);
             snapshots.push(snapshot);
         }
-        let missing = Ok(missing.iter().map(ToString::to_string).collect());
-        let found = check_pods(&pending, &Vec::from_iter(&snapshots), &missing, at(60));
+        let found = check_pods(&pending, &Vec::from_iter(&snapshots), at(60));
         let got: Vec<_> = found.iter().map(|one| (one.severity, one.reason.as_str(), one.subject.as_str())).collect();
         assert_eq!(got, want);
-    }
-
-    #[test]
-    fn health_is_unknown_if_stateful_sets_cannot_be_read() {
-        for (code, want) in [(403, Some(DoctorSeverity::Unknown)), (500, Some(DoctorSeverity::Unknown))] {
-            let missing = Err(ApiError::from_response(code, b"etcd is away"));
-            let found = check_pods(&[], &[], &missing, at(60));
-            assert_eq!(found.first().map(|one| one.severity), want, "{code}");
-        }
     }
 
     #[test]
@@ -173,24 +146,21 @@ mod tests {
         use DoctorSeverity::{Critical, Warning};
         let (zero, one) = (snapshot_of_node(0), snapshot_of_node(1));
         let well = [("events-0", true, &zero), ("events-1", true, &one)];
-        check(&well, &[], &[]);
-        check(&well, &["events has 2 pods; want 3"], &[(Critical, "PodsMissing", "StatefulSet")]);
+        check(&well, &[]);
         let away = [("events-0", true, &zero), ("events-1", false, &one)];
-        check(&away, &[], &[(Critical, "PodNotReady", "events-1: pod")]);
+        check(&away, &[(Critical, "PodNotReady", "events-1: pod")]);
         let twins = [("events-0", true, &zero), ("events-1", true, &zero)];
-        check(&twins, &[], &[(Critical, "NodeIdDuplicate", "events-0, events-1")]);
+        check(&twins, &[(Critical, "NodeIdDuplicate", "events-0, events-1")]);
         let mut other = snapshot_of_node(1);
         other.node.cluster_id = Some(BoundedText::new("another"));
         check(
             &[("events-0", true, &zero), ("events-1", true, &other)],
-            &[],
             &[(Critical, "ClusterIdMismatch", "cluster id")],
         );
         let mut changed = snapshot_of_node(1);
         changed.set_changed_keys(Some(vec![BoundedText::new("log.retention.hours")]));
         check(
             &[("events-0", true, &zero), ("events-1", true, &changed)],
-            &[],
             &[(Warning, "RestartPending", "events-1: properties")],
         );
     }

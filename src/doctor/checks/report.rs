@@ -8,8 +8,8 @@ use std::fmt;
 
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, ReasonText};
-use crate::doctor::checks::fault_stage::{CHAINS, FaultStage, is_direct_cause};
-use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
+use crate::doctor::checks::fault_stage::{CHAINS, FaultStage, FindingRank, is_direct_cause};
+use crate::doctor::checks::finding::{DoctorArea, DoctorFinding, DoctorSeverity};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DoctorReport {
@@ -28,6 +28,9 @@ struct StagedFinding<'a> {
     stages: [Option<usize>; CHAINS.len()],
     is_of_cluster: bool,
 }
+
+/// One fault can have a dozen consequences. The reasons of the others are listed in one line.
+const MAX_DESCRIBED_CONSEQUENCES: usize = 3;
 
 impl DoctorReport {
     pub fn add_check(&mut self, found: impl IntoIterator<Item = DoctorFinding>) {
@@ -48,17 +51,20 @@ impl DoctorReport {
         }
     }
 
-    /// The causes, by severity, then by area. Each has the severity of the worst finding that it explains. Causes with
+    /// The causes, by severity, rank and area. Each has the severity of the worst finding that it explains. Causes with
     /// the same reason are one finding, whatever their number of nodes or files.
     pub fn findings(&self) -> Vec<DoctorFinding> {
         let mut all: Vec<StagedFinding<'_>> = self.all.iter().map(StagedFinding::new).collect();
         all.sort_by_key(|one| (one.finding.severity, one.finding.area));
-        let mut groups: BTreeMap<&ReasonText, Vec<&DoctorFinding>> = BTreeMap::new();
+        let mut groups: BTreeMap<(&ReasonText, bool), Vec<&DoctorFinding>> = BTreeMap::new();
         for one in &all {
-            groups.entry(&first_cause(one, &all).reason).or_default().push(one.finding);
+            let cause = first_cause(one, &all);
+            // A node that has recovered from a crash is not listed with one that is down now.
+            let is_warning = cause.severity == DoctorSeverity::Warning;
+            groups.entry((&cause.reason, is_warning)).or_default().push(one.finding);
         }
-        let mut findings: Vec<_> = groups.into_iter().filter_map(|(reason, group)| fold(reason, &group)).collect();
-        findings.sort_by_key(|one| (one.severity, one.area));
+        let mut findings: Vec<_> = groups.into_iter().filter_map(|((reason, _), group)| fold(reason, &group)).collect();
+        findings.sort_by_key(|one| (one.severity, FindingRank::of(one), one.area));
         findings
     }
 }
@@ -81,8 +87,9 @@ fn first_cause<'a>(one: &StagedFinding<'a>, all: &[StagedFinding<'a>]) -> &'a Do
 
 impl<'a> StagedFinding<'a> {
     fn new(finding: &'a DoctorFinding) -> Self {
-        let of_reason = finding.reason.known().and_then(FaultStage::of_reason);
-        let own = [of_reason, FaultStage::of_area(finding.area)];
+        let of_reason = FaultStage::of_finding(finding);
+        let is_advice = FindingRank::of(finding) == FindingRank::Advice;
+        let own = if is_advice { [None, None] } else { [of_reason, FaultStage::of_area(finding.area)] };
         // The last stage that fits, because the reason is more specific than the area.
         let stages = CHAINS.map(|chain| chain.iter().rposition(|stage| own.contains(&Some(*stage))));
         Self { finding, pod: finding.pod(), stages, is_of_cluster: of_reason == Some(FaultStage::Cluster) }
@@ -92,10 +99,12 @@ impl<'a> StagedFinding<'a> {
         let is_same_pod = self.pod == other.pod;
         let is_near = is_same_pod || self.pod.is_none() || other.is_of_cluster;
         // What will fail later does not explain what fails now. But a changed file is only a warning until its node
-        // fails, and so is a recovery until the cluster needs its node.
+        // fails, and so is a recovery until the cluster needs its node, and a small step of a clock, which stops
+        // Kafka's timers.
         let is_severe = self.finding.severity <= other.finding.severity.max(DoctorSeverity::Critical)
             || is_same_pod && self.finding.reason == Reason::PropertiesMismatch
-            || self.finding.reason == Reason::LogRecoveryRunning;
+            || self.finding.reason == Reason::LogRecoveryRunning
+            || self.finding.area == DoctorArea::Clock && FindingRank::of(other.finding) == FindingRank::Symptom;
         let reasons = self.finding.reason.known().zip(other.finding.reason.known());
         let is_direct = is_same_pod && reasons.is_some_and(|(cause, consequence)| is_direct_cause(cause, consequence));
         let is_in_order = |stages| matches!(stages, (Some(cause), Some(other)) if cause < other);
@@ -103,7 +112,7 @@ impl<'a> StagedFinding<'a> {
     }
 }
 
-/// One finding for the causes with this reason. It has a line of evidence for each other reason in the group.
+/// One finding for the causes with this reason. Its evidence ends with the other reasons in the group.
 fn fold(reason: &ReasonText, group: &[&DoctorFinding]) -> Option<DoctorFinding> {
     let (causes, mut consequences): (Vec<&DoctorFinding>, _) =
         group.iter().copied().partition(|one| one.reason == *reason);
@@ -120,20 +129,30 @@ fn fold(reason: &ReasonText, group: &[&DoctorFinding]) -> Option<DoctorFinding> 
     evidence.dedup();
     let mut reasons = BTreeSet::new();
     consequences.retain(|one| reasons.insert(&one.reason));
-    let consequences = consequences.iter().map(|one| BoundedText::new(format_args!("{}: {}", one.reason, one.cause)));
     let severity = group.iter().map(|one| one.severity).min()?;
     let subject = BoundedText::new(subjects.join(", "));
     let mut found =
         DoctorFinding { severity, subject, evidence: Vec::new(), ..first.clone() }.with_evidence_lines(evidence);
-    found.evidence.extend(consequences);
+    found.evidence.extend(describe_consequences(&consequences));
     Some(found)
+}
+
+fn describe_consequences(consequences: &[&DoctorFinding]) -> Vec<BoundedText> {
+    let describe = |one: &&DoctorFinding| BoundedText::new(format_args!("{}: {}", one.reason, one.cause));
+    let mut lines: Vec<BoundedText> = consequences.iter().take(MAX_DESCRIBED_CONSEQUENCES).map(describe).collect();
+    let others: Vec<&str> =
+        consequences.iter().skip(MAX_DESCRIBED_CONSEQUENCES).map(|one| one.reason.as_str()).collect();
+    if !others.is_empty() {
+        lines.push(BoundedText::new(format_args!("further consequences: {}", others.join(", "))));
+    }
+    lines
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::base::NamedEnum;
-    use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
+    use crate::doctor::checks::finding::CheckedObject;
 
     fn report(lines: &[&str]) -> DoctorReport {
         let mut report = DoctorReport::default();
@@ -347,6 +366,57 @@ mod tests {
         let evidence: Vec<&str> = findings[0].evidence.iter().map(BoundedText::as_str).collect();
         let want = ["demo-2: x: it has ended", "exit code 1", "PartitionsUnderMinIsr: 7 partitions"];
         assert_eq!((evidence, findings.len(), report.check_count), (want.to_vec(), 1, 2));
+    }
+
+    #[test]
+    fn cause_comes_before_symptoms_on_other_nodes() {
+        let sorted = [
+            "critical agent BrokerFrozen demo-2: condition",
+            "critical kafka PodNotReady demo-0: pod",
+            "warning agent QuorumNotObservable demo-0: condition",
+            "warning certificates OldCaRetained demo-0: truststore",
+        ];
+        let mut reversed = sorted;
+        reversed.reverse();
+        check(&reversed, &sorted);
+    }
+
+    #[test]
+    fn earlier_crash_is_apart_from_a_present_one() {
+        let both = ["critical kafka KafkaEnded demo-2: Kafka", "warning kafka KafkaEnded demo-0: Kafka"];
+        check(&both, &both);
+    }
+
+    #[test]
+    fn small_step_of_a_clock_explains_only_symptoms() {
+        let clock = "warning clock ClockNotSynchronized demo-1: clock";
+        let symptom = "critical agent PartitionsUnderMinIsr demo-0: condition";
+        check(&[symptom, clock], &["critical clock ClockNotSynchronized demo-1: clock"]);
+        let expired = "critical kafka LeafExpired demo-1: Kafka";
+        check(&[symptom, clock, expired], &[expired, clock]);
+    }
+
+    #[test]
+    fn advice_explains_nothing() {
+        let both = ["warning agent QuorumDegraded demo-0: condition", "warning certificates CaRotationUnfinished CA"];
+        check(&both, &both);
+    }
+
+    #[test]
+    fn many_consequences_are_shortened() {
+        let findings = report(&[
+            "critical machine MachineNotReady demo-1: machine",
+            "critical network NodeCutOff demo-1: network",
+            "critical kafka PodNotReady demo-1: pod",
+            "critical quorum QuorumDegraded controller quorum",
+            "unknown agent AgentNotResponding demo-1: agent",
+            "warning agent PeerStatusUnknown demo-0: condition",
+        ])
+        .findings();
+        let evidence: Vec<&str> = findings[0].evidence.iter().map(BoundedText::as_str).collect();
+        let others = "further consequences: AgentNotResponding, PeerStatusUnknown";
+        assert_eq!(evidence, ["NodeCutOff: cause", "PodNotReady: cause", "QuorumDegraded: cause", others]);
+        assert_eq!(findings.len(), 1);
     }
 
     #[test]

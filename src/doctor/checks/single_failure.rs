@@ -1,4 +1,4 @@
-//! Warns of a cluster that works now, and that the failure of one machine or zone would end.
+//! Warns of a cluster that works now, and that the loss of one broker, machine or zone would harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,18 +17,43 @@ pub struct PlacedNode<'a> {
     pub zone: Option<String>,
 }
 
+/// The notes of a stop decision about replication factors. No restart or drain waits for these partitions.
+const LOW_REPLICATION: [(Reason, &str); 2] = [
+    (
+        Reason::PartitionsNotReplicated,
+        "partitions have one replica, so every restart or drain of its broker takes them offline; want more replicas",
+    ),
+    (
+        Reason::ReplicationFactorTooLow,
+        "partitions have no more replicas than min.insync.replicas, so every restart or drain of their brokers stops \
+         their writes with acks=all; want one more replica",
+    ),
+];
+
 pub fn check_single_failures(nodes: &[PlacedNode<'_>]) -> Vec<DoctorFinding> {
-    [voters_on_one_machine(nodes), data_on_temporary_volumes(nodes), racks_missing(nodes)]
-        .into_iter()
-        .flatten()
-        .collect()
+    let of_placement = [voters_on_one_machine(nodes), data_on_temporary_volumes(nodes), racks_missing(nodes)];
+    let of_topics = LOW_REPLICATION.map(|(reason, cause)| low_replication(nodes, reason, cause));
+    of_placement.into_iter().chain(of_topics).flatten().collect()
+}
+
+fn low_replication(nodes: &[PlacedNode<'_>], reason: Reason, cause: &str) -> Option<DoctorFinding> {
+    let mut evidence = Vec::new();
+    for node in nodes {
+        let notes = node.snapshot.stop.iter().flat_map(|stop| &stop.notes).filter(|note| note.reason == reason);
+        evidence.extend(notes.map(|note| format!("{}: {}", node.pod.name(), note.message)));
+    }
+    if evidence.is_empty() {
+        return None;
+    }
+    Some(CheckedObject::new(DoctorArea::Kafka, "topics").warning(reason, cause).with_evidence_lines(evidence))
 }
 
 fn voters_on_one_machine(nodes: &[PlacedNode<'_>]) -> Option<DoctorFinding> {
     let quorums = nodes.iter().filter_map(|node| node.snapshot.quorum.as_ref());
     let voters: BTreeSet<_> = quorums.flat_map(|quorum| &quorum.voters).map(|voter| voter.node_id).collect();
     let mut by_machine: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for node in nodes.iter().filter(|node| voters.contains(&node.snapshot.node.node_id)) {
+    let scheduled = nodes.iter().filter(|node| !node.pod.machine().is_empty());
+    for node in scheduled.filter(|node| voters.contains(&node.snapshot.node.node_id)) {
         by_machine.entry(node.pod.machine()).or_default().push(node.pod.name());
     }
     let (machine, pods) = by_machine.into_iter().max_by_key(|(_, pods)| pods.len())?;
@@ -37,7 +62,7 @@ fn voters_on_one_machine(nodes: &[PlacedNode<'_>]) -> Option<DoctorFinding> {
         return None;
     }
     let cause = format!(
-        "{} of {} voters run on one machine, whose failure would end the quorum; want topologySpreadConstraints in the \
+        "{} of {} voters run on one machine, whose failure would end the quorum; want a podAntiAffinity in the \
          pod template, and enough machines",
         pods.len(),
         voters.len()

@@ -63,14 +63,16 @@ impl PodOwner {
         if self.status.observed_generation < self.metadata.generation {
             return Err(format!("Kubernetes has not processed the last change of {kind} {name} yet"));
         }
-        let is_outdated = |pod: &&ClusterPod| {
-            let revision = pod.metadata.labels.get(REVISION_LABEL);
-            self.owns(pod) && revision.is_some_and(|revision| *revision != self.status.update_revision)
-        };
-        Ok(pods.iter().filter(is_outdated).map(ClusterPod::name).collect())
+        Ok(pods.iter().filter(|pod| self.has_newer_template(pod)).map(ClusterPod::name).collect())
     }
 
-    fn owns(&self, pod: &ClusterPod) -> bool {
+    /// Whether it owns `pod`, and its template has changed since that pod was created.
+    pub(crate) fn has_newer_template(&self, pod: &ClusterPod) -> bool {
+        let revision = pod.metadata.labels.get(REVISION_LABEL);
+        self.owns(pod) && revision.is_some_and(|revision| *revision != self.status.update_revision)
+    }
+
+    pub(crate) fn owns(&self, pod: &ClusterPod) -> bool {
         pod.metadata.controlling_owner().is_some_and(|owner| owner.uid == self.reference.uid)
     }
 }

@@ -3,6 +3,9 @@
 //! The logs in `tests/fixtures/kafka-logs` are excerpts from Kafka 4.4.0, with the faults of the case
 //! `kafka/why-ended`. The states of the containers are written here.
 
+mod dependencies;
+mod peers;
+
 use std::fs;
 use std::time::{Duration, SystemTime};
 
@@ -11,7 +14,7 @@ use serde_json::{Value as Json, json};
 use kraftlet::base::Reason;
 use kraftlet::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use kraftlet::health::Snapshot;
-use kraftlet::quorum::{BrokerStatus, LogRecovery};
+use kraftlet::quorum::{BrokerStatus, ControllerStatus, LogRecovery, StopFinding};
 
 use crate::fake_kubectl_proxy::FakeCluster;
 use crate::kubectl;
@@ -37,9 +40,28 @@ fn check_first(proxied: &FakeCluster, code: i32, reason: &str, text: &str, next:
     all
 }
 
-fn terminated(exit_code: i32, reason: &str, minutes_ago: u64) -> Json {
-    let ended_at = rfc3339(SystemTime::now() - Duration::from_secs(60 * minutes_ago));
-    json!({"terminated": {"exitCode": exit_code, "reason": reason, "finishedAt": format!("{ended_at:.0}")}})
+fn minutes_ago(minutes: u64) -> Json {
+    json!(format!("{:.0}", rfc3339(SystemTime::now() - Duration::from_mins(minutes))))
+}
+
+fn terminated(exit_code: i32, reason: &str, minutes: u64) -> Json {
+    json!({"terminated": {"exitCode": exit_code, "reason": reason, "finishedAt": minutes_ago(minutes)}})
+}
+
+fn edit_pod(proxied: &FakeCluster, pod: &str, change: impl FnOnce(&mut Json)) {
+    proxied.objects.edit(&POD.replace("events-1", pod), change);
+}
+
+/// Gives the StatefulSet a new template, which only the pods in `updated` have.
+fn change_template(proxied: &FakeCluster, strategy: &str, updated: &[&str]) {
+    proxied.objects.edit(STATEFUL_SET, |set| {
+        set["spec"]["updateStrategy"] = json!({"type": strategy});
+        set["status"] = json!({"updateRevision": "new"});
+    });
+    for pod in proxied.agents.lock().unwrap().keys() {
+        let revision = if updated.contains(&pod.as_str()) { "new" } else { "old" };
+        edit_pod(proxied, pod, |pod| pod["metadata"]["labels"]["controller-revision-hash"] = json!(revision));
+    }
 }
 
 fn crash_loop(name: &str, last_state: &Json) -> Json {
@@ -210,15 +232,15 @@ fn stop_is_no_crash() {
     }
     // The kubelet kills Kafka at the end of the grace period.
     let proxied = cluster_with_ended_kafka(&terminated(137, "Error", 0), "");
-    proxied.objects.edit(POD, |pod| pod["metadata"]["deletionTimestamp"] = json!("2026-11-23T18:08:54Z"));
+    proxied.objects.edit(POD, |pod| pod["metadata"]["deletionTimestamp"] = minutes_ago(0));
     check_first(&proxied, 1, "PodNotReady", "it is being deleted", describe);
 }
 
 #[test]
 fn crash_of_a_ready_pod_is_a_warning_for_an_hour() {
-    let crashed = |minutes_ago| {
+    let crashed = |minutes| {
         let proxied = cluster();
-        let last_state = terminated(137, "OOMKilled", minutes_ago);
+        let last_state = terminated(137, "OOMKilled", minutes);
         proxied.objects.edit(POD, |pod| pod["status"]["containerStatuses"][0]["lastState"] = last_state);
         proxied
     };
@@ -280,13 +302,7 @@ fn no_restart_is_advised_while_a_changed_node_is_down() {
 #[test]
 fn changed_template_is_a_change_too() {
     let proxied = cluster_with_ended_kafka(&terminated(137, "OOMKilled", 2), "");
-    proxied.objects.edit(STATEFUL_SET, |set| {
-        set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
-        set["status"] = json!({"updateRevision": "new"});
-    });
-    for (pod, revision) in [(POD.replace("events-1", "events-0"), "old"), (POD.to_owned(), "new")] {
-        proxied.objects.edit(&pod, |pod| pod["metadata"]["labels"]["controller-revision-hash"] = json!(revision));
-    }
+    change_template(&proxied, "OnDelete", &["events-1"]);
     let all = check_first(&proxied, 1, "NodeDownAfterChange", "a change of the pod template", KAFKA_LOG);
     assert_eq!((&all[1]["reason"], &all[1]["next"]), (&json!("PodTemplateOutdated"), &json!(STATUS)));
 }
@@ -311,19 +327,95 @@ fn denied_node_is_named_with_principal_and_acl() {
     assert!(all[0]["evidence"].to_string().contains("has the principal User:CN="), "{all:#?}");
 }
 
+fn recovering(recovered_partitions: u64, controller: ControllerStatus) -> FakeCluster {
+    let proxied = cluster_with_unready_pod();
+    set_log(&proxied, "kafka", false, "");
+    edit_status(&proxied, "events-1", |snapshot| {
+        snapshot.startup.as_mut().unwrap().recovery = Some(LogRecovery { recovered_partitions, all_partitions: 12 });
+        snapshot.controller.as_mut().unwrap().status = controller;
+    });
+    proxied
+}
+
 #[test]
 fn recovering_broker_is_only_a_warning() {
-    let recovering = |recovered_partitions| {
-        let proxied = cluster_with_unready_pod();
-        set_log(&proxied, "kafka", false, "");
-        let recovery = LogRecovery { recovered_partitions, all_partitions: 12 };
-        edit_status(&proxied, "events-1", |snapshot| snapshot.startup.as_mut().unwrap().recovery = Some(recovery));
-        proxied
-    };
-    assert_eq!(check_first(&recovering(3), 0, "LogRecoveryRunning", "recovered 3 of 12 logs", STATUS).len(), 1);
-    for stuck_at in [0, 12] {
-        assert_eq!(findings(&recovering(stuck_at), 1)[0]["reason"], "PodNotReady");
+    let proxied = recovering(3, ControllerStatus::CaughtUp);
+    assert_eq!(check_first(&proxied, 0, "LogRecoveryRunning", "recovered 3 of 12 logs", STATUS).len(), 1);
+    // These brokers wait for the quorum.
+    for waiting in [recovering(0, ControllerStatus::Silent), recovering(12, ControllerStatus::CaughtUp)] {
+        assert_eq!(findings(&waiting, 1)[0]["reason"], "PodNotReady");
     }
+}
+
+#[test]
+fn recovery_is_named_before_its_first_log_is_done() {
+    let proxied = recovering(0, ControllerStatus::CaughtUp);
+    edit_pod(&proxied, "events-1", |pod| {
+        pod["status"]["containerStatuses"][0]["lastState"] = terminated(137, "Error", 1)
+    });
+    let all = check_first(&proxied, 0, "LogRecoveryRunning", "recovered 0 of 12 logs", STATUS);
+    assert!(all.len() == 1 && all[0]["evidence"].to_string().contains("killed with SIGKILL"), "{all:#?}");
+}
+
+#[test]
+fn no_restart_is_advised_while_a_node_cannot_log_in() {
+    let proxied = cluster_with_unready_pod();
+    let changed = vec![BoundedText::new("listener.name.internal.plain.sasl.jaas.config")];
+    edit_status(&proxied, "events-0", |snapshot| snapshot.set_changed_keys(Some(changed)));
+    let check_is_held = |all: &[Json]| {
+        assert_eq!((&all[1]["reason"], &all[1]["next"]), (&json!("RestartPending"), &json!(STATUS)));
+        assert!(all[1]["cause"].as_str().unwrap().starts_with("do not restart this pod while events-1 is down"));
+    };
+    set_log(&proxied, "kafka", false, "");
+    check_is_held(&findings(&proxied, 1));
+    let log = "[2026-01-01 10:00:00,000] ERROR [RaftManager id=1] Connection to node 0 (events-0/10.0.0.1:9093) failed \
+               authentication due to: Authentication failed: Invalid username or password (a.NetworkClient)";
+    set_log(&proxied, "kafka", false, log);
+    let next = "kubectl logs events-1 --container kafka --namespace prod";
+    check_is_held(&check_first(&proxied, 1, "NodeDownAfterChange", "LoginRejected: Kafka cannot log in", next));
+}
+
+#[test]
+fn update_behind_a_broken_pod_names_that_pod() {
+    let proxied = cluster_with_ended_kafka(&terminated(137, "OOMKilled", 2), "");
+    change_template(&proxied, "RollingUpdate", &[]);
+    let all = check_first(&proxied, 1, "KafkaOomKilled", "well above the heap", KAFKA_LOG);
+    assert_eq!(all[1]["reason"], "RollingUpdateBlocked");
+    assert!(all[1]["cause"].as_str().unwrap().contains("delete the pod events-1"), "{all:#?}");
+    // The deletion of a pod with the new template would not help.
+    change_template(&proxied, "RollingUpdate", &["events-1"]);
+    assert_eq!(check_first(&proxied, 1, "NodeDownAfterChange", "the pod template", KAFKA_LOG).len(), 1);
+    let proxied = recovering(3, ControllerStatus::CaughtUp);
+    edit_pod(&proxied, "events-1", |pod| pod["status"]["conditions"][0]["lastTransitionTime"] = minutes_ago(30));
+    change_template(&proxied, "RollingUpdate", &[]);
+    assert_eq!(check_first(&proxied, 0, "LogRecoveryRunning", "", STATUS).len(), 1);
+}
+
+#[test]
+fn low_replication_factor_is_a_warning() {
+    let proxied = cluster();
+    edit_status(&proxied, "events-1", |snapshot| {
+        snapshot.stop.as_mut().unwrap().notes = vec![
+            StopFinding::new(Reason::PartitionsNotReplicated, "1 partition (logs-0)"),
+            StopFinding::new(Reason::ReplicationFactorTooLow, "1 partition (orders-0)"),
+            StopFinding::new(Reason::NodeIsLeader, "node 1 is the leader"),
+        ];
+    });
+    let want = [
+        r#""PartitionsNotReplicated" ["events-1: 1 partition (logs-0)"]"#,
+        r#""ReplicationFactorTooLow" ["events-1: 1 partition (orders-0)"]"#,
+    ];
+    assert_eq!(warnings(&proxied), want);
+}
+
+#[test]
+fn frozen_broker_has_a_remedy() {
+    let proxied = cluster();
+    let now = SystemTime::now();
+    let frozen = HealthCondition::new(Reason::BrokerFrozen, "its listener has not responded", now, now);
+    edit_status(&proxied, "events-1", |snapshot| snapshot.conditions.push(frozen));
+    let next = "kubectl kraftlet restart --namespace prod --cluster events events-1 --dry-run";
+    check_first(&proxied, 1, "BrokerFrozen", "take a thread dump", next);
 }
 
 #[test]

@@ -1,0 +1,241 @@
+//! Finds the nodes that the failed connections between nodes have in common.
+//!
+//! Each agent reports which peers it reaches by their advertised names. One faulty node fails many of these links: those
+//! to it, those from it, or both. So the node with the most failed links is named, and then the one with the most of the
+//! rest.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::{Duration, SystemTime};
+
+use crate::agent_api::AgentError;
+use crate::base::Reason;
+use crate::cluster::ClusterPod;
+use crate::doctor::checks::agents::{AgentReport, FROZEN_REMEDY};
+use crate::doctor::checks::comparison::join_pods;
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::doctor::checks::pods;
+use crate::health;
+use crate::health::Snapshot;
+use crate::kafka::NodeId;
+use crate::quorum::{BrokerStatus, PeerLink, StopFinding};
+
+struct LinkedNode<'a> {
+    pod: &'a ClusterPod,
+    /// `None` if its agent does not respond.
+    snapshot: Option<&'a Snapshot>,
+}
+
+struct FailedLink<'a> {
+    from: &'a LinkedNode<'a>,
+    to: &'a LinkedNode<'a>,
+    fault: LinkFault,
+    detail: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LinkFault {
+    /// The name leads to another address, or to none.
+    Name,
+    /// Packets do not arrive.
+    Network,
+    /// The handshake fails, or the failure is of a newer release.
+    Other,
+    Refused,
+    /// The port is open, and Kafka does not respond.
+    Silent,
+}
+
+/// A NetworkPolicy takes some seconds to apply to the address of a new pod.
+const NETWORK_SETUP: Duration = Duration::from_secs(15);
+
+/// The usual configuration of CoreDNS caches the former address of a pod for 30 s.
+const DNS_SETUP: Duration = Duration::from_secs(45);
+
+/// `agents` have the order of `pods`. `node_ids` has the pods by their node ids, also those whose agents do not respond.
+pub fn compare_links(
+    pods: &[ClusterPod],
+    agents: &[AgentReport],
+    node_ids: &BTreeMap<NodeId, String>,
+    now: SystemTime,
+) -> Vec<DoctorFinding> {
+    let mut nodes = BTreeMap::new();
+    for (pod, agent) in pods.iter().zip(agents) {
+        let node = LinkedNode { pod, snapshot: agent.status.as_ref().ok() };
+        // Other findings explain a pod that stops or has no agent.
+        let has_no_agent = matches!(agent.status, Err(AgentError::NotRunning(_) | AgentError::PortNotListening { .. }));
+        if !has_no_agent && !node.is_stopping() {
+            nodes.insert(pod.name(), node);
+        }
+    }
+    let mut reports = Vec::new();
+    for from in nodes.values() {
+        let links = from.snapshot.into_iter().flat_map(|snapshot| &snapshot.peers);
+        reports.extend(links.filter_map(|link| Some((from, nodes.get(node_ids.get(&link.node_id)?.as_str())?, link))));
+    }
+    // Behind a Service or a load balancer, no name leads to the address of its pod.
+    let are_addresses_of_pods = reports.iter().any(|(_, to, link)| link.address.is_some_and(|one| to.has_address(one)));
+    let mut reached = BTreeSet::new();
+    let mut failed = Vec::new();
+    for (from, to, link) in reports {
+        match &link.failure {
+            Some(failure) => failed.push(FailedLink::new(from, to, link, failure, pods, are_addresses_of_pods)),
+            None if link.address.is_some() => drop(reached.insert(to.name())),
+            // A dedicated controller reaches only the agent of a dedicated broker, and reports no address.
+            None => {}
+        }
+    }
+    failed.retain(|link| !link.is_expected(now));
+    let mut findings = Vec::new();
+    for node in nodes.values().filter(|node| !reached.contains(node.name())) {
+        findings.extend(take_failed_kafka(node, &mut failed));
+    }
+    while let Some(node) = most_suspect(&nodes, &failed, &reached, now) {
+        let own: Vec<FailedLink<'_>> = failed.extract_if(.., |link| link.has_end(node)).collect();
+        findings.push(network_finding(node, &own));
+    }
+    findings
+}
+
+/// The finding if packets reach a node, and its Kafka responds to no peer. Removes the links to it from `failed`.
+fn take_failed_kafka<'a>(node: &LinkedNode<'_>, failed: &mut Vec<FailedLink<'a>>) -> Option<DoctorFinding> {
+    let has = |fault| failed.iter().any(|link| link.to.name() == node.name() && link.fault == fault);
+    let kafka = CheckedObject::of_pod(DoctorArea::Kafka, node.name(), "Kafka");
+    let found = if has(LinkFault::Silent) {
+        let cause = "Kafka responds to none of its peers: the process hangs, or the network drops its packets";
+        let found = kafka.critical(Reason::KafkaNotResponding, cause);
+        found.with_evidence(FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
+    } else if has(LinkFault::Refused) {
+        let cause = "Kafka does not accept the connections of its peers: it has ended, or is starting";
+        kafka.critical(Reason::KafkaNotRunning, cause).with_next(NextCommand::Describe)
+    } else {
+        return None;
+    };
+    let own: Vec<FailedLink<'a>> = failed.extract_if(.., |link| link.to.name() == node.name()).collect();
+    Some(found.with_evidence_lines(evidence(&own)))
+}
+
+/// The node with the most failed links. Of the two ends of one link, it is the one that suffers from the failure. If
+/// neither does, it is the target unless another peer reaches that.
+fn most_suspect<'a>(
+    nodes: &'a BTreeMap<&str, LinkedNode<'a>>,
+    failed: &[FailedLink<'_>],
+    reached: &BTreeSet<&str>,
+    now: SystemTime,
+) -> Option<&'a LinkedNode<'a>> {
+    let ends = nodes.values().filter(|node| failed.iter().any(|link| link.has_end(node)));
+    ends.max_by_key(|node| {
+        let count = failed.iter().filter(|link| link.has_end(node)).count();
+        let outgoing = failed.iter().filter(|link| link.from.name() == node.name()).count();
+        let suffers = node.snapshot.is_none_or(|snapshot| !health::readyz(snapshot, now).passes());
+        (count, suffers, !reached.contains(node.name()), outgoing)
+    })
+}
+
+/// `links` are all to or from `node`.
+fn network_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>]) -> DoctorFinding {
+    let sources = join_pods(links.iter().map(|link| link.from.name()).filter(|name| *name != node.name()));
+    let targets = join_pods(links.iter().map(|link| link.to.name()).filter(|name| *name != node.name()));
+    let is_name = links.iter().all(|link| link.fault == LinkFault::Name);
+    let mut parts = Vec::new();
+    if !sources.is_empty() {
+        let fault = if is_name { "its name does not lead to it from" } else { "it cannot be reached from" };
+        parts.push(format!("{fault} {sources}"));
+    }
+    if !targets.is_empty() {
+        let fault = if is_name { "in this pod, the names of peers do not lead to them:" } else { "it cannot reach" };
+        parts.push(format!("{fault} {targets}"));
+    }
+    let (part, reason) = if is_name { ("DNS", Reason::NodeAddressMismatch) } else { ("network", Reason::NodeCutOff) };
+    let mut found =
+        CheckedObject::of_pod(DoctorArea::Network, node.name(), part).critical(reason, parts.join(", and "));
+    if node.snapshot.is_none() && !node.pod.machine().is_empty() {
+        let machine = node.pod.machine();
+        found = found.with_evidence(format_args!("its agent does not respond either; machine {machine} may be down"));
+    }
+    found.with_evidence_lines(evidence(links)).with_next(NextCommand::Describe)
+}
+
+/// A line for each target and failure, with the pods that report it.
+fn evidence(links: &[FailedLink<'_>]) -> Vec<String> {
+    let mut sources: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
+    for link in links {
+        sources.entry((link.to.name(), &link.detail)).or_default().push(link.from.name());
+    }
+    sources.into_iter().map(|((to, detail), from)| format!("from {} to {to}: {detail}", join_pods(from))).collect()
+}
+
+impl<'a> FailedLink<'a> {
+    fn new(
+        from: &'a LinkedNode<'a>,
+        to: &'a LinkedNode<'a>,
+        link: &PeerLink,
+        failure: &StopFinding,
+        pods: &[ClusterPod],
+        are_addresses_of_pods: bool,
+    ) -> Self {
+        if let Some(address) = link.address.filter(|address| !to.has_address(*address)) {
+            let owner = pods.iter().find(|pod| pod.ip().parse() == Ok(address));
+            if are_addresses_of_pods || owner.is_some() {
+                let owner = owner.map(|pod| format!(", the address of {}", pod.name())).unwrap_or_default();
+                let detail = format!("the name resolves to {address}{owner}; want {}", to.pod.ip());
+                return Self { from, to, fault: LinkFault::Name, detail };
+            }
+        }
+        let fault = match failure.reason.known() {
+            Some(Reason::AgentNodeIdMismatch | Reason::DnsLookupFailed | Reason::PeerNameNotResolved) => {
+                LinkFault::Name
+            }
+            Some(Reason::PeerUnreachable) => LinkFault::Network,
+            Some(Reason::KafkaNotRunning) => LinkFault::Refused,
+            Some(Reason::PeerNotResponding) => LinkFault::Silent,
+            _ => LinkFault::Other,
+        };
+        Self { from, to, fault, detail: failure.message.clone() }
+    }
+
+    fn has_end(&self, node: &LinkedNode<'_>) -> bool {
+        self.from.name() == node.name() || self.to.name() == node.name()
+    }
+
+    /// Whether every start of a pod has this failure for a while, or the failure says nothing about the connection.
+    fn is_expected(&self, now: SystemTime) -> bool {
+        if self.from.has_started_within(NETWORK_SETUP) {
+            return true;
+        }
+        let is_ready = self.to.pod.not_ready_reason().is_none();
+        match self.fault {
+            LinkFault::Name => self.to.has_started_within(DNS_SETUP),
+            LinkFault::Network => self.to.has_started_within(NETWORK_SETUP),
+            // An agent also reports a fenced peer in this way, which has a finding of its own.
+            LinkFault::Refused => !is_ready || self.to.is_fenced(),
+            LinkFault::Other | LinkFault::Silent => !is_ready && pods::is_new(self.to.pod, now),
+        }
+    }
+}
+
+impl LinkedNode<'_> {
+    fn name(&self) -> &str {
+        self.pod.name()
+    }
+
+    fn has_address(&self, address: IpAddr) -> bool {
+        self.pod.ip().parse() == Ok(address)
+    }
+
+    fn is_fenced(&self) -> bool {
+        let broker = self.snapshot.and_then(|snapshot| snapshot.broker.as_ref());
+        broker.is_some_and(|broker| broker.status == BrokerStatus::Fenced)
+    }
+
+    fn is_stopping(&self) -> bool {
+        let stop = self.snapshot.and_then(|snapshot| snapshot.stop.as_ref());
+        self.pod.metadata.deletion_timestamp.is_some() || stop.is_some_and(|stop| stop.released_at.is_some())
+    }
+
+    fn has_started_within(&self, duration: Duration) -> bool {
+        let Some(snapshot) = self.snapshot else { return false };
+        let started_at = snapshot.clock_step.apply(snapshot.agent.started_at);
+        snapshot.taken_at.duration_since(started_at).is_ok_and(|uptime| uptime < duration)
+    }
+}

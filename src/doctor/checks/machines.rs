@@ -1,0 +1,51 @@
+//! Checks the machine of a pod, which Kubernetes calls a node.
+//!
+//! A StatefulSet replaces no pod while its object exists, and only the kubelet confirms a deletion. So the pod of a dead
+//! machine stays until a person declares that machine to be off.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::Value;
+
+use crate::base::Reason;
+use crate::cluster::ClusterPod;
+use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::kubernetes::{ApiResult, list, text};
+
+/// After the grace period, the kubelet kills the containers and unmounts the volumes.
+const CLEANUP_DURATION: Duration = Duration::from_mins(1);
+
+const REMEDY: &str =
+    "if the machine comes back, so does the node; if it is lost, the next command plans the replacement";
+
+/// `machine` is the `Node` of the pod; `None` if it does not exist.
+pub fn check_machine(pod: &ClusterPod, machine: &ApiResult<Option<Value>>, now: SystemTime) -> Option<DoctorFinding> {
+    let object = CheckedObject::of_pod(DoctorArea::Machine, pod.name(), format_args!("machine {}", pod.machine()));
+    let deadline = pod.deletion_deadline().filter(|deadline| SystemTime::from(*deadline) + CLEANUP_DURATION < now);
+    let overdue = deadline.map(|deadline| format!("the pod should have ended at {deadline}, and is still Terminating"));
+    let fault = match machine {
+        Ok(Some(machine)) => not_ready_cause(machine),
+        Ok(None) => Some("the machine is gone: its Node was deleted".to_owned()),
+        Err(_) => None,
+    };
+    let found = match (fault, overdue) {
+        (Some(cause), overdue) => object.critical(Reason::MachineNotReady, cause).with_evidence_lines(overdue),
+        (None, Some(overdue)) if machine.is_ok() => {
+            let cause = format!("{overdue}; its machine is ready, so a finalizer or a volume may hold it");
+            return Some(object.critical(Reason::PodTerminating, cause).with_next(NextCommand::Describe));
+        }
+        (None, Some(overdue)) => object.critical(Reason::PodTerminating, format!("{overdue}; its machine may be down")),
+        (None, None) => return None,
+    };
+    Some(found.with_evidence(REMEDY).with_next(NextCommand::Replace))
+}
+
+fn not_ready_cause(machine: &Value) -> Option<String> {
+    let ready = list(machine.get("status"), "conditions").iter().find(|one| text(one, "type") == Some("Ready"))?;
+    if text(ready, "status") == Some("True") {
+        return None;
+    }
+    let since = text(ready, "lastTransitionTime").map(|time| format!(" since {time}")).unwrap_or_default();
+    let message = text(ready, "message").map(|message| format!(": {message}")).unwrap_or_default();
+    Some(format!("the machine is not ready{since}{message}"))
+}

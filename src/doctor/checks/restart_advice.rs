@@ -1,0 +1,111 @@
+//! Withdraws the advice to restart pods while a restart could make things worse.
+//!
+//! While one node is down, the stop of another may cost the quorum its majority, and the restarted node may fail in the
+//! same way. Without webhook, signer or settings, a deleted pod does not come back.
+
+use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::doctor::checks::fault_stage::FaultStage;
+use crate::doctor::checks::finding::{DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::health::START_REFUSALS;
+
+/// The reasons whose messages ask for a restart.
+const RESTART_REASONS: [Reason; 9] = [
+    Reason::DedicatedControllerNotReloadable,
+    Reason::EngineJarMismatch,
+    Reason::InlinePemNotReloadable,
+    Reason::RaftClientNotReloadable,
+    Reason::RestartNeeded,
+    Reason::RestartNeededForLeaf,
+    Reason::RestartNeededForTrust,
+    Reason::RestartPending,
+    Reason::StoreNotUpdated,
+];
+
+/// `findings` are those of all checks.
+pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding]) {
+    let down: Vec<BoundedText> = findings.iter().filter_map(down_pod).cloned().collect();
+    let obstacle = if let Some(pod) = down.first() {
+        format!("{pod} is down")
+    } else if findings.iter().any(|finding| finding.reason == Reason::PodsMissing) {
+        "pods are missing".to_owned()
+    } else if findings.iter().any(prevents_new_pods) {
+        "a new pod could not start".to_owned()
+    } else {
+        return;
+    };
+    for finding in findings.iter_mut().filter(|finding| advises_restart(finding)) {
+        // A restart may repair a node that is down itself. But the command would restart the others too.
+        if finding.pod.as_ref().is_none_or(|pod| !down.contains(pod)) {
+            let cause = format_args!("do not restart this pod while {obstacle}: {}", finding.cause);
+            finding.cause = BoundedText::new(cause);
+        }
+        finding.next = Some(NextCommand::Status);
+    }
+}
+
+/// The pod of a finding, if that finding shows that the cluster cannot count on its node.
+fn down_pod(finding: &DoctorFinding) -> Option<&BoundedText> {
+    use FaultStage::{
+        Absent, Agent, Certificates, Changed, Clock, Cluster, Disk, Down, Ended, Engine, Files, Isolated, Leaf,
+        Machine, Network, NotReady, Renewal,
+    };
+    let is_now = finding.severity != DoctorSeverity::Warning || finding.reason == Reason::LogRecoveryRunning;
+    let is_down = match FaultStage::of_finding(finding) {
+        Some(Machine | Changed | Network | Ended | Down | Isolated | NotReady | Absent | Agent) => true,
+        Some(Clock | Disk | Files | Renewal | Certificates | Engine | Leaf | Cluster) => false,
+        None => finding.area == DoctorArea::Machine || finding.reason == Reason::HealthCheckFailed,
+    };
+    if is_now && is_down { finding.pod.as_ref() } else { None }
+}
+
+fn prevents_new_pods(finding: &DoctorFinding) -> bool {
+    let is_service_down = finding.area == DoctorArea::Installation && finding.severity == DoctorSeverity::Critical;
+    is_service_down || START_REFUSALS.iter().any(|reason| finding.reason == *reason)
+}
+
+fn advises_restart(finding: &DoctorFinding) -> bool {
+    finding.next == Some(NextCommand::Restart) || RESTART_REASONS.iter().any(|reason| finding.reason == *reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::checks::finding::CheckedObject;
+
+    /// `want` is the beginning of the cause of the advice to restart demo-0.
+    fn check(other: DoctorFinding, want: &str, want_next: NextCommand) {
+        let advice = kafka("demo-0").warning(Reason::RestartPending, "restart it").with_next(NextCommand::Restart);
+        let mut findings = [advice, other];
+        withdraw_harmful_restarts(&mut findings);
+        assert_eq!(findings[0].cause.as_str(), format!("{want}restart it"));
+        assert_eq!(findings[0].next, Some(want_next));
+    }
+
+    fn kafka(pod: &str) -> CheckedObject {
+        CheckedObject::of_pod(DoctorArea::Kafka, pod, "Kafka")
+    }
+
+    #[test]
+    fn no_restart_is_advised_while_another_node_is_down() {
+        let held = "do not restart this pod while demo-1 is down: ";
+        check(kafka("demo-1").critical(Reason::ListenerUnreachable, ""), held, NextCommand::Status);
+        check(kafka("demo-1").critical(Reason::PodNotReady, ""), held, NextCommand::Status);
+        check(kafka("demo-1").unknown(Reason::AgentNotResponding, ""), held, NextCommand::Status);
+        check(kafka("demo-1").warning(Reason::LogRecoveryRunning, ""), held, NextCommand::Status);
+        check(kafka("demo-0").critical(Reason::KafkaNotRunning, ""), "", NextCommand::Status);
+        check(kafka("demo-1").warning(Reason::KafkaEnded, ""), "", NextCommand::Restart);
+        check(kafka("demo-1").critical(Reason::LeafExpired, ""), "", NextCommand::Restart);
+    }
+
+    #[test]
+    fn no_restart_is_advised_while_pods_do_not_come_back() {
+        let missing = CheckedObject::new(DoctorArea::Kafka, "StatefulSet").critical(Reason::PodsMissing, "");
+        check(missing, "do not restart this pod while pods are missing: ", NextCommand::Status);
+        let webhook = CheckedObject::new(DoctorArea::Installation, "webhook");
+        let held = "do not restart this pod while a new pod could not start: ";
+        check(webhook.critical(Reason::ReplicasUnavailable, ""), held, NextCommand::Status);
+        check(kafka("demo-0").warning(Reason::SettingsRefused, ""), held, NextCommand::Status);
+        check(webhook.warning(Reason::ReplicasUnavailable, ""), "", NextCommand::Restart);
+    }
+}

@@ -1,0 +1,65 @@
+//! Queries the agents, and compares their clocks and their connections to each other.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::ClusterPod;
+use crate::doctor::{AgentReport, DoctorFinding, MAX_CONCURRENT};
+use crate::kafka::NodeId;
+use crate::plugin::doctor::dependencies::ClusterSettings;
+use crate::plugin::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::{agent_api, doctor, program};
+
+/// An agent waits for less than two seconds for its peers.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// On a busy machine a single connection times out now and then.
+const RECHECK_DELAY: Duration = Duration::from_secs(2);
+
+/// The reports have the order of `pods`.
+pub(super) async fn query_agents<'a>(
+    session: &ClusterSession,
+    pods: impl Iterator<Item = &'a ClusterPod>,
+) -> Vec<AgentReport> {
+    let queries = pods.map(|pod| session.status_port(pod)).map(|agent| async move {
+        // This request makes the agent connect to its peers now. Its status has the result, or the error.
+        let _ = agent_api::check_safe_to_stop(&agent.address, Instant::now() + REFRESH_TIMEOUT).await;
+        doctor::query_agent(agent.name, None, agent.address, RESPONSE_TIMEOUT).await
+    });
+    program::run_concurrently(MAX_CONCURRENT, queries).await
+}
+
+/// The findings about the nodes that differ in two observations. `agents` become those of the second.
+pub(super) async fn compare_agents(
+    session: &ClusterSession,
+    settings: &ClusterSettings,
+    agents: &mut [AgentReport],
+) -> Vec<DoctorFinding> {
+    let first = compare(session, settings, agents);
+    if first.is_empty() {
+        return first;
+    }
+    sleep(RECHECK_DELAY).await;
+    // A second query of an agent that does not respond would take as long as the first.
+    let responding = session.pods.iter().zip(agents.iter()).filter(|(_, agent)| agent.status.is_ok());
+    let again = query_agents(session, responding.map(|(pod, _)| pod)).await;
+    for (agent, again) in agents.iter_mut().filter(|agent| agent.status.is_ok()).zip(again) {
+        *agent = again;
+    }
+    let mut second = compare(session, settings, agents);
+    second.retain(|finding| first.iter().any(|earlier| earlier.pod == finding.pod));
+    second
+}
+
+fn compare(session: &ClusterSession, settings: &ClusterSettings, agents: &[AgentReport]) -> Vec<DoctorFinding> {
+    let configured = settings.values().flat_map(|settings| &settings.pools).flat_map(|pool| pool.nodes());
+    let mut pods: BTreeMap<NodeId, String> = configured.map(|(pod, node_id)| (node_id, pod.to_string())).collect();
+    for snapshot in doctor::snapshots(agents) {
+        pods.entry(snapshot.node.node_id).or_insert_with(|| snapshot.node.pod.to_string());
+    }
+    let mut findings = doctor::compare_clocks(agents);
+    findings.extend(doctor::compare_links(&session.pods, agents, &pods, SystemTime::now()));
+    findings
+}

@@ -1,0 +1,70 @@
+//! Checks what a cluster needs to create its pods and to renew their certificates: settings, webhook and signer.
+//!
+//! A person on call may lack the permissions for them. What cannot be read is noted, and is no finding.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::error_chain;
+use crate::cluster::{CertificateConfig, Cluster, ClusterPod};
+use crate::doctor;
+use crate::doctor::{DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
+use crate::health::Snapshot;
+use crate::kubernetes::{CLUSTER_ANNOTATION, MODE_ANNOTATION, SETTINGS_KEY};
+use crate::plugin::check;
+use crate::plugin::session::ClusterSession;
+
+/// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
+pub(super) type ClusterSettings = BTreeMap<String, Cluster>;
+
+pub(super) async fn check_settings(
+    session: &ClusterSession,
+    snapshots: &[&Snapshot],
+    report: &mut DoctorReport,
+) -> ClusterSettings {
+    let is_managed =
+        |pod: &&ClusterPod| pod.metadata.annotations.get(MODE_ANNOTATION).is_none_or(|mode| mode != "attach");
+    let names =
+        session.pods.iter().filter(is_managed).filter_map(|pod| pod.metadata.annotations.get(CLUSTER_ANNOTATION));
+    let mut valid = ClusterSettings::new();
+    for name in BTreeSet::from_iter(names) {
+        let text = match session.config_map(name).await {
+            Ok(mut config_map) => config_map.data.remove(SETTINGS_KEY),
+            Err(error) if error.is_not_found() => None,
+            Err(error) => {
+                report.add_unchecked(format_args!("the settings: {}", error_chain(&error)));
+                continue;
+            }
+        };
+        let settings = doctor::check_settings(name, text.as_deref(), snapshots);
+        report.add_check(settings.as_ref().err().map(|finding| DoctorFinding::clone(finding)));
+        valid.extend(settings.ok().map(|settings| (name.clone(), settings)));
+    }
+    valid
+}
+
+/// Runs those checks of `kubectl kraftlet check` that concern this cluster.
+pub(super) async fn check_services(session: &ClusterSession, settings: &ClusterSettings, report: &mut DoctorReport) {
+    let mut services = DoctorReport::default();
+    match check::check_services(&session.api, settings.values().any(needs_signer), &mut services).await {
+        Ok(()) => {}
+        Err(error) if error.is_forbidden() => {
+            report.add_unchecked("webhook and signer: no permission for kubectl kraftlet check");
+        }
+        Err(error) => report.add_unchecked(format_args!("webhook and signer: {}", error_chain(&error))),
+    }
+    report.check_count += services.check_count;
+    report.unchecked.extend(services.unchecked);
+    for finding in services.all {
+        if finding.severity == DoctorSeverity::Unknown {
+            report.add_unchecked(format_args!("{}: {}", finding.subject, finding.cause));
+        } else {
+            // Their own commands are for the namespace of the installation.
+            report.all.push(finding.with_next(NextCommand::Check));
+        }
+    }
+}
+
+fn needs_signer(settings: &Cluster) -> bool {
+    let mut used = settings.listeners.iter().filter_map(|listener| settings.certificate(listener));
+    used.any(CertificateConfig::is_from_signer)
+}

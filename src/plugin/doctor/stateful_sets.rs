@@ -1,0 +1,67 @@
+//! Reads the StatefulSets of a cluster, and why they have too few pods.
+
+use kube::core::params::ListParams;
+use serde_json::Value;
+
+use crate::base::error_chain;
+use crate::cluster::ClusterPod;
+use crate::doctor;
+use crate::doctor::DoctorReport;
+use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION};
+use crate::plugin::decisions::pod_owner::PodOwner;
+use crate::plugin::session::ClusterSession;
+
+/// Returns the names of the pods that were created from an earlier template.
+pub(super) async fn check_stateful_sets<'a>(session: &'a ClusterSession, report: &mut DoctorReport) -> Vec<&'a str> {
+    let owners = session.owners().await.unwrap_or_else(|error| {
+        report.add_check([doctor::stateful_sets_unknown(&error)]);
+        Vec::new()
+    });
+    let mut awaiting_restart = Vec::new();
+    for owner in &owners {
+        match owner.outdated_pods(&session.pods) {
+            Ok(pods) => awaiting_restart.extend(pods),
+            Err(message) => report.add_check([doctor::template_unknown(&message)]),
+        }
+        if owner.missing_pods(&session.pods).is_some() {
+            check_missing_pods(session, owner, report).await;
+        }
+    }
+    report.add_check(doctor::outdated_template(&awaiting_restart));
+    let is_outdated = |pod: &&ClusterPod| owners.iter().any(|owner| owner.has_newer_template(pod));
+    session.pods.iter().filter(is_outdated).map(ClusterPod::name).collect()
+}
+
+/// A pod that was created without kraftlet lacks the label of the cluster, so it only seems to be missing.
+async fn check_missing_pods(session: &ClusterSession, owner: &PodOwner, report: &mut DoctorReport) {
+    let own = list_own_pods(session, owner).await.unwrap_or_else(|_| session.pods.clone());
+    let unlabelled = own.iter().filter(|pod| !pod.metadata.labels.contains_key(CLUSTER_ANNOTATION));
+    report.add_check(unlabelled.map(doctor::pod_not_injected));
+    let Some(message) = owner.missing_pods(&own) else { return };
+    let events = list_failed_creations(session, owner).await.unwrap_or_else(|error| {
+        report.add_unchecked(format_args!("why pods are missing: {}", error_chain(&error)));
+        Vec::new()
+    });
+    report.add_check([doctor::pods_missing(&message, &events)]);
+}
+
+async fn list_own_pods(session: &ClusterSession, owner: &PodOwner) -> ApiResult<Vec<ClusterPod>> {
+    let path = ApiResource::PODS.in_namespace(session.api.namespace())?;
+    let mut own = Vec::new();
+    let mut keep = |pod: ClusterPod| {
+        if owner.owns(&pod) {
+            own.push(pod);
+        }
+    };
+    session.api.for_each(&path, ListParams::default(), &mut keep).await?;
+    Ok(own)
+}
+
+async fn list_failed_creations(session: &ClusterSession, owner: &PodOwner) -> ApiResult<Vec<Value>> {
+    let path = ApiResource::CORE_EVENTS.in_namespace(session.api.namespace())?;
+    let selection =
+        ListParams::default().fields(&format!("reason=FailedCreate,involvedObject.uid={}", owner.reference.uid));
+    let mut events = Vec::new();
+    session.api.for_each(&path, selection, &mut |event| events.push(event)).await?;
+    Ok(events)
+}

@@ -1,0 +1,245 @@
+//! The comparison of each node with its peers, in a cluster of three.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value as Json, json};
+
+use kraftlet::base::Reason;
+use kraftlet::base::reporting::{BoundedText, HealthCondition};
+use kraftlet::health::Snapshot;
+use kraftlet::quorum::{BrokerStatus, PeerLink, StopFinding};
+
+use crate::doctor_pods::{
+    POD, STATEFUL_SET, change_template, cluster, edit_pod, edit_status, findings, minutes_ago, warnings,
+};
+use crate::fake_kubectl_proxy::FakeCluster;
+use crate::kubectl::{set_agent_status, snapshot_of};
+
+const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
+
+/// Three healthy nodes that reach each other. Node N has the address 10.0.0.N.
+fn three_nodes() -> FakeCluster {
+    let proxied = cluster();
+    proxied.objects.edit(STATEFUL_SET, |set| set["spec"]["replicas"] = json!(3));
+    let pod = proxied.objects.get(POD).unwrap();
+    let snapshot = snapshot_of(&proxied, "events-1");
+    for (id, name) in (0..3).zip(PODS) {
+        let mut pod = pod.clone();
+        pod["metadata"]["name"] = json!(name);
+        pod["spec"]["hostname"] = json!(name);
+        pod["spec"]["nodeName"] = json!(format!("worker-{id}"));
+        pod["spec"]["volumes"] = json!([{"name": format!("kube-api-access-{id}"), "projected": {"defaultMode": 420}}]);
+        pod["spec"]["containers"][0]["image"] = json!("kafka:4.4.0");
+        pod["status"]["podIP"] = json!(format!("10.0.0.{id}"));
+        proxied.objects.put(&POD.replace("events-1", name), pod);
+        proxied
+            .objects
+            .put(&format!("/api/v1/nodes/worker-{id}"), json!({"status": {"nodeInfo": {"machineID": name}}}));
+        let link = |peer: i32| PeerLink::reached(peer.try_into().unwrap(), format!("10.0.0.{peer}").parse().ok());
+        let mut snapshot =
+            Snapshot { peers: (0..3).filter(|peer| *peer != id).map(link).collect(), ..snapshot.clone() };
+        snapshot.node.pod = BoundedText::new(name);
+        snapshot.node.node_id = id.try_into().unwrap();
+        set_agent_status(&proxied, &snapshot);
+        set_kafka_log(&proxied, name, "");
+    }
+    proxied
+}
+
+fn set_kafka_log(proxied: &FakeCluster, pod: &str, log: &str) {
+    for lines in [100, 2000] {
+        let path = format!("{}/log?container=kafka&previous=false&tailLines={lines}", POD.replace("events-1", pod));
+        proxied.objects.put_text(&path, log);
+    }
+}
+
+/// Each link is from one node to another. `address` replaces the one that the name has resolved to.
+fn fail_links(proxied: &FakeCluster, links: &[(usize, i32)], reason: Reason, address: Option<&str>) {
+    for (from, to) in links {
+        edit_status(proxied, PODS[*from], |snapshot| {
+            let link = snapshot.peers.iter_mut().find(|link| link.node_id == (*to).try_into().unwrap()).unwrap();
+            link.failure = Some(StopFinding::new(reason, "it fails"));
+            link.address = address.map_or(link.address, |address| address.parse().ok());
+        });
+    }
+}
+
+fn make_unready(proxied: &FakeCluster, pod: &str) {
+    edit_pod(proxied, pod, |pod| pod["status"]["conditions"][0]["status"] = json!("False"));
+    edit_status(proxied, pod, |snapshot| snapshot.broker.as_mut().unwrap().status = BrokerStatus::Fenced);
+}
+
+/// A critical symptom on events-0, which must not come first.
+fn add_consequence(proxied: &FakeCluster) {
+    let now = SystemTime::now();
+    let condition = HealthCondition::new(Reason::PartitionsUnderMinIsr, "6 partitions", now, now);
+    edit_status(proxied, "events-0", |snapshot| snapshot.conditions.push(condition));
+}
+
+/// `want` has reason, subject and cause of the first finding, which is returned.
+fn check_first(proxied: &FakeCluster, want: &str) -> Json {
+    let first = findings(proxied, 1).remove(0);
+    let [reason, subject, cause] = ["reason", "subject", "cause"].map(|key| first[key].as_str().unwrap());
+    assert_eq!(format!("{reason} {subject}: {cause}"), want, "{first:#}");
+    first
+}
+
+#[test]
+fn healthy_nodes_may_differ() {
+    let proxied = three_nodes();
+    edit_pod(&proxied, "events-2", |pod| pod["spec"]["containers"][0]["image"] = json!("kafka:4.4.1"));
+    assert_eq!(warnings(&proxied), [""; 0]);
+}
+
+#[test]
+fn wrong_clock_comes_before_its_consequences() {
+    let proxied = three_nodes();
+    add_consequence(&proxied);
+    edit_status(&proxied, "events-2", |snapshot| snapshot.taken_at -= Duration::from_hours(1));
+    let first = findings(&proxied, 1).remove(0);
+    assert_eq!((&first["reason"], &first["pod"]), (&json!("ClockNotSynchronized"), &json!("events-2")));
+    assert!(first["cause"].as_str().unwrap().contains(" s behind that of events-0, events-1"), "{first:#}");
+}
+
+#[test]
+fn name_that_leads_to_another_node_is_named() {
+    let proxied = three_nodes();
+    fail_links(&proxied, &[(0, 2), (1, 2)], Reason::TlsHandshakeFailed, Some("10.0.0.1"));
+    let want = "NodeAddressMismatch events-2: DNS: its name does not lead to it from events-0, events-1";
+    let line =
+        "from events-0, events-1 to events-2: the name resolves to 10.0.0.1, the address of events-1; want 10.0.0.2";
+    assert_eq!(check_first(&proxied, want)["evidence"], json!([line]));
+}
+
+#[test]
+fn pod_with_a_wrong_resolver_is_named() {
+    let proxied = three_nodes();
+    fail_links(&proxied, &[(1, 2)], Reason::KafkaNotRunning, Some("10.9.9.9"));
+    let cause = "in this pod, the names of peers do not lead to them: events-2";
+    check_first(&proxied, &format!("NodeAddressMismatch events-1: DNS: {cause}"));
+}
+
+#[test]
+fn node_with_the_most_failed_links_is_named() {
+    let proxied = three_nodes();
+    add_consequence(&proxied);
+    fail_links(&proxied, &[(0, 1), (2, 1), (1, 0), (1, 2)], Reason::PeerUnreachable, None);
+    let cause = "it cannot be reached from events-0, events-2, and it cannot reach events-0, events-2";
+    check_first(&proxied, &format!("NodeCutOff events-1: network: {cause}"));
+    assert_eq!(findings(&proxied, 1).len(), 1);
+}
+
+#[test]
+fn of_two_ends_the_one_that_is_not_ready_is_named() {
+    for (pod, other) in [("events-0", "events-2"), ("events-2", "events-0")] {
+        let proxied = three_nodes();
+        fail_links(&proxied, &[(0, 2), (2, 0)], Reason::PeerUnreachable, None);
+        make_unready(&proxied, pod);
+        let cause = format!("it cannot be reached from {other}, and it cannot reach {other}");
+        check_first(&proxied, &format!("NodeCutOff {pod}: network: {cause}"));
+    }
+}
+
+#[test]
+fn machine_is_suspected_before_kubernetes_notices() {
+    let proxied = three_nodes();
+    add_consequence(&proxied);
+    fail_links(&proxied, &[(0, 1), (2, 1)], Reason::PeerUnreachable, None);
+    proxied.agents.lock().unwrap().remove("events-1");
+    proxied.objects.set_refusal(&format!("{POD}/portforward"), 500, "error dialing backend");
+    let first = check_first(&proxied, "NodeCutOff events-1: network: it cannot be reached from events-0, events-2");
+    assert_eq!(first["evidence"][0], "its agent does not respond either; machine worker-1 may be down");
+}
+
+#[test]
+fn crash_and_freeze_are_named_while_the_pod_is_ready() {
+    for (failure, want) in
+        [(Reason::KafkaNotRunning, "KafkaNotRunning"), (Reason::PeerNotResponding, "KafkaNotResponding")]
+    {
+        let proxied = three_nodes();
+        add_consequence(&proxied);
+        fail_links(&proxied, &[(0, 1), (2, 1), (0, 2), (1, 2)], failure, None);
+        let all = findings(&proxied, 1);
+        assert_eq!((&all[0]["reason"], &all[0]["subject"]), (&json!(want), &json!("events-1: Kafka, events-2: Kafka")));
+    }
+}
+
+#[test]
+fn pod_that_is_down_comes_before_one_that_waits_for_it() {
+    let proxied = three_nodes();
+    make_unready(&proxied, "events-0");
+    make_unready(&proxied, "events-2");
+    fail_links(&proxied, &[(0, 2), (1, 2)], Reason::KafkaNotRunning, None);
+    check_first(&proxied, "PodNotReady events-2: pod, events-0: pod: it is running but not ready");
+}
+
+#[test]
+fn unknown_fault_names_the_node_that_differs() {
+    let proxied = three_nodes();
+    make_unready(&proxied, "events-1");
+    for (pod, password) in PODS.into_iter().zip(["hunter1", "hunter2", "hunter1"]) {
+        let variables = json!([{"name": "LOGIN", "value": password}]);
+        edit_pod(&proxied, pod, |pod| pod["spec"]["containers"][0]["env"] = variables);
+        let own = if pod == "events-1" { "[2026-01-01 10:00:01,000] ERROR The moon is full (a.B)" } else { "" };
+        set_kafka_log(&proxied, pod, &format!("[2026-01-01 10:00:00,000] ERROR Usual in {pod} (a.B)\n{own}"));
+    }
+    edit_pod(&proxied, "events-1", |pod| pod["spec"]["containers"][0]["image"] = json!("kafka:nightly"));
+    edit_status(&proxied, "events-1", |snapshot| snapshot.overridden_keys.push(BoundedText::new("max.connections")));
+    proxied.objects.edit("/api/v1/nodes/worker-1", |machine| {
+        machine["status"]["conditions"] = json!([{"type": "MemoryPressure", "status": "True"}]);
+    });
+    let want = "NodeDiffers events-1: node: no check has found the cause, but it differs from its peers: \
+                spec.containers[kafka].env[LOGIN].value has another value than in events-0, events-2";
+    let evidence = [
+        "spec.containers[kafka].image is kafka:nightly; in events-0, events-2 it is kafka:4.4.0",
+        "a dynamic config of max.connections is set; in events-0, events-2 it is unset",
+        "the machine's condition MemoryPressure is True; in events-0, events-2 it is unset",
+        "its Kafka has logged an error that they have not: The moon is full (a.B)",
+        "PodNotReady: it is running but not ready",
+    ];
+    assert_eq!(check_first(&proxied, want)["evidence"], json!(evidence));
+}
+
+#[test]
+fn symptom_of_the_cluster_names_the_node_that_differs() {
+    let proxied = three_nodes();
+    add_consequence(&proxied);
+    set_kafka_log(&proxied, "events-1", "[2026-01-01 10:00:00,000] ERROR A peer is slow (a.B)");
+    check_first(&proxied, "PartitionsUnderMinIsr events-0: condition: 6 partitions");
+    edit_pod(&proxied, "events-2", |pod| pod["spec"]["containers"][0]["resources"] = json!({"limits": {"cpu": "10m"}}));
+    let want = "NodeDiffers events-2: node: no check has found the cause, but it differs from its peers: \
+                spec.containers[kafka].resources.limits.cpu is 10m; in events-0, events-1 it is unset";
+    check_first(&proxied, want);
+}
+
+/// The new pod has another image and address, which its peers have not looked up yet.
+#[test]
+fn rolling_update_has_only_the_pod_that_starts() {
+    let proxied = three_nodes();
+    change_template(&proxied, "RollingUpdate", &["events-2"]);
+    edit_pod(&proxied, "events-2", |pod| {
+        pod["metadata"]["creationTimestamp"] = minutes_ago(0);
+        pod["spec"]["containers"][0]["image"] = json!("kafka:4.4.1");
+    });
+    edit_status(&proxied, "events-2", |snapshot| {
+        snapshot.agent.started_at = snapshot.taken_at - Duration::from_secs(20)
+    });
+    fail_links(&proxied, &[(0, 2)], Reason::PeerUnreachable, Some("10.0.0.77"));
+    assert_eq!(warnings(&proxied), [""; 0]);
+    fail_links(&proxied, &[(1, 2)], Reason::KafkaNotRunning, None);
+    make_unready(&proxied, "events-2");
+    let first = check_first(&proxied, "PodNotReady events-2: pod: it is running but not ready");
+    assert!(first["evidence"].to_string().contains("image is kafka:4.4.1"), "{first:#}");
+    assert_eq!(findings(&proxied, 1).len(), 1);
+}
+
+#[test]
+fn template_that_cuts_a_node_off_is_named_as_a_change() {
+    let proxied = three_nodes();
+    change_template(&proxied, "RollingUpdate", &["events-2"]);
+    make_unready(&proxied, "events-2");
+    fail_links(&proxied, &[(2, 0), (2, 1)], Reason::PeerUnreachable, Some("192.0.2.1"));
+    let cause = "the node is down after a change of the pod template; do not restart the other nodes";
+    let first = check_first(&proxied, &format!("NodeDownAfterChange events-2: node: {cause}"));
+    assert!(first["evidence"].to_string().contains("NodeAddressMismatch: in this pod"), "{first:#}");
+}
