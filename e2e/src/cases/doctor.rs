@@ -1,10 +1,13 @@
 //! `kraftlet doctor` must find nothing in a healthy cluster. For each fault it must print the cause as its first
 //! finding and exit with the right code, and it must find nothing after the fault is repaired.
+//!
+//! `kubectl kraftlet doctor` must name the same node first. It runs against a stand-in for the API server.
 
 use std::fs;
 
 use anyhow::{Result, ensure};
 
+use crate::api_stand_in::ApiStandIn;
 use crate::cluster::TestCluster;
 use crate::cluster::files::replace_file;
 use crate::cluster::settings::SmallLayout::Combined;
@@ -25,13 +28,16 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let healthy = expect_healthy(context, &cluster, &["--all"])?;
     context.verify("the output for a healthy cluster is one line", healthy.stdout.lines().count() == 1)?;
     expect_healthy(context, &cluster, &["--pod-name", "demo-2"])?;
+    let advice = expect_first_from_outside(context, &cluster, "warning  topics  PartitionsNotReplicated")?;
+    context.verify_observed("the plugin has no other finding", advice.contains("1 finding: "), advice)?;
 
     // Each agent may repeat its renewal some minutes after a change of the CA's files, so that fault comes last.
-    let faults: [fn(&CaseContext<'_>, &mut TestCluster) -> Result<()>; 7] = [
+    let faults: [fn(&CaseContext<'_>, &mut TestCluster) -> Result<()>; 8] = [
         sidecar_stopped,
         property_changed,
         stores_replaced,
         kafka_suspended,
+        reassignment_stalled,
         nodes_stopped,
         change_ends_node,
         ca_key_lost,
@@ -49,9 +55,25 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
 fn create_topic_with_one_replica(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     let node = cluster.node("demo-0")?;
     context.verify("min.insync.replicas is 2", node.property("min.insync.replicas")? == "2")?;
-    let mut tool = cluster.release.tool(&context.testbed.cache, "org.apache.kafka.tools.TopicCommand")?;
-    tool.args(["--bootstrap-server", &node.listener_at(9092)?, "--command-config"]).arg(cluster.client()?.properties);
-    output_of(tool.args(["--create", "--topic", "single", "--replica-assignment", "0"])).map(drop)
+    run_tool(context, cluster, "TopicCommand", &["--create", "--topic", "single", "--replica-assignment", "0"])
+}
+
+fn run_tool(context: &CaseContext<'_>, cluster: &TestCluster, class: &str, flags: &[&str]) -> Result<()> {
+    let mut tool = cluster.release.tool(&context.testbed.cache, &format!("org.apache.kafka.tools.{class}"))?;
+    tool.args(["--bootstrap-server", &cluster.node("demo-0")?.listener_at(9092)?]);
+    output_of(tool.arg("--command-config").arg(cluster.client()?.properties).args(flags)).map(drop)
+}
+
+/// Waits until the first line of `kubectl kraftlet doctor` begins with `first`. Returns its output.
+fn expect_first_from_outside(context: &CaseContext<'_>, cluster: &TestCluster, first: &str) -> Result<String> {
+    let api = ApiStandIn::start(cluster)?;
+    let output = context.eventually(&format!("the plugin prints {first:?} first"), || {
+        let finished = api.plugin("doctor")?;
+        ensure!(finished.stdout.starts_with(first), "{}", finished.output());
+        Ok(finished.stdout)
+    })?;
+    context.note(&output);
+    Ok(output)
 }
 
 fn doctor(cluster: &TestCluster, arguments: &[&str]) -> Result<ProcessOutput> {
@@ -112,6 +134,7 @@ fn sidecar_stopped(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
     context.verify_observed("doctor has no other finding", found.stdout.contains("1 finding: "), found.output())?;
     let has_message = found.stderr.contains("demo-1: agent: no agent is running");
     context.verify_observed("standard error has the message of the finding", has_message, found.stderr)?;
+    expect_first_from_outside(context, cluster, "critical  demo-1: ")?;
     cluster.start_sidecar("demo-1")
 }
 
@@ -157,17 +180,35 @@ fn kafka_suspended(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
     cluster.node("demo-1")?.kafka.suspend()?;
     let first = "critical  demo-1: Kafka  KafkaNotResponding";
     expect_findings(context, cluster, 1, first, &["  - QuorumDegraded: "])?;
+    expect_first_from_outside(context, cluster, first)?;
     cluster.node("demo-1")?.kafka.resume()
+}
+
+/// A throttle of 10 bytes a second keeps a new replica from catching up.
+fn reassignment_stalled(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    cluster.client()?.call(&["fill", "single", "0", "1", "1000", "10000"])?;
+    let plan = cluster.folder.join("reassignment.json").display().to_string();
+    fs::write(&plan, r#"{"version": 1, "partitions": [{"topic": "single", "partition": 0, "replicas": [1]}]}"#)?;
+    let reassign = |flags: &[&str]| {
+        let flags = [&["--reassignment-json-file", plan.as_str()], flags].concat();
+        run_tool(context, cluster, "reassign.ReassignPartitionsCommand", &flags)
+    };
+    reassign(&["--execute", "--throttle", "10"])?;
+    let output = expect_first_from_outside(context, cluster, "warning  demo-1: condition  ReassignmentStalled")?;
+    context.verify_observed("the finding names the partition", output.contains("single-0"), output)?;
+    reassign(&["--cancel"])
 }
 
 fn nodes_stopped(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     cluster.node_mut("demo-2")?.kafka.stop()?;
     expect_findings(context, cluster, 1, "critical  demo-2: Kafka  KafkaNotRunning", &["  - QuorumDegraded: "])?;
+    expect_first_from_outside(context, cluster, "critical  demo-2: ")?;
     voters_edited(context, cluster)?;
     cluster.node_mut("demo-1")?.kafka.kill()?;
     // The stopped nodes explain the lost majority.
     let first = "outage  demo-1: Kafka, demo-2: Kafka  KafkaNotRunning";
     expect_findings(context, cluster, 1, first, &["  - QuorumMajorityLost: "])?;
+    expect_first_from_outside(context, cluster, "critical  demo-1: ")?;
     cluster.start_kafka("demo-1")?;
     cluster.start_kafka("demo-2")
 }
