@@ -2,7 +2,8 @@
 //!
 //! The program runs twice: the first process is the supervisor, the second one executes the run. The supervisor is a
 //! subreaper (prctl(2), PR_SET_CHILD_SUBREAPER), so orphaned processes of the run become its children, and it kills
-//! them. Then it removes the run's mounts, network namespaces, cgroups and folder.
+//! them. Then it removes the run's mounts, network namespaces, cgroups and folder, and restores the kernel settings that
+//! a kubelet has changed.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -24,6 +25,16 @@ use crate::{process, wait};
 /// The environment variable with the folder of the run. The supervisor sets it for the second process.
 pub const RUN_FOLDER: &str = "KRAFTLET_E2E_RUN_FOLDER";
 
+/// The kubelet changes these settings in /proc/sys, which apply to the whole machine.
+const KERNEL_SETTINGS: [&str; 6] = [
+    "vm/overcommit_memory",
+    "vm/panic_on_oom",
+    "kernel/panic",
+    "kernel/panic_on_oops",
+    "kernel/keys/root_maxkeys",
+    "kernel/keys/root_maxbytes",
+];
+
 /// The folder of this run; `None` in the supervisor.
 pub fn run_folder() -> Option<PathBuf> {
     std::env::var_os(RUN_FOLDER).map(PathBuf::from)
@@ -38,10 +49,12 @@ pub fn supervise(keep: bool, environment: RunEnvironment) -> Result<u8> {
     // Signals are caught before there is anything to clean up.
     let interruption = catch_signals()?;
     let folder = tempfile::Builder::new().prefix("kraftlet-e2e.").tempdir()?.keep();
+    let kernel_settings = read_kernel_settings();
     let code = runtime.block_on(run(&folder, environment, interruption));
     kill_descendants();
     release_mounts(&folder);
     release_kernel_objects(&run_name(&folder));
+    restore_kernel_settings(&kernel_settings);
     if keep && !matches!(code, Ok(0)) {
         eprintln!("folder of the run: {}", folder.display());
     } else if let Err(error) = fs::remove_dir_all(&folder) {
@@ -134,6 +147,21 @@ fn children() -> Vec<Pid> {
         found.extend(text.split_whitespace().filter_map(|pid| pid.parse().ok()).map(Pid::from_raw));
     }
     found
+}
+
+fn read_kernel_settings() -> Vec<(PathBuf, String)> {
+    let files = KERNEL_SETTINGS.into_iter().map(|name| Path::new("/proc/sys").join(name));
+    files.filter_map(|file| fs::read_to_string(&file).ok().map(|value| (file, value))).collect()
+}
+
+fn restore_kernel_settings(settings: &[(PathBuf, String)]) {
+    for (file, value) in settings {
+        if fs::read_to_string(file).is_ok_and(|current| current != *value)
+            && let Err(error) = fs::write(file, value)
+        {
+            eprintln!("cannot restore {}: {error}", file.display());
+        }
+    }
 }
 
 /// Unmounts all file systems below a folder, the innermost first.
