@@ -9,3 +9,6 @@ patches:
 - target: {kind: Deployment, name: kraftlet-webhook}
   patch: |
     - {op: replace, path: /spec/template/spec/containers/0/env/0/value, value: "localhost/kraftlet:test"}
+- target: {kind: Deployment}
+  patch: |
+    - {op: add, path: /spec/template/spec/containers/0/imagePullPolicy, value: Never}

@@ -1,6 +1,6 @@
 //! The certificates and the kubeconfigs of the Kubernetes cluster.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -9,13 +9,12 @@ use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
 use crate::process::output_of;
 
 /// Name and subject of each client that gets a kubeconfig.
-const KUBECONFIG_CLIENTS: [(&str, &str); 6] = [
+const KUBECONFIG_CLIENTS: [(&str, &str); 5] = [
     ("admin", "admin/O=system:masters"),
     ("controller-manager", "system:kube-controller-manager"),
     ("scheduler", "system:kube-scheduler"),
     ("proxy", "system:kube-proxy"),
     ("coredns", "coredns"),
-    ("kubelet", "system:node:node1/O=system:nodes"),
 ];
 
 /// Creates all certificates in the subfolder `pki`, and writes the kubeconfigs to `folder`.
@@ -32,7 +31,6 @@ pub fn create(folder: &Path, api_ip: &str, node_ip: &str) -> Result<OpensslPki> 
     let leaves = [
         ("ca", "apiserver", "kube-apiserver", api_names),
         ("ca", "apiserver-kubelet", "kube-apiserver-kubelet-client/O=system:masters", String::new()),
-        ("ca", "kubelet-serving", "system:node:node1/O=system:nodes", format!("DNS:node1,IP:{node_ip}")),
         ("front", "front-proxy", "front-proxy-client", String::new()),
     ];
     for (ca, name, subject, names) in &leaves {
@@ -40,17 +38,21 @@ pub fn create(folder: &Path, api_ip: &str, node_ip: &str) -> Result<OpensslPki> 
     }
     for (name, subject) in KUBECONFIG_CLIENTS {
         pki.leaf("ca", name, subject, "", TWENTY_DAYS)?;
-        let (ca, certificate, key) = (pki.certificate("ca"), pki.certificate(name), pki.key(name));
-        let kubeconfig = format!(
-            "apiVersion: v1\nkind: Config\n\
-             clusters: [{{name: test, cluster: {{server: \"https://127.0.0.1:6443\", certificate-authority: {}}}}}]\n\
-             users: [{{name: me, user: {{client-certificate: {}, client-key: {}}}}}]\n\
-             contexts: [{{name: test, context: {{cluster: test, user: me}}}}]\ncurrent-context: test\n",
-            ca.display(),
-            certificate.display(),
-            key.display()
-        );
-        write_file(folder, &format!("{name}.kubeconfig"), &kubeconfig)?;
+        write_kubeconfig(&pki, folder, name, node_ip)?;
     }
     Ok(pki)
+}
+
+/// Writes `<name>.kubeconfig` to `folder`, for the client with the leaf `name`.
+pub fn write_kubeconfig(pki: &OpensslPki, folder: &Path, name: &str, server_ip: &str) -> Result<PathBuf> {
+    let kubeconfig = format!(
+        "apiVersion: v1\nkind: Config\n\
+         clusters: [{{name: test, cluster: {{server: \"https://{server_ip}:6443\", certificate-authority: {}}}}}]\n\
+         users: [{{name: me, user: {{client-certificate: {}, client-key: {}}}}}]\n\
+         contexts: [{{name: test, context: {{cluster: test, user: me}}}}]\ncurrent-context: test\n",
+        pki.certificate("ca").display(),
+        pki.certificate(name).display(),
+        pki.key(name).display()
+    );
+    write_file(folder, &format!("{name}.kubeconfig"), &kubeconfig)
 }

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use regex::Regex;
+use serde_json::{Value, json};
 
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
 use crate::kubernetes::{KubernetesCluster, SYSTEM_NAMESPACE};
@@ -190,11 +191,11 @@ impl<'a> KafkaPods<'a> {
 
     /// The status that the pod's agent reports.
     pub fn status(&self, pod: &str) -> Result<Value> {
-        let ip = self.field("pod", pod, "{.status.podIP}")?;
-        ensure!(!ip.is_empty(), "{pod} has no IP address");
-        let mut curl = self.cluster.node.in_network("curl".as_ref());
-        let url = format!("http://{ip}:9640/v1/status");
-        Ok(serde_json::from_str(&output_of(curl.args(["-fsS", "--max-time", "10", &url]))?)?)
+        let place = self.field("pod", pod, "{.spec.nodeName} {.status.podIP}")?;
+        let (machine, ip) = place.trim().split_once(' ').with_context(|| format!("{pod} has no IP address"))?;
+        // A NetworkPolicy does not apply to the pod's own machine.
+        let mut curl = self.cluster.machine(machine)?.host.curl(&format!("http://{ip}:9640/v1/status"));
+        Ok(serde_json::from_str(&output_of(&mut curl)?)?)
     }
 
     /// A value in the status of a pod's agent, by JSON pointer.
@@ -356,7 +357,7 @@ impl<'a> KafkaPods<'a> {
         self.cluster.kubectl(&["-n", SYSTEM_NAMESPACE, "rollout", "status", &deployment, "--timeout", "300s"]).map(drop)
     }
 
-    fn scale(&self, component: &str, replicas: &str) -> Result<()> {
+    pub fn scale(&self, component: &str, replicas: &str) -> Result<()> {
         let deployment = format!("deployment/kraftlet-{component}");
         self.cluster.kubectl(&["-n", SYSTEM_NAMESPACE, "scale", &deployment, "--replicas", replicas]).map(drop)
     }
@@ -397,6 +398,11 @@ impl<'a> KafkaPods<'a> {
         // The clients read a topic from its beginning, so each port gets its own topic.
         let topic = format!("load.properties, load-{},", self.client_port);
         self.apply(&include_str!("../../kubernetes/load.yaml").replace("load.properties, load,", &topic))?;
+        self.expect_clients_running()
+    }
+
+    /// Waits until the clients in the pod `load` have found the leader of the quorum.
+    pub fn expect_clients_running(&self) -> Result<()> {
         self.context.eventually("the clients report a leader", || {
             let grep = ["exec", "load", "--", "/bin/busybox", "grep", "-c", "-F", "-e", "\tleader\t", "/tmp/load.tsv"];
             self.kubectl(&grep).map(drop)
@@ -406,6 +412,13 @@ impl<'a> KafkaPods<'a> {
     /// Stops the clients and verifies that no request failed, that no record was lost, and that new connections were
     /// made and none was refused.
     pub fn stop_clients(&self) -> Result<()> {
+        let properties = fs::read_to_string(self.context.folder.join("load/load.properties"))?;
+        self.end_load(!properties.contains("PLAINTEXT"))?;
+        self.kubectl(&["delete", "pod/load", "secret/load"]).map(drop)
+    }
+
+    /// As [`Self::stop_clients`], but the pod remains. Returns the number of acknowledged records.
+    pub fn end_load(&self, has_tls: bool) -> Result<u64> {
         // The container may end before the command does.
         let _ = self.kubectl(&["exec", "load", "--", "/bin/busybox", "kill", "-TERM", "1"]);
         let code = self.context.eventually("the clients end", || {
@@ -416,12 +429,38 @@ impl<'a> KafkaPods<'a> {
         self.context.note(&output);
         let count = |name: &str| output.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
         // Each probe is a TLS handshake.
-        let has_tls = !fs::read_to_string(self.context.folder.join("load/load.properties"))?.contains("PLAINTEXT");
         let probed = count("probes\t").is_some_and(|probes| probes > 0 || !has_tls);
         let succeeded = code == 0 && probed && count("refused\t") == Some(0);
         let claim = "no request of the clients failed, no record was lost";
         self.context.verify_observed(claim, succeeded, format_args!("exit code {code}\n{output}"))?;
-        self.kubectl(&["delete", "pod/load", "secret/load"]).map(drop)
+        count("acknowledged\t").context("the clients have not counted their records")
+    }
+
+    /// Runs a script of bash in Kafka's container, and returns its standard output.
+    pub fn in_kafka(&self, pod: &str, script: &str) -> Result<String> {
+        self.kubectl(&["exec", pod, "-c", "kafka", "--", "bash", "-c", script])
+    }
+
+    /// Verifies that no partition ever had fewer than two replicas in sync, and that one had only two. The metadata log
+    /// of `pod` has every change of the in-sync replicas.
+    pub fn verify_isr_history(&self, pod: &str) -> Result<()> {
+        let java = "java -Xmx128m -XX:TieredStopAtLevel=1 -cp '/opt/kafka/libs/*:/opt/kafka/tools/*'";
+        let file = "/var/lib/kafka/data/log/__cluster_metadata-0/00000000000000000000.log";
+        let dump = format!("{java} org.apache.kafka.tools.DumpLogSegments --cluster-metadata-decoder --files {file}");
+        let records = self.in_kafka(pod, &dump)?;
+        let pattern = Regex::new(r#""isr":\[[0-9,]*\]"#)?;
+        let sizes: Vec<usize> =
+            pattern.find_iter(&records).map(|isr| isr.as_str().matches(char::is_numeric).count()).collect();
+        self.context.note(format_args!("the metadata log has {} lists of in-sync replicas", sizes.len()));
+        let claim = "the smallest number of in-sync replicas was min.insync.replicas, 2";
+        self.context.verify_observed(claim, sizes.iter().min() == Some(&2), format_args!("{sizes:?}"))
+    }
+
+    /// Requests the eviction of a pod. Returns any exit code. `query` is empty, or `?dryRun=All`.
+    pub fn evict(&self, pod: &str, query: &str) -> Result<ProcessOutput> {
+        let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction{query}", self.namespace);
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
+        self.kubectl_with(&["create", "--raw", &path, "-f", "-"], &eviction.to_string())
     }
 
     /// A command in the network namespace of a pod.

@@ -1,15 +1,22 @@
-//! A real one-node Kubernetes with manifests/install, in a network namespace without outside access.
+//! A real Kubernetes with manifests/install, in network namespaces without outside access. It has one machine, to which a
+//! case can add workers.
 
-pub mod node;
+pub mod network;
 pub mod certificates;
+pub mod machine;
+pub mod node;
+pub mod disks;
+pub mod workers;
 pub mod images;
 pub mod manifests;
 pub mod kafka;
+pub mod production;
 pub mod pet_set;
 pub mod stand_ins;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, ensure};
@@ -17,6 +24,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::kubernetes::machine::KubernetesMachine;
 use crate::kubernetes::node::KubernetesNode;
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::{ProcessOutput, output_of, resident_kb, run_command_with_input, tail};
@@ -55,6 +63,8 @@ pub struct KubernetesSetup {
 
 #[derive(Debug)]
 pub struct KubernetesCluster {
+    /// They are dropped before the control plane, which removes their folders and network namespaces.
+    pub workers: Vec<KubernetesMachine>,
     pub node: KubernetesNode,
     /// The binary under test, which is also in the image.
     pub kraftlet: PathBuf,
@@ -72,7 +82,7 @@ impl KubernetesCluster {
         node.import_image(&images::pause(context)?)?;
         node.import_image(&image)?;
         node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;
-        let cluster = Self { node, kraftlet, setup };
+        let cluster = Self { workers: Vec::new(), node, kraftlet, setup };
         cluster.install(context)?;
         Ok(cluster)
     }
@@ -102,11 +112,16 @@ impl KubernetesCluster {
         run_command_with_input(&mut self.node.kubectl(arguments), input)
     }
 
+    pub fn machines(&self) -> impl Iterator<Item = &KubernetesMachine> {
+        [&self.node.machine].into_iter().chain(&self.workers)
+    }
+
+    pub fn machine(&self, name: &str) -> Result<&KubernetesMachine> {
+        self.machines().find(|machine| machine.name == name).with_context(|| format!("there is no machine {name:?}"))
+    }
+
     pub fn process_of(&self, container_id: &str) -> Result<u32> {
-        let tasks = output_of(&mut self.node.ctr(&["tasks", "ls"]))?;
-        let mut rows = tasks.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        let id = container_id.trim_start_matches("containerd://");
-        let found = rows.find(|row| row.first() == Some(&id)).and_then(|row| row.get(1)?.parse().ok());
+        let found = self.machines().find_map(|machine| machine.process_of(container_id));
         found.with_context(|| format!("container {container_id} is not running"))
     }
 
@@ -134,6 +149,11 @@ impl KubernetesCluster {
         pods["items"].as_array().into_iter().flatten().map(memory_of).collect()
     }
 
+    /// Copies the logs of Kubernetes, and those of the containers that the kubelets have not removed yet.
+    pub fn save_logs(&self, folder: &Path) -> Result<()> {
+        output_of(Command::new("cp").arg("--recursive").arg(self.node.folder.join("log")).arg(folder)).map(drop)
+    }
+
     /// The pods and Events of a namespace and the ends of the logs, for error messages.
     pub fn pods_and_logs(&self, namespace: &str) -> String {
         let output_or_error = |arguments: &[&str]| self.kubectl(arguments).unwrap_or_else(|error| format!("{error:#}"));
@@ -159,7 +179,8 @@ impl SharedKubernetes {
         *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Runs a case with the cluster. The cluster is replaced if it has another setup, or if the last case has failed.
+    /// Runs a case with the cluster. The cluster is replaced if it has another setup, or if the last case has failed
+    /// or has added workers.
     pub fn with(
         &self,
         context: &CaseContext<'_>,
@@ -172,7 +193,7 @@ impl SharedKubernetes {
             None => KubernetesCluster::start(context, setup)?,
         };
         case(&mut cluster)?;
-        *slot = Some(cluster);
+        *slot = Some(cluster).filter(|cluster| cluster.workers.is_empty());
         Ok(())
     }
 }

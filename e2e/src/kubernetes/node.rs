@@ -1,74 +1,48 @@
-//! The processes of a one-node Kubernetes: etcd, kube-apiserver, kube-controller-manager, kube-scheduler, containerd,
-//! kubelet, kube-proxy and CoreDNS. It starts in about ten seconds.
+//! A one-node Kubernetes, which starts in about ten seconds: etcd, kube-apiserver, kube-controller-manager,
+//! kube-scheduler, CoreDNS and one machine, in one network namespace.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
-use serde_json::json;
+use anyhow::Result;
 
+use crate::kubernetes::machine::KubernetesMachine;
+use crate::kubernetes::network::{API_IP, DNS_IP, NODE_IP, NetworkHost, SERVICE_CIDR};
 use crate::kubernetes::{certificates, write_file};
-use crate::machine::cgroups::CgroupMounts;
 use crate::machine::kubernetes_programs::{KubernetesPrograms, KubernetesRelease};
 use crate::openssl::OpensslPki;
-use crate::process::{ChildProcess, output_of, run_command};
+use crate::process::output_of;
 use crate::repository;
 use crate::supervisor::{release_kernel_objects, release_mounts, run_name};
 use crate::testbed::context::CaseContext;
-use crate::wait;
-
-const NODE_NAME: &str = "node1";
-/// On a bridge without ports, inside the network namespace.
-pub const NODE_IP: &str = "172.30.0.2";
-const SERVICE_CIDR: &str = "10.96.0.0/16";
-const API_IP: &str = "10.96.0.1";
-const DNS_IP: &str = "10.96.0.10";
-const POD_CIDR: &str = "10.244.0.0/24";
-
-/// The kubelet changes these kernel settings of the machine. They are restored when the node is dropped.
-const SYSCTLS: [&str; 6] = [
-    "vm.overcommit_memory",
-    "vm.panic_on_oom",
-    "kernel.panic",
-    "kernel.panic_on_oops",
-    "kernel.keys.root_maxkeys",
-    "kernel.keys.root_maxbytes",
-];
 
 #[derive(Debug)]
 pub struct KubernetesNode {
-    /// Volumes of pods can be below it.
+    /// It has the folders of the machines, the logs and the volumes of pods too.
     pub folder: PathBuf,
     pub programs: KubernetesPrograms,
-    namespace: String,
+    /// It shares the network namespace of the control plane.
+    pub machine: KubernetesMachine,
+    host: NetworkHost,
     pki: OpensslPki,
-    /// By program.
-    processes: BTreeMap<&'static str, ChildProcess>,
-    sysctls: String,
 }
 
 impl KubernetesNode {
     /// Starts all processes, and waits until the node is ready and kube-proxy has set up the Services.
     pub fn start(context: &CaseContext<'_>, release: KubernetesRelease) -> Result<Self> {
         let folder = context.testbed.run_folder.join("kubernetes");
-        for name in ["log", "etc"] {
-            fs::create_dir_all(folder.join(name))?;
-        }
         let programs = release.programs(&context.testbed.cache)?;
-        let namespace = run_name(&context.testbed.run_folder);
+        let host = NetworkHost::new(&run_name(&context.testbed.run_folder), folder.join("log"));
         let pki = certificates::create(&folder, API_IP, NODE_IP)?;
-        let sysctls = output_of(Command::new("sysctl").args(SYSCTLS))?;
-        let mut node = Self { folder, programs, namespace, pki, processes: BTreeMap::new(), sysctls };
+        let machine = KubernetesMachine::first(&folder, &host.network, release, &programs, &pki);
+        let node = Self { folder, programs, machine, host, pki };
         node.create_network()?;
         node.start_api()?;
         node.start_controllers()?;
         node.start_dns()?;
-        node.start_containerd()?;
-        node.configure_kubelet(release)?;
-        node.start_kubelet()?;
-        node.start_proxy()?;
+        node.machine.install()?;
+        node.machine.switch_on()?;
         Ok(node)
     }
 
@@ -76,13 +50,9 @@ impl KubernetesNode {
         self.folder.join(format!("{name}.kubeconfig"))
     }
 
-    /// A command in the network namespace. It uses nsenter, because `ip netns exec` hides the cgroups.
+    /// A command in the network namespace.
     pub fn in_network(&self, program: &Path) -> Command {
-        let mut command = Command::new("nsenter");
-        command.args([&format!("--net=/run/netns/{}", self.namespace), "--"]).arg(program);
-        // Go's programs then collect garbage less often.
-        command.env("GOGC", "400");
-        command
+        self.host.command(program)
     }
 
     /// A kubectl command with the permissions of an administrator.
@@ -93,71 +63,37 @@ impl KubernetesNode {
     }
 
     pub fn ctr(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new("ctr");
-        command.arg("--address").arg(self.socket()).args(["--namespace", "k8s.io"]).args(arguments);
-        command
+        self.machine.ctr(arguments)
     }
 
     pub fn import_image(&self, archive: &Path) -> Result<()> {
-        output_of(self.ctr(&["images", "import", "--no-unpack"]).arg(archive)).map(drop)
+        self.machine.import_image(archive)
     }
 
-    /// The new process takes over the running containers.
-    pub fn restart_kubelet(&mut self) -> Result<()> {
-        let kubelet = self.processes.remove("kubelet").context("the kubelet is not running")?;
-        kubelet.stop()?;
-        self.start_kubelet()
-    }
-
-    fn socket(&self) -> PathBuf {
-        self.folder.join("containerd.sock")
-    }
-
-    /// Starts a program of Kubernetes or of the machine. No argument may contain spaces.
-    fn start_process(&mut self, program: &'static str, arguments: &str) -> Result<()> {
-        let mut command = self.in_network(&self.programs.path(program));
-        let log = self.folder.join("log").join(format!("{program}.log"));
-        let process = ChildProcess::start(program, command.args(arguments.split_whitespace()), &log)?;
-        self.processes.insert(program, process);
-        Ok(())
-    }
-
-    /// Waits until a command succeeds. Fails at once if a process of the node has ended.
-    fn wait_for(&self, condition: &str, mut command: Command) -> Result<()> {
-        let result = wait::poll(wait::DEADLINE, condition, || {
-            self.processes.values().try_for_each(ChildProcess::check_running)?;
-            Ok(output_of(&mut command).map(drop))
-        });
-        let logs = self.folder.join("log");
-        result.with_context(|| format!("Kubernetes did not start; its logs are in {}", logs.display()))
-    }
-
-    fn curl(&self, url: &str) -> Command {
-        let mut command = self.in_network(Path::new("curl"));
-        command.args(["-fsS", "--max-time", "10", url]);
-        command
+    /// Makes the DNS of the cluster respond with these addresses for these names, in place of the previous ones.
+    pub fn override_names(&self, names: &[(String, String)]) -> Result<()> {
+        let lines: String = names.iter().map(|(name, address)| format!("{address} {name}\n")).collect();
+        write_file(&self.folder, "hosts", &lines).map(drop)
     }
 
     fn curl_api_server(&self, path: &str) -> Command {
-        let mut command = self.curl(&format!("https://127.0.0.1:6443{path}"));
+        let mut command = self.host.curl(&format!("https://127.0.0.1:6443{path}"));
         command.arg("--cacert").arg(self.pki.certificate("ca"));
         command.arg("--cert").arg(self.pki.certificate("admin")).arg("--key").arg(self.pki.key("admin"));
         command
     }
 
     fn create_network(&self) -> Result<()> {
-        output_of(Command::new("ip").args(["netns", "add", &self.namespace]))?;
-        // CoreDNS runs on the node and listens on the Service address itself. kube-proxy redirects connections from the
-        // node to a Service, but the kernel needs a route first.
-        let steps = format!(
-            "set -e; ip link set lo up; ip link add node0 type bridge; ip addr add {NODE_IP}/24 dev node0; \
-             ip link set node0 up; ip addr add {DNS_IP}/32 dev node0; ip route add {SERVICE_CIDR} dev node0; \
-             sysctl -qw net.ipv4.ip_forward=1"
-        );
-        output_of(self.in_network(Path::new("sh")).args(["-c", &steps])).map(drop)
+        self.host.create_network()?;
+        // CoreDNS listens on the Service address itself. kube-proxy redirects connections from the node to a Service, but
+        // the kernel needs a route first.
+        self.host.run_script(&format!(
+            "ip link add node0 type bridge; ip addr add {NODE_IP}/24 dev node0; ip link set node0 up; \
+             ip addr add {DNS_IP}/32 dev node0; ip route add {SERVICE_CIDR} dev node0"
+        ))
     }
 
-    fn start_api(&mut self) -> Result<()> {
+    fn start_api(&self) -> Result<()> {
         let data = self.folder.join("etcd").display().to_string();
         let etcd = format!(
             "--name test --data-dir {data} --logger zap --log-level warn --listen-client-urls http://127.0.0.1:2379 \
@@ -165,7 +101,7 @@ impl KubernetesNode {
              --initial-advertise-peer-urls http://127.0.0.1:2380 --initial-cluster test=http://127.0.0.1:2380 \
              --unsafe-no-fsync"
         );
-        self.start_process("etcd", &etcd)?;
+        self.host.start(&self.programs.path("etcd"), &etcd)?;
         let pki = self.pki.file("").display().to_string();
         let apiserver = format!(
             "--etcd-servers http://127.0.0.1:2379 --bind-address 0.0.0.0 --secure-port 6443 \
@@ -181,11 +117,11 @@ impl KubernetesNode {
              --requestheader-extra-headers-prefix X-Remote-Extra- --proxy-client-cert-file {pki}/front-proxy.crt \
              --proxy-client-key-file {pki}/front-proxy.key --enable-aggregator-routing=true"
         );
-        self.start_process("kube-apiserver", &apiserver)?;
-        self.wait_for("the API server is ready", self.curl_api_server("/readyz"))
+        self.host.start(&self.programs.path("kube-apiserver"), &apiserver)?;
+        self.host.wait_for("the API server is ready", self.curl_api_server("/readyz"))
     }
 
-    fn start_controllers(&mut self) -> Result<()> {
+    fn start_controllers(&self) -> Result<()> {
         let pki = self.pki.file("").display().to_string();
         let config = |name: &str| {
             let path = self.kubeconfig(name);
@@ -200,130 +136,39 @@ impl KubernetesNode {
             config("controller-manager")
         );
         let scheduler = format!("{} --bind-address 127.0.0.1 --leader-elect=false", config("scheduler"));
-        self.start_process("kube-controller-manager", &manager)?;
-        self.start_process("kube-scheduler", &scheduler)?;
+        self.host.start(&self.programs.path("kube-controller-manager"), &manager)?;
+        self.host.start(&self.programs.path("kube-scheduler"), &scheduler)?;
         let account = self.curl_api_server("/api/v1/namespaces/default/serviceaccounts/default");
-        self.wait_for("the default service account exists", account)
+        self.host.wait_for("the default service account exists", account)
     }
 
-    fn start_dns(&mut self) -> Result<()> {
+    fn start_dns(&self) -> Result<()> {
+        self.override_names(&[])?;
         // There is no upstream server, so all other names get NXDOMAIN. By default CoreDNS would respond with
         // REFUSED.
         let corefile = format!(
             "cluster.local:53 in-addr.arpa:53 {{\n  bind {DNS_IP}\n  errors\n  ready 127.0.0.1:8181\n  \
+             hosts {}/hosts {{\n    reload 1s\n    ttl 5\n    fallthrough\n  }}\n  \
              kubernetes cluster.local in-addr.arpa {{\n    kubeconfig {} test\n    pods insecure\n    ttl 5\n  }}\n}}\n\
              .:53 {{\n  bind {DNS_IP}\n  template ANY ANY . {{\n    rcode NXDOMAIN\n  }}\n}}\n",
+            self.folder.display(),
             self.kubeconfig("coredns").display()
         );
-        let corefile = write_file(&self.folder.join("etc"), "Corefile", &corefile)?;
+        let corefile = write_file(&self.folder, "Corefile", &corefile)?;
         let rbac = repository().join("e2e/kubernetes/dns-rbac.yaml");
         output_of(&mut self.kubectl(&["apply", "-f", &rbac.display().to_string()]))?;
-        self.start_process("coredns", &format!("-conf {}", corefile.display()))
-    }
-
-    fn start_containerd(&mut self) -> Result<()> {
-        let (folder, etc) = (self.folder.display().to_string(), self.folder.join("etc"));
-        fs::create_dir_all(etc.join("cni"))?;
-        let ipam =
-            json!({"type": "host-local", "dataDir": format!("{folder}/cni"), "ranges": [[{"subnet": POD_CIDR}]]});
-        let plugin = json!({
-            "type": "bridge", "bridge": "cni0", "isGateway": true, "isDefaultGateway": true, "hairpinMode": true,
-            "ipam": ipam,
-        });
-        let bridge = json!({"cniVersion": "0.4.0", "name": "bridge", "plugins": [plugin]}).to_string();
-        write_file(&etc.join("cni"), "10-bridge.conflist", &bridge)?;
-        let template = include_str!("../../kubernetes/containerd.toml");
-        let config = write_file(&etc, "containerd.toml", &template.replace('@', &folder))?;
-        self.start_process("containerd", &format!("--config {} --log-level warn", config.display()))?;
-        self.wait_for("containerd responds", self.ctr(&["version"]))
-    }
-
-    fn configure_kubelet(&self, release: KubernetesRelease) -> Result<()> {
-        CgroupMounts::of_machine().create(&self.namespace)?;
-        // A container that has ended starts again after at most ten seconds (KEP-5593). From 1.35 on that needs no
-        // feature gate, and cgroup v1 must be allowed (KEP-5573).
-        let short_back_off = "crashLoopBackOff: {maxContainerRestartPeriod: 10s}";
-        let of_release = match release {
-            KubernetesRelease::V1_30 => String::new(),
-            KubernetesRelease::V1_34 => format!("{short_back_off}\nfeatureGates: {{KubeletCrashLoopBackOffMax: true}}"),
-            KubernetesRelease::V1_37 => format!("{short_back_off}\nfailCgroupV1: false"),
-        };
-        let etc = self.folder.join("etc");
-        let resolv = write_file(&etc, "resolv.conf", &format!("nameserver {DNS_IP}\n"))?;
-        let (folder, pki) = (self.folder.display(), self.pki.file("").display().to_string());
-        let config = format!(
-            "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\naddress: 0.0.0.0\n\
-             {of_release}\ncgroupDriver: cgroupfs\ncgroupRoot: /{}\n\
-             containerRuntimeEndpoint: unix://{}\nfailSwapOn: false\n\
-             authentication:\n  anonymous: {{enabled: false}}\n  x509: {{clientCAFile: {pki}/ca.crt}}\n  \
-             webhook: {{enabled: true}}\nauthorization: {{mode: Webhook}}\ntlsCertFile: {pki}/kubelet-serving.crt\n\
-             tlsPrivateKeyFile: {pki}/kubelet-serving.key\nclusterDNS: [{DNS_IP}]\nclusterDomain: cluster.local\n\
-             resolvConf: {}\nsyncFrequency: 2s\nimageGCHighThresholdPercent: 100\n\
-             evictionHard: {{memory.available: 100Mi, nodefs.available: 1Gi, nodefs.inodesFree: \"1%\", \
-             imagefs.available: 1Gi, imagefs.inodesFree: \"1%\"}}\n\
-             podLogsDir: {folder}/pod-logs\nvolumePluginDir: {folder}/volume-plugins\nmaxPods: 110\n",
-            self.namespace,
-            self.socket().display(),
-            resolv.display()
-        );
-        write_file(&etc, "kubelet.yaml", &config).map(drop)
-    }
-
-    fn start_kubelet(&mut self) -> Result<()> {
-        let arguments = format!(
-            "--config {0}/etc/kubelet.yaml --kubeconfig {1} --hostname-override {NODE_NAME} --node-ip {NODE_IP} \
-             --root-dir {0}/kubelet --node-labels topology.kubernetes.io/zone=zone-a",
-            self.folder.display(),
-            self.kubeconfig("kubelet").display()
-        );
-        self.start_process("kubelet", &arguments)?;
-        let wait = self.kubectl(&["wait", "--for=condition=Ready", "--timeout=5s", "node", NODE_NAME]);
-        self.wait_for("the node is ready", wait)?;
-        self.wait_for("DNS is ready", self.curl("http://127.0.0.1:8181/ready"))
-    }
-
-    fn start_proxy(&mut self) -> Result<()> {
-        let config = format!(
-            "apiVersion: kubeproxy.config.k8s.io/v1alpha1\nkind: KubeProxyConfiguration\nmode: iptables\n\
-             clientConnection: {{kubeconfig: {}}}\nhostnameOverride: {NODE_NAME}\nclusterCIDR: {POD_CIDR}\n\
-             conntrack: {{maxPerCore: 0, min: 0}}\n",
-            self.kubeconfig("proxy").display()
-        );
-        let config = write_file(&self.folder.join("etc"), "proxy.yaml", &config)?;
-        self.start_process("kube-proxy", &format!("--config {}", config.display()))?;
-        self.wait_for("Services are routed", self.curl("http://127.0.0.1:10256/healthz"))
-    }
-
-    /// Containers are not child processes of the harness, so containerd must delete them.
-    fn delete_containers(&self) {
-        let tasks = || output_of(&mut self.ctr(&["tasks", "ls", "-q"])).unwrap_or_default();
-        let result = wait::until("all containers have ended", || {
-            let running = tasks();
-            for task in running.lines() {
-                let _ = run_command(&mut self.ctr(&["tasks", "delete", "--force", task]));
-            }
-            wait::holds(running.is_empty(), || running.clone())
-        });
-        if let Err(error) = result {
-            eprintln!("{error:#}");
-        }
+        self.host.start(&self.programs.path("coredns"), &format!("-conf {}", corefile.display()))?;
+        self.host.wait_for("DNS is ready", self.host.curl("http://127.0.0.1:8181/ready"))
     }
 }
 
 impl Drop for KubernetesNode {
-    /// Stops the kubelet first, because it would start containers again. All processes are killed: no data is kept,
-    /// and the API server would otherwise wait for its open watches.
+    /// All processes are killed: no data is kept, and the API server would otherwise wait for its open watches.
     fn drop(&mut self) {
-        self.processes.remove("kubelet");
-        self.processes.remove("kube-proxy");
-        if self.processes.contains_key("containerd") {
-            self.delete_containers();
-        }
-        self.processes.clear();
+        self.machine.end_processes();
+        self.host.kill_all();
         release_mounts(&self.folder);
-        release_kernel_objects(&self.namespace);
-        let settings: Vec<String> = self.sysctls.lines().map(|line| line.replace(" = ", "=")).collect();
-        let _ = run_command(Command::new("sysctl").arg("-qw").args(settings));
+        release_kernel_objects(&self.host.network);
         let _ = fs::remove_dir_all(&self.folder);
     }
 }

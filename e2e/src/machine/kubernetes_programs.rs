@@ -50,8 +50,7 @@ impl KubernetesRelease {
     pub fn programs(self, cache: &TestCache) -> Result<KubernetesPrograms> {
         let mut folders = Vec::new();
         if self.is_built() {
-            let mut build = Command::new(repository().join("e2e/kubernetes/build.sh"));
-            folders.push(output_within(build.arg("kubernetes"), BUILD_DEADLINE)?.into());
+            folders.push(build("kubernetes")?);
         }
         let environment = self.environment();
         let prefix = environment.find(cache).with_context(|| format!("{} is not installed", environment.name))?;
@@ -72,4 +71,10 @@ impl KubernetesPrograms {
         let folders: String = self.folders.iter().map(|folder| format!("{}:", folder.display())).collect();
         folders + &std::env::var("PATH").unwrap_or_default()
     }
+}
+
+/// Builds programs from their Go modules if they are not in the cache, and returns their folder.
+pub fn build(name: &str) -> Result<PathBuf> {
+    let mut script = Command::new(repository().join("e2e/kubernetes/build.sh"));
+    Ok(output_within(script.arg(name), BUILD_DEADLINE)?.into())
 }

@@ -93,6 +93,13 @@ pub fn for_pods(release: KubernetesRelease) -> Vec<Prerequisite> {
     all
 }
 
+/// What several machines need in addition to [`for_pods`].
+pub const WORKERS: [Prerequisite; 3] = [
+    GO,
+    Prerequisite::Program(apt::MKFS),
+    Prerequisite::Program(SystemProgram { names: &["ipset"], packages: &["ipset"] }),
+];
+
 /// What a person must do to meet the prerequisites; `None` if all are met. What no run can install comes alone,
 /// because the next run installs the rest.
 pub fn advice(cache: &TestCache, prerequisites: &[Prerequisite]) -> Option<String> {

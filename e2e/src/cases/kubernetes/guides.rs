@@ -17,7 +17,7 @@ use crate::kubernetes::BuildProfile;
 use crate::kubernetes::images::KRAFTLET_IMAGE;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::KafkaVolumes;
-use crate::kubernetes::node::NODE_IP;
+use crate::kubernetes::network::NODE_IP;
 use crate::process::{ChildProcess, append_to, output_of, retried};
 use crate::repository;
 

@@ -16,7 +16,7 @@ use regex::Regex;
 use serde_json::json;
 
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::node::NODE_IP;
+use crate::kubernetes::network::NODE_IP;
 use crate::process::{output_of, run_command};
 use crate::repository;
 

@@ -20,7 +20,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.expect_no_permissions()?;
     kafka.start_clients_of_signer()?;
     let before = kafka.presented_leaves()?;
-    kafka.cluster.node.restart_kubelet()?;
+    kafka.cluster.node.machine.restart_kubelet()?;
     kafka.context.eventually("the signer has issued a second certificate for every pod", || {
         let requests = kafka.list("podcertificaterequests")?;
         let issued = requests.iter().filter(|one| !one["status"]["notAfter"].is_null()).count();

@@ -1,0 +1,105 @@
+//! A Kafka cluster on three workers that follows docs/production.md, and an application beside it.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use crate::kubernetes::KAFKA_VERSION;
+use crate::kubernetes::disks::DISK_SIZE;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::machine::FIRST_MACHINE;
+use crate::kubernetes::manifests::{document, with_setting};
+use crate::process::output_of;
+use crate::repository;
+
+/// The name of the application's pod, of its container and of its service account.
+pub const APPLICATION: &str = "load";
+
+/// The sidecar of the application writes this file.
+pub const CLIENT_PROPERTIES: &str = "/run/kraftlet-client/client.properties";
+
+/// A broker sends its heartbeat to another controller only after a request timeout. On a busy machine, that can take
+/// longer than the default of nine seconds, and Kafka would fence brokers that no fault has reached.
+const SESSION_TIMEOUT: &str = "properties: {all: {broker.session.timeout.ms: 18000}}";
+
+impl KafkaPods<'_> {
+    /// Starts the workers and a cluster of `kraftlet new-cluster --mode MODE`. `edit` changes its manifests first.
+    pub fn start_production(&mut self, mode: &str, edit: impl FnOnce(String) -> String) -> Result<()> {
+        self.cluster.start_workers(self.context)?;
+        self.cluster.kubectl(&["label", "namespace", &self.namespace, "kraftlet.dev/guard-evictions=true"])?;
+        let mut command = Command::new(&self.cluster.kraftlet);
+        command.args(["new-cluster", "--name", "events", "--mode", mode, "--quorum", "dynamic", "-o", "all"]);
+        let manifests = output_of(command.args(["--cpu", "100m", "--memory", "1Gi", "--storage", DISK_SIZE]))?;
+        let manifests = manifests.replace("image: apache/", "imagePullPolicy: Never\n        image: localhost/apache/");
+        let account = format!("{{namespace: {}, serviceAccount: {APPLICATION}}}", self.namespace);
+        let manifests = with_setting(&manifests, &format!("clients: {{allow: [{account}]}}"));
+        let manifests = edit(with_setting(&manifests, SESSION_TIMEOUT));
+        let policy = repository().join("manifests/examples").join(mode).join("network-policy.yaml");
+        self.apply(&format!("{manifests}---\n{}", fs::read_to_string(policy)?))?;
+        self.expect_healthy()?;
+        let settings = document(&manifests, "ConfigMap")?;
+        ensure!(settings.contains("formed: false"), "the settings have no `formed: false`");
+        self.apply(&settings.replace("formed: false", "formed: true"))
+    }
+
+    /// Starts a pod with the sidecar for applications on the machine of the control plane. It may do anything in Kafka.
+    pub fn start_application(&self, command: &[&str]) -> Result<()> {
+        let principal = format!("User:CN={}.{APPLICATION}", self.namespace);
+        let acls = format!("--add --operation All --cluster --topic '*' --allow-principal {principal}");
+        self.run_tool(&format!("{}-0", self.brokers), "acls", &acls)?;
+        self.kubectl(&["create", "serviceaccount", APPLICATION])?;
+        let container = json!({
+            "name": APPLICATION, "command": command,
+            "image": format!("localhost/apache/kafka:{KAFKA_VERSION}"), "imagePullPolicy": "Never",
+            "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+        });
+        let pod = json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": {"name": APPLICATION, "annotations": {"kraftlet.dev/client": "events"}},
+            "spec": {
+                "nodeName": FIRST_MACHINE, "restartPolicy": "Never", "containers": [container],
+                "serviceAccountName": APPLICATION, "automountServiceAccountToken": false,
+                "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
+            },
+        });
+        self.apply(&pod.to_string())?;
+        self.kubectl(&["wait", "pod", APPLICATION, "--for=condition=Ready", "--timeout=300s"]).map(drop)
+    }
+
+    /// Runs a command in the application's container, and returns its standard output.
+    pub fn in_application(&self, command: &[&str]) -> Result<String> {
+        self.kubectl(&[&["exec", APPLICATION, "-c", APPLICATION, "--"], command].concat())
+    }
+
+    /// Runs `kafka-<tool>.sh` in the pod of a broker.
+    pub fn run_tool(&self, broker: &str, tool: &str, arguments: &str) -> Result<String> {
+        let server = format!("{broker}.{}.{}.svc.cluster.local:{}", self.service, self.namespace, self.client_port);
+        let connection = format!("--bootstrap-server {server} --command-config /run/kraftlet/client.properties");
+        self.in_kafka(broker, &format!("/opt/kafka/bin/kafka-{tool}.sh {connection} {arguments}"))
+    }
+
+    /// The name of a pod's machine.
+    pub fn machine_of(&self, pod: &str) -> Result<String> {
+        let machine = self.field("pod", pod, "{.spec.nodeName}")?;
+        Some(machine).filter(|machine| !machine.is_empty()).with_context(|| format!("{pod} is not scheduled"))
+    }
+
+    /// The Kafka pods on a machine.
+    pub fn pods_on(&self, machine: &str) -> Result<Vec<String>> {
+        let selector = format!("--field-selector=spec.nodeName={machine}");
+        let names =
+            self.kubectl(&["get", "pods", "-l", "app=events", &selector, "-o=jsonpath={.items[*].metadata.name}"])?;
+        Ok(names.split_whitespace().map(str::to_owned).collect())
+    }
+}
+
+/// The command of a program of `e2e/java`, from the image or from /tmp, in the application's container.
+pub fn java_command<'a>(class: &'a str, arguments: &[&'a str]) -> Vec<&'a str> {
+    let mut command = vec!["java", "-Xmx160m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+    command.extend(["-Dkeystore.pkcs12.keyPbeIterationCount=1", "-Dlog4j2.level=WARN"]);
+    command.extend(["-cp", "/opt/kafka/libs/*:/opt/tests/clients.jar:/run/kraftlet-client/ssl-engine.jar:/tmp", class]);
+    command.extend(arguments);
+    command
+}
