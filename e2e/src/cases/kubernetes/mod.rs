@@ -12,12 +12,14 @@ mod disruptions;
 mod drain;
 mod fleet;
 mod guides;
+mod machines;
 mod mounts;
 mod overload;
 mod page_reader;
 mod pod_certificates;
 mod power_failure;
 mod production;
+mod random_faults;
 mod scale;
 mod signer;
 mod upgrade;
@@ -30,7 +32,7 @@ use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::stand_ins::BITNAMI_PODS;
 use crate::kubernetes::{BuildProfile, KubernetesSetup, MemoryUse};
 use crate::machine::kubernetes_programs::KubernetesRelease;
-use crate::machine::{GO, Prerequisite, apt};
+use crate::machine::{GO, Prerequisite, WORKERS, apt};
 
 /// Three JVMs and the control plane. This is also the weight of the build of the release binary, so that the first case
 /// can start as soon as that build ends.
@@ -70,6 +72,12 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "cert-manager", COMBINED_PODS, cert_manager::certificate_requests).needs([GO]),
         case(USUAL, "cert-manager-vault", vault::PODS, vault::run).needs([GO, Prerequisite::Conda(vault::VAULT)]),
         case(USUAL, "cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).needs([GO]),
+        case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
+        TestCase {
+            name: "faults/pods".to_owned(),
+            weight: WHOLE_MACHINE,
+            ..case(USUAL, "faults", COMBINED_PODS, random_faults::run).needs(WORKERS)
+        },
         case(OLDEST, "oldest/chart", &[], chart::run),
         case(OLDEST, "oldest/production", production::PODS, production::run),
         case(OLDEST, "oldest/admission", COMBINED_PODS, admission::webhook),
