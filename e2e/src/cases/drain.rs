@@ -17,6 +17,7 @@ const POD: &str = "demo-broker-1";
 const OTHER_POD: &str = "demo-broker-0";
 
 const TOPIC: &str = "drained";
+const SMALL_TOPIC: &str = "compared";
 const SAFE_TO_REMOVE: &str = "/v1/safe-to-remove";
 const CORDON: &str = "cordoned.log.dirs";
 
@@ -49,7 +50,11 @@ pub fn cases() -> Vec<TestCase> {
             });
         case.only_in_all()
     };
-    vec![rebalance("4.4.0"), rebalance("3.9.2")]
+    let spec = ClusterSpec::new("4.4.0", NodeLayout::Dedicated).replicas(2);
+    let short = TestCase::standalone(CaseTag::Kafka, "kafka/move-replicas", spec.nodes(), move |context| {
+        move_replicas(context, &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?)
+    });
+    vec![rebalance("4.4.0"), rebalance("3.9.2"), short]
 }
 
 /// A line for the settings.
@@ -57,56 +62,102 @@ pub fn throttle(bytes_per_second: u32) -> String {
     format!("membership: {{throttleBytesPerSecond: {bytes_per_second}}}\n")
 }
 
-fn drain(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
-    cluster.edit_settings(|text| text + &throttle(BYTES_PER_SECOND))?;
-    cluster.edit_settings(|text| {
-        format!("{text}properties: {{broker: {{replica.fetch.response.max.bytes: {FETCH_BYTES}}}}}\n")
+/// A drain that does not depend on the speed of the machine: with the first throttle, it cannot end.
+fn move_replicas(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    start_with_throttle(cluster, 1)?;
+    // A round trip uses three partitions.
+    fill(cluster, SMALL_TOPIC, 3, 0)?;
+    cluster.client()?.round_trip(SMALL_TOPIC, RECORDS)?;
+    fill(cluster, TOPIC, 3, RECORDS)?;
+    cluster.edit_settings(|text| text.replace("replicas: 2", "replicas: 1"))?;
+    cluster.start_sidecars()?;
+    context.eventually("the topic has throttled replicas", || {
+        wait::holds(!throttled_replicas(cluster, "leader")?.is_empty(), String::new)
     })?;
-    cluster.bring_up()?;
-    let fill = [cluster.node(POD)?.id()?, PARTITIONS, RECORDS, RECORD_BYTES].map(|number| number.to_string());
-    cluster.client()?.call(&["fill", TOPIC, &fill[0], &fill[1], &fill[2], &fill[3]])?;
-    let broker = cluster.first_broker()?;
-    let (client, address) = (KraftletClient::read(&broker.store_folder())?, broker.listener_at(9091)?);
-    let throttled =
-        |side: &str| client.topic_config(&address, TOPIC, &format!("{side}.replication.throttled.replicas"));
+    expect_moves_reported(context, cluster)?;
+    cluster.edit_settings(|text| text.replace(&throttle(1), &throttle(100 * BYTES_PER_SECOND)))?;
+    expect_drained(context, cluster)?;
+    expect_safe_to_remove(context, cluster)?;
+    cluster.stop_pod(POD)?;
+    context.verify_that("the other broker has all records", cluster.client()?.consume(SMALL_TOPIC, RECORDS))?;
+    let replicas = cluster.client()?.call(&["in-sync", TOPIC, "1", "60"])?.concat();
+    let is_moved = replicas == vec![cluster.node(OTHER_POD)?.id()?.to_string(); 3];
+    context.verify_observed("it is the replica of each throttled partition", is_moved, replicas.join(", "))
+}
 
+/// Starts Kafka, and no agent.
+fn start_with_throttle(cluster: &mut TestCluster, bytes_per_second: u32) -> Result<()> {
+    let properties = format!("properties: {{broker: {{replica.fetch.response.max.bytes: {FETCH_BYTES}}}}}\n");
+    cluster.edit_settings(|text| text + &throttle(bytes_per_second) + &properties)?;
+    cluster.bring_up()
+}
+
+/// Creates a topic whose only replicas are on the broker that will be drained. Each partition gets `records`.
+fn fill(cluster: &TestCluster, topic: &str, partitions: u32, records: u32) -> Result<()> {
+    let numbers = [cluster.node(POD)?.id()?, partitions, records, RECORD_BYTES].map(|number| number.to_string());
+    cluster.client()?.call(&["fill", topic, &numbers[0], &numbers[1], &numbers[2], &numbers[3]]).map(drop)
+}
+
+/// `side` is `leader` or `follower`.
+fn throttled_replicas(cluster: &TestCluster, side: &str) -> Result<String> {
+    let broker = cluster.first_broker()?;
+    let key = format!("{side}.replication.throttled.replicas");
+    KraftletClient::read(&broker.store_folder())?.topic_config(&broker.listener_at(9091)?, TOPIC, &key)
+}
+
+fn drain(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    start_with_throttle(cluster, BYTES_PER_SECOND)?;
+    fill(cluster, TOPIC, PARTITIONS, RECORDS)?;
     cluster.edit_settings(|text| text.replace("replicas: 2", "replicas: 1"))?;
     // No replica is moved before this time.
     let mut started_at = Instant::now();
     cluster.start_sidecars()?;
     context.eventually("the topic has throttled replicas", || {
         let observed_at = Instant::now();
-        let is_throttled = !throttled("leader")?.is_empty();
+        let is_throttled = !throttled_replicas(cluster, "leader")?.is_empty();
         if !is_throttled {
             started_at = observed_at;
         }
         wait::holds(is_throttled, String::new)
     })?;
-    let agent = cluster.node(POD)?.agent()?;
-    context.eventually("the broker is not safe to remove, and the bytes to move are reported", || {
-        agent.check_response_contains(SAFE_TO_REMOVE, " MiB left to move")
-    })?;
+    expect_moves_reported(context, cluster)?;
     // The agent of the broker that stays must not take the throttle for its own.
     for pod in cluster.brokers()? {
         context.note(format_args!("killing the agent of {pod}"));
         cluster.node_mut(&pod)?.sidecar.kill()?;
         cluster.start_sidecar(&pod)?;
     }
-    context.eventually("the broker is drained", || cluster.node(POD)?.sidecar.check_logged(0, &["BrokerDrained"]))?;
+    expect_drained(context, cluster)?;
 
     // Load on the machine can only make it slower.
     let (bytes, seconds) = (PARTITIONS * RECORDS * RECORD_BYTES, started_at.elapsed().as_secs_f64());
     context.report(&format!("{bytes} bytes in {seconds:.1} s, with a throttle of {BYTES_PER_SECOND} bytes a second\n"));
     let rate = f64::from(bytes - UNTHROTTLED_BYTES) / seconds;
     context.verify_observed("the throttle was kept", rate <= f64::from(BYTES_PER_SECOND), rate)?;
+    expect_safe_to_remove(context, cluster)
+}
+
+fn expect_moves_reported(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    context.eventually("the broker is not safe to remove, and the bytes to move are reported", || {
+        cluster.node(POD)?.agent()?.check_response_contains(SAFE_TO_REMOVE, " MiB left to move")
+    })
+}
+
+fn expect_drained(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    context.eventually("the broker is drained", || cluster.node(POD)?.sidecar.check_logged(0, &["BrokerDrained"]))
+}
+
+/// Nothing but the cordon may remain of a drain.
+fn expect_safe_to_remove(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     context.eventually("the topic has no throttled replicas", || {
-        let lists = throttled("leader")? + &throttled("follower")?;
+        let lists = throttled_replicas(cluster, "leader")? + &throttled_replicas(cluster, "follower")?;
         wait::holds(lists.is_empty(), || lists)
     })?;
     for pod in cluster.brokers()? {
         let is_cordoned = pod == POD && cluster.release.version != "3.9.2";
         expect_dynamic_keys(context, cluster, &pod, if is_cordoned { &[CORDON] } else { &[] })?;
     }
+    let agent = cluster.node(POD)?.agent()?;
     context
         .eventually("the broker is safe to remove", || agent.check_response_contains(SAFE_TO_REMOVE, "\"safe\": true"))
 }

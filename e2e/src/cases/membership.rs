@@ -31,7 +31,21 @@ const RECORDS: u32 = 1_000;
 const MANUAL: &str = "membership: {controllers: manual}\n";
 
 pub fn cases() -> Vec<TestCase> {
-    [case("4.4.0"), case("3.9.2"), dedicated(), migration()].map(TestCase::only_in_all).into()
+    let long = [case("4.4.0"), case("3.9.2"), dedicated(), migration()].map(TestCase::only_in_all);
+    long.into_iter().chain([new_disk()]).collect()
+}
+
+/// The shortest change of the voters: the agents remove one voter and add one, and need not wait for other agents.
+fn new_disk() -> TestCase {
+    let spec = ClusterSpec::new("4.4.0", NodeLayout::Combined).quorum(QuorumType::Dynamic);
+    // Two more for the clients.
+    TestCase::standalone(CaseTag::Kafka, "kafka/membership/new-disk", spec.nodes() + 2, move |context| {
+        let mut loaded = ClusterUnderLoad::start(TestCluster::from_spec(context.testbed, &context.folder, &spec)?)?;
+        loaded.cluster.set_formed()?;
+        expect_voters(context, &loaded.cluster, 3)?;
+        replace_disk(context, &mut loaded.cluster)?;
+        loaded.stop_workload_allowing_interruptions(context).map(drop)
+    })
 }
 
 fn case(release: &'static str) -> TestCase {

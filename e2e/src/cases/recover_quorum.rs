@@ -1,4 +1,4 @@
-//! The steps of `kubectl kraftlet recover-quorum` on processes with TLS. Each cluster loses its quorum several times.
+//! The steps of `kubectl kraftlet recover-quorum` on processes with TLS. The long cases lose their quorum several times.
 //!
 //! A producer runs all the time. After each recovery, `RecoveryClient` compares all kinds of state.
 
@@ -61,14 +61,23 @@ pub fn cases() -> Vec<TestCase> {
             }
         }
     }
+    cases.push(TestCase::standalone(CaseTag::Kafka, "kafka/recover-quorum/once", 5, |context| {
+        lose_majority(&mut LostQuorum::start(context, "4.4.0", NodeLayout::Combined, QuorumType::Dynamic)?)
+    }));
     cases
 }
 
-fn combined(case: &mut LostQuorum<'_>, quorum: QuorumType) -> Result<()> {
+fn lose_majority(case: &mut LostQuorum<'_>) -> Result<()> {
+    // No recovery can restore a committed record that the remaining node has not fetched.
+    case.nodes.cluster.client()?.wait_caught_up(&[0, 1, 2])?;
     case.context.note("two of three disks are lost");
     case.lose_disks(&MAJORITY)?;
     case.recover(&[], "demo-0")?;
-    case.client("check")?;
+    case.client("check")
+}
+
+fn combined(case: &mut LostQuorum<'_>, quorum: QuorumType) -> Result<()> {
+    lose_majority(case)?;
     if quorum == QuorumType::Dynamic {
         return old_controllers_return(case, quorum);
     }

@@ -1,10 +1,12 @@
 //! Three controllers and three brokers with certificates from kraftlet's signer. The signer must issue a certificate
 //! only to the pod that it is for, and the nodes must continue to run while the signer is unavailable.
+//! The webhook must admit the eviction of one broker, and refuse that of the next.
 
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::cases::kubernetes::disruptions::{TOPIC, expect_refused, try_eviction};
 use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
@@ -21,6 +23,7 @@ pub(super) const PODS: &[&str] = &[
 ];
 
 const BROKER: &str = "events-broker-0";
+const EVICTED: &str = "events-broker-1";
 const AUDIENCE: &str = "kraftlet-signer";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
@@ -43,9 +46,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.renew_all()?;
     signer_unavailable(kafka)?;
     kafka.expect_no_restarts(true)?;
-    let before = kafka.uid("events-broker-1")?;
-    kafka.kubectl(&["delete", "pod", "events-broker-1", "--wait=false"])?;
-    kafka.expect_replaced("events-broker-1", &before)?;
+    evictions(kafka)?;
     kafka.stop_clients()?;
     token_of_deleted_pod(kafka)
 }
@@ -163,6 +164,25 @@ fn signer_unavailable(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["wait", "--for=condition=Ready", &format!("pod/{BROKER}"), "--timeout=1s"])?;
     kafka.scale_up("signer")?;
     kafka.expect_automatic_renewals(&kafka.presented_leaves()?)
+}
+
+/// The drain cordons the only machine, so the evicted broker stays down until the next eviction has been refused.
+fn evictions(kafka: &KafkaPods<'_>) -> Result<()> {
+    // Otherwise the budget would refuse the second eviction too.
+    kafka.kubectl(&["delete", "poddisruptionbudget", "events-broker"])?;
+    let before = kafka.uid(EVICTED)?;
+    let machine = kafka.field("pod", EVICTED, "{.spec.nodeName}")?;
+    let selector = format!("--pod-selector=statefulset.kubernetes.io/pod-name={EVICTED}");
+    let drained = kafka.cluster.kubectl(&["drain", &machine, &selector, "--delete-emptydir-data", "--timeout=300s"]);
+    kafka.context.verify_that("a broker of a healthy cluster is evicted", drained)?;
+    let next = try_eviction(kafka, BROKER)?;
+    kafka.context.verify_observed("the next eviction is refused at once", !next.status.success(), next.output())?;
+    expect_refused(kafka, BROKER, TOPIC)?;
+    kafka.cluster.kubectl(&["uncordon", &machine])?;
+    kafka.expect_replaced(EVICTED, &before)?;
+    kafka.context.eventually("that eviction is admitted when the first broker is in sync again", || {
+        try_eviction(kafka, BROKER)?.require_success("the eviction").map(drop)
+    })
 }
 
 fn token_of_deleted_pod(kafka: &KafkaPods<'_>) -> Result<()> {

@@ -53,10 +53,19 @@ pub fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/revocation/{release}"), 5, move |context| {
             run(context, release)
         })
-        .needs_programs(&[apt::KCAT])
         .only_in_all()
     };
-    vec![case("3.9.2"), case("4.4.0")]
+    let short = TestCase::standalone(CaseTag::Kafka, "kafka/revocation/one-client", 4, one_client);
+    [case("3.9.2"), case("4.4.0"), short].map(|case| case.needs_programs(&[apt::KCAT])).into()
+}
+
+/// Only the revocation of a serial number, without the load.
+fn one_client(context: &CaseContext<'_>) -> Result<()> {
+    let test = RevocationTest::start(context, "4.4.0")?;
+    let [thief, innocent] = test.start_kcats()?;
+    test.expect_served(&thief)?;
+    test.revoke_client(&thief, &innocent)?;
+    test.expect_nothing_stored_or_fetched(&thief, &innocent)
 }
 
 fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
@@ -65,9 +74,7 @@ fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
     let properties = test.clients.properties("load");
     fs::write(&properties, format!("{}bootstrap.servers={address}\n", fs::read_to_string(&properties)?))?;
     let workload = Workload::start(&test.cluster, &properties, RECORDS_PER_SECOND)?;
-    test.call(&format!("create {TOPIC} 3"), "innocent", FIRST)?;
-    let thief = test.clients.start_kcat("stolen", &address)?;
-    let innocent = test.clients.start_kcat("innocent", &address)?;
+    let [thief, innocent] = test.start_kcats()?;
     test.expect_served(&thief)?;
     test.clients.issue("brief", "brief", LeafValidity::Seconds(BRIEF_LIFETIME_S))?;
     test.call("hold", "brief", FIRST)?;
@@ -110,6 +117,13 @@ impl<'a> RevocationTest<'a> {
         Ok(Self { context, api: ApiStandIn::start(&cluster)?, cluster, clients, java })
     }
 
+    /// Creates the topic, and returns the clients with the stolen certificate and those with the same subject.
+    fn start_kcats(&self) -> Result<[KcatPair; 2]> {
+        self.call(&format!("create {TOPIC} 3"), "innocent", FIRST)?;
+        let address = self.address(FIRST)?;
+        Ok([self.clients.start_kcat("stolen", &address)?, self.clients.start_kcat("innocent", &address)?])
+    }
+
     /// The negative control: before a revocation, everything that is later refused is served.
     fn expect_served(&self, thief: &KcatPair) -> Result<()> {
         self.call("hold", "stolen", FIRST)?;
@@ -128,13 +142,11 @@ impl<'a> RevocationTest<'a> {
 
     fn revoke_client(&self, thief: &KcatPair, innocent: &KcatPair) -> Result<()> {
         let serial = self.clients.serial("stolen")?;
-        let listed = self.plugin("clients", 0, &["User:CN=shop", "CN=clients", "TLSv1.3", "CLIENT"])?;
-        let has_serial = listed.contains(serial.to_lowercase().trim_start_matches('0'));
-        self.context.verify_observed(
-            "it has the serial number, and no node",
-            has_serial && !listed.contains("demo-node"),
-            listed,
-        )?;
+        let printed_serial = serial.to_lowercase();
+        let wanted = ["User:CN=shop", "CN=clients", "TLSv1.3", "CLIENT", printed_serial.trim_start_matches('0')];
+        // The engine reports a new client with a delay.
+        let listed = wait::until("clients lists the stolen certificate", || self.plugin("clients", 0, &wanted))?;
+        self.context.verify_observed("it lists no node", !listed.contains("demo-node"), listed)?;
         for pod in self.cluster.pods() {
             self.call("hold", "stolen", &pod)?;
         }
