@@ -20,6 +20,10 @@ const HOLD_S: u64 = 3;
 /// The topics of the scenarios start with this text. They have three replicas and min.insync.replicas=2.
 const TOPIC_PREFIX: &str = "kept";
 
+/// The default run leaves these scenarios out. It has the loss of the leader in `controller-frozen`, and that of a disk in
+/// `kafka/empty-disk/static`.
+const REPEATED: [&str; 2] = ["leader-killed", "disk-emptied"];
+
 type FaultScenario = fn(&mut FaultyNodesTest<'_>) -> Result<()>;
 
 /// One case for each scenario. Those with the same spec share a cluster. The scenario that removes a disk comes last,
@@ -58,7 +62,8 @@ pub fn cases() -> Vec<TestCase> {
             scenario(&mut test)?;
             test.agents.verify_others_unaffected(from)
         });
-        cases.push(in_suite(if name == "disk-emptied" { case.breaks_cluster() } else { case }, spec));
+        let case = if name == "disk-emptied" { case.breaks_cluster() } else { case };
+        cases.push(if REPEATED.contains(&name) { case.only_in_all() } else { in_suite(case, spec) });
     }
     cases
 }

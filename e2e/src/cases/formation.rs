@@ -18,16 +18,16 @@ const TOPIC: &str = "formation";
 const RECORDS: u32 = 100;
 
 pub fn cases() -> Vec<TestCase> {
-    let default =
-        [ClusterSpec::new("3.9.2", Dedicated).reload(AdminApi), ClusterSpec::new("4.4.0", Combined).quorum(Dynamic)];
+    let default = ClusterSpec::new("3.9.2", Dedicated).reload(AdminApi);
     let all = [
         ClusterSpec::new("3.7.2", Dedicated),
         ClusterSpec::new("3.9.2", Dedicated).quorum(Dynamic),
         ClusterSpec::new("4.1.2", Dedicated).quorum(Dynamic),
         ClusterSpec::new("4.3.1", Combined).quorum(Dynamic),
+        ClusterSpec::new("4.4.0", Combined).quorum(Dynamic),
     ];
     let case = |spec: ClusterSpec| TestCase::shared(format!("kafka/formation/{spec}"), spec, run);
-    default.map(case).into_iter().chain(all.map(case).map(TestCase::only_in_all)).collect()
+    [case(default)].into_iter().chain(all.map(case).map(TestCase::only_in_all)).collect()
 }
 
 fn run(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, TestCase};
-use crate::machine::jdk::JDKS;
+use crate::machine::jdk::{JDKS, KAFKA_JAVA};
 use crate::machine::{Prerequisite, apt, jdk};
 use crate::process::output_of;
 use crate::repository;
@@ -44,7 +44,9 @@ pub fn cases() -> Vec<TestCase> {
     cases.extend(JDKS.map(|(release, _)| {
         let name = format!("java/engine-tests/jdk-{release}");
         let case = TestCase::standalone(CaseTag::Java, name, 2, move |context| engine_tests(context, release));
-        case.needs([Prerequisite::Jdk(release)]).exclusive(ENGINE_BUILD)
+        let case = case.needs([Prerequisite::Jdk(release)]).exclusive(ENGINE_BUILD);
+        // The cases with Kafka run the engine on this JDK.
+        if release == KAFKA_JAVA { case.only_in_all() } else { case }
     }));
     cases
 }
