@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::fs::File;
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
@@ -97,7 +96,7 @@ impl ClusterUnderLoad {
     pub fn rotate_ca(&mut self, context: &CaseContext<'_>) -> Result<()> {
         let before = self.issuers()?;
         let old = fs::read_to_string(self.cluster.folder.join("ca/ca.crt"))?;
-        self.replace_ca()?;
+        self.identities.replace_ca()?;
         context.note(format_args!("the CA was replaced; issuers before: {before:?}"));
         context.eventually("every listener presents a leaf of the new CA", || {
             let now = self.issuers()?;
@@ -117,19 +116,6 @@ impl ClusterUnderLoad {
             }
             Ok(())
         })
-    }
-
-    /// Holds the lock that kraftlet uses, because key and certificate must be replaced together.
-    pub fn replace_ca(&self) -> Result<()> {
-        let (current, next) = (self.cluster.folder.join("ca"), self.identities.ca_folder("next"));
-        let lock = File::open(&current)?;
-        lock.lock()?;
-        for name in ["ca.key", "ca.crt"] {
-            let (old, new) = (fs::read(current.join(name))?, fs::read(next.join(name))?);
-            fs::write(current.join(name), new)?;
-            fs::write(next.join(name), old)?;
-        }
-        Ok(())
     }
 
     fn issuers(&self) -> Result<BTreeSet<String>> {

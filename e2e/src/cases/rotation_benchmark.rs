@@ -160,7 +160,7 @@ fn renew_all(loaded: &ClusterUnderLoad) -> Result<()> {
 
 fn rotate_with_sidecars(loaded: &mut ClusterUnderLoad) -> Result<()> {
     let old = tls::fingerprints_of_file(&loaded.cluster.folder.join("ca/ca.crt"))?;
-    loaded.replace_ca()?;
+    loaded.identities.replace_ca()?;
     renew_all(loaded)?;
     order_all(loaded, "/v1/forget-old-trust", r#"{"certificate": "node"}"#)?;
     wait::until("no agent reports that its Kafka trusts the old CA", || {
@@ -197,7 +197,7 @@ fn rotate_with_restarts(loaded: &mut ClusterUnderLoad) -> Result<()> {
     let new = fs::read_to_string(loaded.identities.ca_folder("next").join("ca.crt"))?;
     fs::write(&anchors, format!("{old}{new}"))?;
     restart_all(loaded)?;
-    loaded.replace_ca()?;
+    loaded.identities.replace_ca()?;
     fs::write(&anchors, format!("{new}{old}"))?;
     restart_all(loaded)?;
     fs::write(&anchors, new)?;
