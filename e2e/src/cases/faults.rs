@@ -40,6 +40,9 @@ const FIXED_EPISODES: usize = 2;
 /// Long enough for a false verdict to be recorded after the time in which a fault cannot be known.
 const EXPOSURE: Duration = SILENCE_UNKNOWN_FOR.saturating_mul(2);
 
+/// An agent and a readiness probe need half a minute at most. No JVM starts meanwhile.
+const REACTION_DEADLINE: Duration = Duration::from_secs(100);
+
 pub fn cases() -> Vec<TestCase> {
     let scripted = |name: &'static str, spec: ClusterSpec, script: Script| {
         let nodes = spec.nodes();
@@ -141,12 +144,19 @@ fn tls_after_clock_step(context: &CaseContext<'_>, system: &ProcessSystem, drive
     let handshake = || machines.enter(&leader, || tls::presented_fingerprint(&address, None));
     context.eventually("the agent's port completes a handshake with a peer", handshake)?;
     driver.execute([Strike(Fault::ClockStep { pod: pod.clone(), seconds: -3600 })])?;
-    context.eventually("it does so after its clock was set back", handshake).map(drop)
+    let claim = "it does so after its clock was set back";
+    context.verify_that(claim, wait::poll(REACTION_DEADLINE, claim, || Ok(handshake()))).map(drop)
 }
 
 /// After a forced deletion, the new pod can start while the Kafka of the old one still runs.
 fn locked_directory(context: &CaseContext<'_>, system: &ProcessSystem, _: &mut Driver<'_, '_>) -> Result<()> {
-    let init = run_command(&mut system.kubelet.kraftlet("demo-0", "init")?)?;
+    let cluster = &system.kubelet.cluster;
+    // The new pod has another address and another run folder.
+    let settings = cluster.folder.join("new-pod.yaml");
+    fs::write(&settings, fs::read_to_string(cluster.settings_file())?.replace("{pod}/run", "{pod}/new-run"))?;
+    let mut init = cluster.kraftlet_command("demo-0");
+    let init =
+        run_command(&mut system.kubelet.machines.command("demo-3", init.args(["init", "--settings"]).arg(settings))?)?;
     let is_refused = init.code() == 1 && init.stderr.contains("LogDirLocked");
     context.verify_observed("init refuses a directory that a running Kafka has locked", is_refused, init.output())
 }
@@ -160,10 +170,13 @@ fn cut_off_broker(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mu
         let is_removed = observed.partitions.iter().all(|partition| !partition.in_sync.contains(&id));
         (is_removed && !observed.partitions.is_empty()).then_some(())
     })?;
-    context.eventually("its agent responds, and its pod is the only one that is not ready", || {
+    let claim = "its agent responds, and its pod is the only one that is not ready";
+    let observed = wait::poll(REACTION_DEADLINE, claim, || {
         let pods = system.pods_not_ready()?;
-        wait::holds(pods == [pod.clone()] && system.kubelet.passes(&pod, "/livez"), || format!("not ready: {pods:?}"))
-    })
+        let is_only_one = pods == std::slice::from_ref(&pod) && system.kubelet.passes(&pod, "/livez");
+        Ok(wait::holds(is_only_one, || format!("not ready: {pods:?}")))
+    });
+    context.verify_that(claim, observed)
 }
 
 fn kill(pod: &str) -> Fault {

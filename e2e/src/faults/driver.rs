@@ -276,7 +276,7 @@ impl<'scope, 'run: 'scope> Driver<'scope, 'run> {
             findings: Vec<Diagnosis>,
         }
         let output = self.run.system.doctor().unwrap_or_else(|error| format!("{error:#}"));
-        self.run.context.note(format_args!("doctor: {output}"));
+        self.run.context.note(format_args!("doctor: {}", Vec::from_iter(output.lines().map(str::trim)).join(" ")));
         serde_json::from_str::<DoctorOutput>(&output).map(|output| output.findings).unwrap_or_default()
     }
 }

@@ -177,7 +177,7 @@ impl KubeletStandIn {
     }
 
     /// `kraftlet init` or `kraftlet sidecar` on the pod's machine.
-    pub fn kraftlet(&self, name: &str, program: &str) -> Result<Command> {
+    fn kraftlet(&self, name: &str, program: &str) -> Result<Command> {
         let mut command = self.cluster.kraftlet_command(name);
         command.env("POD_IP", self.machines.address(name).to_string());
         self.machines.command(name, command.args([program, "--settings"]).arg(self.cluster.settings_file()))
