@@ -46,11 +46,14 @@ impl EventPrinter {
             printed.pods.insert(node.host()?, pod.clone());
             printed.pods.insert(node.id()?.to_string(), pod.clone());
         }
+        // The table of the nodes shows the result of the events so far.
+        let earlier = loaded.workload.events()?;
+        earlier.iter().for_each(|event| drop(printed.text_for(event)));
+        let mut position = earlier.len();
         let file = loaded.workload.event_file.clone();
         let stopped = Arc::new(AtomicBool::new(false));
         let is_stopped = Arc::clone(&stopped);
         let thread = thread::spawn(move || {
-            let mut position = 0;
             while !is_stopped.load(Ordering::Relaxed) {
                 // The main thread reads the same file, and ends the demo with the error.
                 let Ok(events) = read_events(&file) else { return };
@@ -99,7 +102,7 @@ impl PrintedState {
             }
             WorkloadEventKind::Leaderless => {
                 let is_news = !std::mem::replace(&mut self.is_leaderless, true);
-                is_news.then(|| "the quorum has no leader".to_owned())
+                is_news.then(|| "no quorum leader responds".to_owned())
             }
             WorkloadEventKind::Interrupted => {
                 self.unreachable_pods.insert(pod.clone()).then(|| format!("{pod} is unreachable"))

@@ -63,6 +63,8 @@ struct DemoArguments {
 
 const LIFETIME_S: u32 = 120;
 
+const FIRST_RECORDS: u32 = 100;
+
 fn main() -> ExitCode {
     let arguments = DemoArguments::parse();
     let code = match supervisor::run_folder() {
@@ -105,9 +107,8 @@ fn run_demo(arguments: &DemoArguments, run_folder: &Path) -> Result<()> {
     eprintln!("starting {} nodes of {spec} in {} ...", spec.nodes(), folder.display());
     let cluster = TestCluster::from_spec(&testbed, &folder, &spec)?;
     let mut loaded = ClusterUnderLoad::start(cluster)?;
-    for row in loaded.cluster.client()?.round_trip("demo", 100)? {
-        println!("{}", row.join(": "));
-    }
+    loaded.cluster.client()?.round_trip("demo", FIRST_RECORDS)?;
+    print_event(&format!("all nodes run; a client has produced and consumed {FIRST_RECORDS} records with mutual TLS"));
     print_nodes(&loaded)?;
     if !arguments.brief {
         let printer = EventPrinter::start(&loaded)?;
@@ -127,7 +128,7 @@ fn run_demo(arguments: &DemoArguments, run_folder: &Path) -> Result<()> {
         drop(printer);
     }
     let summary = loaded.stop_workload_allowing_interruptions(&context)?;
-    print!("{}", summary.lines());
+    print!("the clients have counted:\n{}", summary.lines());
     let seconds = (Timestamp::now() - started_at).get_seconds();
     println!("done in {seconds} s: no request failed, no record was lost or duplicated");
     Ok(())
@@ -135,10 +136,12 @@ fn run_demo(arguments: &DemoArguments, run_folder: &Path) -> Result<()> {
 
 fn show_renewals(loaded: &mut ClusterUnderLoad, context: &CaseContext<'_>) -> Result<()> {
     let expired_at = loaded.first_issued_at + SignedDuration::from_secs(i64::from(LIFETIME_S) + 10);
-    print_event("waiting until the first leaves expire");
+    let time = expired_at.strftime("%H:%M:%S");
+    print_event(&format!("waiting until {time}, when the first leaves have expired; kraftlet renews them before"));
     loaded.wait_until(expired_at, "the first leaves expire")?;
     print_event(&format!("restarting {}, the quorum leader", loaded.leader()?));
-    loaded.stop_and_start_leader()?;
+    let pod = loaded.stop_and_start_leader()?;
+    print_event(&format!("{pod} runs again, and its replicas are in sync"));
     print_event("replacing the CA of the nodes");
     loaded.rotate_ca(context)?;
     print_event("every listener presents a leaf of the new CA, and no node trusts the old one");
