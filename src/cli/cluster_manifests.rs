@@ -130,7 +130,7 @@ fn pool_workloads(cluster: &Cluster, pool: &Pool, sizes: &NodeSizes<'_>, permiss
         PodPermission::CertificateRequests => (String::new(), format!("\n      serviceAccountName: {name}")),
     };
     let update_strategy = if pool.roles.is_controller() { ON_DELETE } else { "" };
-    let spread = spread_constraints(&labels);
+    let placement = placement(&labels);
     let container = kafka_container(cluster, size);
     format!(
         r#"---
@@ -155,8 +155,7 @@ spec:
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
-        seccompProfile: {{type: RuntimeDefault}}
-      topologySpreadConstraints:{spread}
+        seccompProfile: {{type: RuntimeDefault}}{placement}
       containers:{container}
   volumeClaimTemplates:
   - metadata:
@@ -178,17 +177,21 @@ spec:
     )
 }
 
-/// A cluster also starts on fewer machines than it has pods, but each of these machines needs room for its share.
-fn spread_constraints(labels: &str) -> String {
+/// Preferences only. A required spread also counts the machines that a pod's volume cannot reach, so one new machine in
+/// another zone would leave a restarted pod pending (`matchNodeInclusionPolicies`). The machines have an anti-affinity,
+/// because the scheduler applies no preferred spread at all to a machine that lacks the label of one of them.
+fn placement(labels: &str) -> String {
     format!(
         "
-      # No machine gets a second pod while another one has none.
-      - topologyKey: kubernetes.io/hostname
-        maxSkew: 1
-        whenUnsatisfiable: DoNotSchedule
-        nodeTaintsPolicy: Honor
-        labelSelector: {{matchLabels: {labels}}}
-      # With DoNotSchedule, the pods would not run on machines without a zone.
+      # The pods prefer different machines and zones. A requirement could keep a pod from the machine with its disk.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector: {{matchLabels: {labels}}}
+      topologySpreadConstraints:
       - topologyKey: topology.kubernetes.io/zone
         maxSkew: 1
         whenUnsatisfiable: ScheduleAnyway

@@ -88,10 +88,20 @@ fn new_cluster(flags: &[&str]) -> String {
 /// An object without resources and placement, which the examples lack so that they run on a small machine.
 fn without_sizing(mut object: Value) -> Value {
     if let Some(pod) = object.pointer_mut("/spec/template/spec") {
-        pod.as_object_mut().unwrap().remove("topologySpreadConstraints");
+        pod.as_object_mut().unwrap().retain(|key, _| key != "topologySpreadConstraints" && key != "affinity");
         pod["containers"][0].as_object_mut().unwrap().retain(|key, _| key != "env" && key != "resources");
     }
     object
+}
+
+/// A pod can run only where its disk is, and the scheduler does not consider that when it counts machines.
+#[test]
+fn new_cluster_prefers_a_spread_and_requires_none() {
+    let printed = new_cluster(&["--mode", "dedicated", "-o", "statefulset"]);
+    assert!(!printed.contains(": DoNotSchedule") && !printed.contains("requiredDuringScheduling"), "{printed}");
+    for key in ["kubernetes.io/hostname", "topology.kubernetes.io/zone"] {
+        assert_eq!(printed.matches(&format!("topologyKey: {key}")).count(), 2, "{printed}");
+    }
 }
 
 #[test]

@@ -27,10 +27,11 @@ const MACHINES: [(&str, &str); 4] =
 const STAND_IN_LABEL: &str = "stand-in";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let spread = spread_over_machines(kafka);
+    let spread = spread_over_machines(kafka).and_then(|()| disks_on_one_machine(kafka));
     // Later cases share the cluster, so the machines are removed after a failure too.
-    kafka.kubectl(&["delete", "statefulset", "spread", "--ignore-not-found"])?;
-    kafka.kubectl(&["delete", "pods", "-l", "app=spread", "--force"])?;
+    kafka.kubectl(&["delete", "statefulset", "spread", "bound", "--ignore-not-found"])?;
+    kafka.kubectl(&["delete", "pods", "-l", "app in (spread, bound)", "--force"])?;
+    kafka.cluster.kubectl(&["delete", "persistentvolumes", "-l", STAND_IN_LABEL, "--wait=false"])?;
     kafka.cluster.kubectl(&["delete", "nodes", "-l", STAND_IN_LABEL])?;
     spread?;
     running_node(kafka)
@@ -39,7 +40,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 fn new_cluster(kafka: &KafkaPods<'_>, flags: &str) -> Result<String> {
     let mut command = Command::new(&kafka.cluster.kraftlet);
     let manifests = output_of(command.args(["new-cluster", "-o", "all"]).args(flags.split(' ')))?;
-    Ok(manifests.replace("image: apache/kafka", "image: localhost/apache/kafka"))
+    Ok(manifests.replace("image: apache/kafka", "imagePullPolicy: Never\n        image: localhost/apache/kafka"))
 }
 
 fn spread_over_machines(kafka: &KafkaPods<'_>) -> Result<()> {
@@ -69,6 +70,28 @@ fn spread_over_machines(kafka: &KafkaPods<'_>) -> Result<()> {
             zones.insert(zone);
         }
         wait::holds(zones.len() == 3, || format!("{zones:?}"))
+    })
+}
+
+/// The scheduler counts the other machines as empty, although these disks cannot move there.
+fn disks_on_one_machine(kafka: &KafkaPods<'_>) -> Result<()> {
+    let [(machine, _), ..] = MACHINES;
+    let on_machine = json!([{"key": "kubernetes.io/hostname", "operator": "In", "values": [machine]}]);
+    for ordinal in 0..3 {
+        let claim = format!("data-bound-{ordinal}");
+        let metadata = json!({"name": format!("{}-{claim}", kafka.namespace), "labels": {STAND_IN_LABEL: "true"}});
+        let spec = json!({
+            "capacity": {"storage": "10Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "/stand-in"},
+            "claimRef": {"namespace": kafka.namespace, "name": claim},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": on_machine}]}},
+        });
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec});
+        kafka.apply(&volume.to_string())?;
+    }
+    kafka.apply(&new_cluster(kafka, "--name bound")?)?;
+    kafka.context.eventually("each pod is scheduled on the machine with its disk", || {
+        let found = kafka.kubectl(&["get", "pods", "-l", "app=bound", "-o", "jsonpath={.items[*].spec.nodeName}"])?;
+        wait::holds(found.split_whitespace().eq([machine; 3]), || found)
     })
 }
 
