@@ -64,9 +64,7 @@ fn pod(request: &AdmissionRequest) -> &Value {
 pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config: &InjectionConfig) -> PlanResult {
     let (object, namespace) = (&request.object, request.namespace.as_str());
     if request.resource.resource == "pods" {
-        let (owner, cluster) = (ControllingOwner::of_pod(object, Some(namespace))?, cluster?);
-        let plan = reinjection::plan(object, Reinjection::Repair, |pod| plan::manage(pod, owner, &cluster, config))?;
-        return plan::check_signer_ca(&cluster, config).map(|()| plan);
+        return plan_pod(object, namespace, cluster, config);
     }
     // Missing settings may follow in the same file, or exist only in the same dry run. But if the pods already used
     // settings before, the next pod would be refused.
@@ -92,6 +90,14 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     // The webhook itself makes a rolling update wait.
     warnings.retain(|warning| *warning != rolling_update_warning(object_name(object)));
     Ok(InjectionPlan { operations: Vec::new(), warnings })
+}
+
+/// The plan for a Pod whose Kafka is configured by kraftlet.
+pub fn plan_pod(pod: &Value, namespace: &str, cluster: SettingsResult, config: &InjectionConfig) -> PlanResult {
+    let owner = ControllingOwner::of_pod(pod, Some(namespace))?;
+    let cluster = cluster?;
+    let plan = reinjection::plan(pod, Reinjection::Repair, |pod| plan::manage(pod, owner, &cluster, config))?;
+    plan::check_signer_ca(&cluster, config).map(|()| plan)
 }
 
 /// The plan for a Pod whose Kafka is configured by other means. StatefulSets are only checked.

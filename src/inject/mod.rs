@@ -28,6 +28,7 @@ mod scale;
 mod settings_warnings;
 mod admission;
 mod attached_pod;
+mod next_pod;
 mod yaml;
 mod admission_policy;
 mod manifest_objects;
@@ -36,8 +37,8 @@ mod manifest_index;
 mod manifests;
 
 pub use admission::{
-    SettingsResult, check_voters, parse_settings, plan_attached, plan_managed, plan_template, plan_unrequested,
-    requested_injection, settings_missing, settings_text,
+    SettingsResult, check_voters, parse_settings, plan_attached, plan_managed, plan_pod, plan_template,
+    plan_unrequested, requested_injection, settings_missing, settings_text,
 };
 pub use admission_policy::admission_policies;
 pub use admission_review::{AdmissionRequest, parse_review, plan_annotation, render_review};
@@ -53,6 +54,7 @@ pub use manifests::{
     ManifestFileResult, ManifestInputs, inject_files, kafka_variables, plan_policies, report, settings_in,
     settings_text_in, uninject_files,
 };
+pub use next_pod::next_pod;
 pub use plan::{ControllingOwner, InjectionPlan, PlanResult, manage};
 pub use pod_patch::apply_patch;
 pub use refusal::InjectionRefusal;

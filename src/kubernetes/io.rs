@@ -11,7 +11,7 @@ use std::io;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use http::request::Builder;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
@@ -21,6 +21,7 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use kube::client::{Body, UpgradeConnectionError};
@@ -29,7 +30,7 @@ use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::CertificateDer;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
@@ -225,6 +226,14 @@ impl ApiClient {
         self.request_object::<IgnoredAny>(path, with_json(Request::delete(path.as_str()), JSON, options)?)
             .await
             .map(drop)
+    }
+
+    /// The time of the API server's clock, to the second. Every user may create a SelfSubjectReview. It is not stored,
+    /// but has a time of creation.
+    pub async fn server_time(&self) -> ApiResult<SystemTime> {
+        let review: Value = self.create(&ApiResource::SELF_REVIEWS.all(), &json!({})).await?;
+        let time = review.pointer("/metadata/creationTimestamp").and_then(Value::as_str);
+        Ok(time.and_then(|time| time.parse::<Timestamp>().ok()).map_or_else(SystemTime::now, SystemTime::from))
     }
 
     /// Watches the selected objects from the resource version `since` on.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::header::HeaderValue;
@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter, TokenBucketRate};
-use crate::base::{Reason, error_chain, lock};
+use crate::base::{Reason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{
@@ -22,7 +22,7 @@ use crate::inject::{
 };
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
 use crate::program::{response, text_response};
-use crate::webhook::disruptions::io::DisruptionChecks;
+use crate::webhook::disruptions::io::{DisruptionChecks, InjectionInputs};
 use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
@@ -144,6 +144,14 @@ impl Webhook {
         lock(&self.injection_config).clone()
     }
 
+    async fn injection_inputs(&self, namespace: &str, config_map: &str, from: IpAddr) -> InjectionInputs {
+        let cluster = self.settings(namespace, config_map, from).await;
+        if cluster.as_deref().is_ok_and(inject::needs_signer) {
+            self.ensure_signer_ca(namespace, from).await;
+        }
+        (cluster, self.injection_config())
+    }
+
     pub async fn handle(self: Arc<Self>, request: Request<Bytes>) -> HttpResponse {
         let caller = request.extensions().get::<HttpCaller>().copied();
         let is_verified = caller.is_some_and(|caller| caller.has_certificate);
@@ -200,11 +208,8 @@ impl Webhook {
             Ok(InjectionRequest::NotRequested) => Ok(inject::plan_unrequested(&question)),
             Ok(InjectionRequest::Attach(attach)) => inject::plan_attached(&question, &attach, &self.injection_config()),
             Ok(InjectionRequest::Manage { cluster: name }) => {
-                let cluster = self.settings(&question.namespace, &name, from).await;
-                if cluster.as_deref().is_ok_and(inject::needs_signer) {
-                    self.ensure_signer_ca(&question.namespace, from).await;
-                }
-                inject::plan_managed(&question, cluster, &self.injection_config())
+                let (cluster, config) = self.injection_inputs(&question.namespace, &name, from).await;
+                inject::plan_managed(&question, cluster, &config)
             }
         };
         if let Some(change) = ScaleDown::of(&question)
@@ -240,13 +245,13 @@ impl Webhook {
 
     async fn review_disruption(&self, disruption: &Disruption, from: IpAddr) -> PlanResult {
         let namespace = &disruption.namespace;
-        let read_settings = |name: String| async move { self.settings(namespace, &name, from).await.ok() };
-        let outcome = self.disruption_checks.review(disruption, from, &self.metrics, read_settings).await;
-        match outcome.as_ref().map(|plan| plan.warnings.first()) {
+        let read_inputs = |name: String| async move { self.injection_inputs(namespace, &name, from).await };
+        let outcome = self.disruption_checks.review(disruption, from, &self.metrics, read_inputs).await;
+        match outcome.as_ref().map(|plan| plan.warnings.join("; ")) {
             Err(refusal) if self.count_refusal_log(from) => {
                 tracing::info!(namespace, reason = refusal.reason().name(), %from, "refused: {refusal}");
             }
-            Ok(Some(warning)) if self.count_refusal_log(from) => tracing::warn!(namespace, %from, "{warning}"),
+            Ok(text) if !text.is_empty() && self.count_refusal_log(from) => tracing::warn!(namespace, %from, "{text}"),
             Ok(_) | Err(_) => {}
         }
         outcome
@@ -341,7 +346,7 @@ impl Webhook {
 
     fn count_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
         let [per_caller, per_namespace] = &mut *lock(&self.read_limits);
-        let (from, now) = (from.to_string(), SystemTime::now());
+        let (from, now) = (from.to_string(), steady_now());
         let key = format!("{from} {namespace}");
         // An API server calls for all namespaces: one that has reached its limit must not use up that of the caller.
         let counted = per_namespace.check(&key, now).and_then(|_| per_caller.acquire(&from, now));
@@ -355,12 +360,12 @@ impl Webhook {
     /// Counts the size of a ConfigMap or of settings that have been read, up to the limit.
     fn count_bytes(&self, namespace: &str, from: IpAddr, bytes: usize) {
         let [_, per_namespace] = &mut *lock(&self.read_limits);
-        let (key, now) = (format!("{from} {namespace}"), SystemTime::now());
+        let (key, now) = (format!("{from} {namespace}"), steady_now());
         let _ = (0..bytes / BYTES_PER_READ).try_for_each(|_| per_namespace.acquire(&key, now));
     }
 
     fn count_refusal_log(&self, from: IpAddr) -> bool {
-        lock(&self.refusal_logs).acquire(&from.to_string(), SystemTime::now()).is_ok()
+        lock(&self.refusal_logs).acquire(&from.to_string(), steady_now()).is_ok()
     }
 
     fn cached_settings(&self, key: &(String, String)) -> Option<SettingsResult> {

@@ -22,7 +22,15 @@ pub struct WebhookMetrics {
     durations: Histogram,
     certificate_not_after: Gauge,
     /// The last refusal of a disruption, by namespace and pod.
-    refused_at: Mutex<BTreeMap<(String, String), SystemTime>>,
+    refusals: Mutex<BTreeMap<(String, String), LastRefusal>>,
+}
+
+#[derive(Debug)]
+struct LastRefusal {
+    /// By the wall clock.
+    at: SystemTime,
+    /// By the steady clock.
+    kept_until: SystemTime,
 }
 
 /// In seconds. A review takes a millisecond, or some with a request to the API server, which waits for ten seconds.
@@ -43,7 +51,7 @@ impl Default for WebhookMetrics {
             reviews: Family::default(),
             durations,
             certificate_not_after: Gauge::default(),
-            refused_at: Mutex::default(),
+            refusals: Mutex::default(),
         }
     }
 }
@@ -59,12 +67,12 @@ impl WebhookMetrics {
     }
 
     /// Records whether the latest disruption of a pod was refused.
-    pub fn set_refused(&self, namespace: &str, pod: &str, is_refused: bool, now: SystemTime) {
+    pub fn set_refused(&self, namespace: &str, pod: &str, is_refused: bool, now: SystemTime, steady_now: SystemTime) {
         let key = (namespace.to_owned(), pod.to_owned());
-        let mut refused_at = lock(&self.refused_at);
-        refused_at.retain(|other, at| *other != key && now < *at + REFUSAL_KEPT_FOR);
-        if is_refused && refused_at.len() < MAX_REFUSED_PODS {
-            refused_at.insert(key, now);
+        let mut refusals = lock(&self.refusals);
+        refusals.retain(|other, refusal| *other != key && steady_now < refusal.kept_until);
+        if is_refused && refusals.len() < MAX_REFUSED_PODS {
+            refusals.insert(key, LastRefusal { at: now, kept_until: steady_now + REFUSAL_KEPT_FOR });
         }
     }
 
@@ -92,9 +100,9 @@ impl WebhookMetrics {
         let (name, not_after) = ("kraftlet_webhook_certificate_not_after_timestamp", &self.certificate_not_after);
         metrics.register_with_unit(name, "When the serving certificate expires", Unit::Seconds, not_after.clone());
         let refused = Family::<[(&str, String); 2], Gauge>::default();
-        for ((namespace, pod), at) in lock(&self.refused_at).iter() {
+        for ((namespace, pod), refusal) in lock(&self.refusals).iter() {
             let labels = [("pod_namespace", namespace.clone()), ("pod_name", pod.clone())];
-            refused.get_or_create(&labels).set(unix_seconds(*at));
+            refused.get_or_create(&labels).set(unix_seconds(refusal.at));
         }
         let help = "When the eviction or the rolling update of a pod was last refused. No sample after it was admitted";
         metrics.register_with_unit("kraftlet_webhook_disruption_refused_timestamp", help, Unit::Seconds, refused);

@@ -12,6 +12,7 @@ mod io;
 mod serving_issuer;
 
 pub use disruptions::request::CONTROLLER_USERS;
+pub use disruptions::verdict::outage_warnings;
 pub use io::{BOUNDS, Webhook};
 pub use metrics::WebhookMetrics;
 pub use review_paths::{EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH};

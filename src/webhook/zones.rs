@@ -5,13 +5,13 @@
 
 use std::net::IpAddr;
 use std::sync::Mutex;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde::Deserialize;
 use tokio::time::timeout;
 
 use crate::base::network::{RateLimiter, TokenBucketRate};
-use crate::base::{error_chain, lock};
+use crate::base::{error_chain, lock, steady_now};
 use crate::inject;
 use crate::inject::{AdmissionRequest, InjectionPlan};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, MachineZone, ZONE_ANNOTATION, text};
@@ -82,7 +82,7 @@ impl ZoneCopier {
 
     /// `None` if the pod is not one of Kafka, or its machine has no zone.
     async fn read_zone(&self, request: &AdmissionRequest, from: IpAddr) -> Result<Option<String>, ZoneUnknown> {
-        lock(&self.read_limit).acquire(&from.to_string(), SystemTime::now()).map_err(|_| ZoneUnknown::Busy)?;
+        lock(&self.read_limit).acquire(&from.to_string(), steady_now()).map_err(|_| ZoneUnknown::Busy)?;
         let pod: ScheduledPod = self.api.get(&ApiResource::PODS.named(&request.namespace, &request.name)?).await?;
         if pod.metadata.labels.cluster.is_empty() {
             return Ok(None);

@@ -2,14 +2,16 @@
 #![allow(clippy::unwrap_used, reason = "a test stops loudly")]
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Bytes;
-use kraftlet::base::network;
+use jiff::{SignedDuration, Timestamp};
 use kraftlet::base::network::HttpPort;
+use kraftlet::base::{network, yaml};
 use kraftlet::inject::InjectionConfig;
 use kraftlet::kubernetes::ApiClient;
 use kraftlet::webhook::{CONTROLLER_USERS, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH, Webhook};
@@ -21,6 +23,10 @@ use crate::fake_api_server::{FakeApiObjects, respond};
 
 const PODS: &str = "/api/v1/namespaces/prod/pods";
 const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulsets/events";
+const SETTINGS: &str = "/api/v1/namespaces/prod/configmaps/events";
+const SIGNER_CA: &str = "/api/v1/namespaces/kraftlet-system/configmaps/kraftlet-serving-ca";
+const SIGNER: &str = "/api/v1/namespaces/kraftlet-system/pods/kraftlet-signer-1";
+const SIBLING: &str = "/api/v1/namespaces/prod/pods/events-1";
 const MACHINE: &str = "/api/v1/nodes/machine";
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kraftlet-system/leases/kraftlet-webhook";
 
@@ -32,7 +38,9 @@ fn cluster(agent_port: u16) -> FakeApiObjects {
     let agent = json!({"name": "kraftlet", "ports": [{"name": "kraftlet", "containerPort": agent_port}]});
     for name in ["events-0", "events-1"] {
         let pod = json!({
-            "metadata": {"name": name, "labels": {"kraftlet.dev/cluster": "events"}, "ownerReferences": [owner]},
+            "metadata": {
+                "name": name, "uid": name, "labels": {"kraftlet.dev/cluster": "events"}, "ownerReferences": [owner],
+            },
             "spec": {"nodeName": "machine", "initContainers": [agent], "containers": [{"name": "kafka"}]},
             "status": {
                 "phase": "Running", "podIP": "127.0.0.1", "conditions": ready,
@@ -41,31 +49,84 @@ fn cluster(agent_port: u16) -> FakeApiObjects {
         });
         objects.put(&format!("{PODS}/{name}"), pod);
     }
-    let set = json!({"metadata": {"name": "events"}, "spec": {"replicas": 2}, "status": {"updateRevision": "new"}});
+    let mut set = example("StatefulSet");
+    set["spec"]["updateStrategy"] = json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 0}});
+    set["status"] = json!({"updateRevision": "new"});
     objects.put(STATEFUL_SET, set);
+    objects.put(SETTINGS, example("ConfigMap"));
+    let ca = rcgen::generate_simple_self_signed(["signer".to_owned()]).unwrap().cert.pem();
+    objects.put(SIGNER_CA, json!({"data": {"ca.crt": ca}}));
+    objects.put(SIGNER, json!({"status": {"conditions": ready}}));
     objects.put(MACHINE, json!({"status": {"conditions": ready}}));
     objects
 }
 
+/// The object of this kind in manifests/examples/combined.
+pub(crate) fn example(kind: &str) -> Value {
+    let files = [
+        include_str!("../../manifests/examples/combined/kafka.yaml"),
+        include_str!("../../manifests/examples/combined/settings.yaml"),
+    ];
+    let documents = files.into_iter().flat_map(yaml::split_documents);
+    let mut objects = documents.filter_map(|document| yaml::parse(document).unwrap()).map(|node| node.value());
+    objects.find(|object| object["kind"] == kind).unwrap()
+}
+
+fn time_from_now(seconds: i64) -> Value {
+    json!((Timestamp::now() + SignedDuration::from_secs(seconds)).to_string())
+}
+
+/// The response of an agent that has just observed its cluster. Its clock is ahead by these seconds.
+fn stop_report(blockers: &Value, notes: &Value, clock_offset_s: i64) -> Value {
+    let now = time_from_now(clock_offset_s);
+    let message = blockers[0]["message"].as_str().unwrap_or_default();
+    let stop = json!({"blockers": blockers, "notes": notes, "observedAt": now});
+    json!({"safe": *blockers == json!([]), "message": message, "at": now, "stop": stop})
+}
+
+fn at_minimum() -> Value {
+    json!([{"reason": "PartitionsAtMinIsr", "message": "orders-0"}])
+}
+
 /// An agent with these blockers. It runs until the second result is dropped.
 async fn start_agent(blockers: Value) -> (u16, watch::Sender<()>) {
+    start_agent_with(move || stop_report(&blockers, &json!([]), 0)).await
+}
+
+async fn start_agent_with(report: impl Fn() -> Value + Clone + Send + Sync + 'static) -> (u16, watch::Sender<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let stop = json!({"blockers": blockers, "observedAt": "2027-01-15T08:00:00Z"});
-    let message = blockers[0]["message"].as_str().unwrap_or_default();
-    let report = json!({"safe": blockers == json!([]), "message": message, "stop": stop}).to_string();
-    let answer = move |_| std::future::ready(network::response(StatusCode::OK, "application/json", report.clone()));
+    let respond =
+        move |_| std::future::ready(network::response(StatusCode::OK, "application/json", report().to_string()));
     let (end, ended) = watch::channel(());
-    tokio::spawn(network::serve(HttpPort::plain(listener, Duration::from_secs(10)), answer, ended));
+    tokio::spawn(network::serve(HttpPort::plain(listener, Duration::from_secs(10)), respond, ended));
     (port, end)
+}
+
+/// A port that refuses connections while the socket exists.
+fn closed_port() -> (u16, TcpSocket) {
+    let closed = TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    (closed.local_addr().unwrap().port(), closed)
 }
 
 /// Each request lets other reviews run before it takes effect, so that their requests are interleaved.
 pub(crate) fn replica(objects: &FakeApiObjects) -> Arc<Webhook> {
+    replica_with(objects, |_| false)
+}
+
+/// A request takes two seconds of the runtime's clock if `is_slow` holds for its path.
+fn replica_with(objects: &FakeApiObjects, is_slow: impl Fn(&str) -> bool + Send + 'static) -> Arc<Webhook> {
     let objects = objects.clone();
     let service = tower::service_fn(move |request: Request<kube::client::Body>| {
         let objects = objects.clone();
+        let is_slow = is_slow(request.uri().path());
         async move {
+            if is_slow {
+                tokio::time::pause();
+                tokio::time::advance(Duration::from_secs(2)).await;
+                tokio::time::resume();
+            }
             let (head, body) = request.into_parts();
             let request = Request::from_parts(head, body.collect().await.unwrap().to_bytes());
             tokio::task::yield_now().await;
@@ -105,9 +166,16 @@ async fn review_at(webhook: &Arc<Webhook>, path: &str, request: Value) -> Value 
     serde_json::from_str::<Value>(&response).unwrap()["response"].take()
 }
 
+/// The message of the refusal, which must be one that callers repeat. Empty if the request is admitted.
+async fn refusal(objects: &FakeApiObjects, request: Value) -> String {
+    let response = review(&replica(objects), request).await;
+    assert!(response["allowed"] == true || response["status"]["code"] == 429, "{response}");
+    response["status"]["message"].as_str().unwrap_or_default().to_owned()
+}
+
 #[tokio::test]
 async fn refusal_has_429_and_is_a_metric_until_it_ends() {
-    let (port, _agent) = start_agent(json!([{"reason": "PartitionsAtMinIsr", "message": "orders-0"}])).await;
+    let (port, _agent) = start_agent(at_minimum()).await;
     let objects = cluster(port);
     let webhook = replica(&objects);
     let message = "kraftlet: pod events-0 cannot stop yet: its agent reports orders-0. To stop it anyway: kubectl \
@@ -153,14 +221,15 @@ async fn dry_run_holds_up_no_other_eviction() {
 
 #[tokio::test]
 async fn pod_without_an_agent_stays_unless_its_machine_is_lost() {
-    let closed = TcpSocket::new_v4().unwrap();
-    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let objects = cluster(closed.local_addr().unwrap().port());
+    let (port, _closed) = closed_port();
+    let objects = cluster(port);
     let webhook = replica(&objects);
     assert_eq!(review(&webhook, eviction("events-0")).await["status"]["reason"], "DisruptionUnchecked");
     objects.edit(MACHINE, |machine| machine["status"]["conditions"][0]["status"] = json!("Unknown"));
     assert_eq!(review(&webhook, eviction("events-0")).await["allowed"], true);
     objects.remove(MACHINE);
+    objects.remove(SETTINGS);
+    objects.edit(SIBLING, |pod| pod["status"]["podIP"] = json!(""));
     assert_eq!(review(&webhook, eviction("events-1")).await["allowed"], true);
 }
 
@@ -172,6 +241,7 @@ async fn api_error_refuses_only_pods_that_are_known_as_kafka() {
         (pod.as_str(), eviction("events-0"), true),
         (pod.as_str(), deletion("events-0"), false),
         (STATEFUL_SET, eviction("events-0"), false),
+        (SETTINGS, eviction("events-0"), false),
         (PODS, eviction("events-0"), false),
         (LEASE, eviction("events-0"), false),
     ] {
@@ -200,10 +270,202 @@ async fn guarded_eviction_is_marked_only_after_a_check() {
     assert_eq!(response["status"]["code"], 429, "{response}");
 }
 
+#[tokio::test]
+async fn pod_that_cannot_be_created_again_stays() {
+    type Fault = fn(&FakeApiObjects);
+    let faults: [(Fault, &str); 7] = [
+        (|objects| objects.remove(SETTINGS), "there is no ConfigMap events"),
+        (|objects| objects.edit(SETTINGS, |map| map["data"]["cluster.yaml"] = json!("pools: 1")), "cluster.yaml"),
+        (|objects| objects.edit(STATEFUL_SET, |set| set["spec"]["serviceName"] = json!("other")), "serviceName"),
+        (|objects| objects.edit(STATEFUL_SET, |set| name_settings(set, "other")), "there is no ConfigMap other"),
+        (|objects| objects.remove(SIGNER_CA), "whose CA is unknown"),
+        (|objects| objects.remove(SIGNER), "no pod of the signer is ready"),
+        (|objects| objects.edit(SIGNER, |pod| pod["status"] = json!({})), "no pod of the signer is ready"),
+    ];
+    let (port, _agent) = start_agent(json!([])).await;
+    for (fault, want) in faults {
+        for request in [eviction("events-0"), deletion("events-0")] {
+            let objects = cluster(port);
+            fault(&objects);
+            let accept = |reason: &str| {
+                let annotations = json!({"kraftlet.dev/accept": reason});
+                objects.edit(STATEFUL_SET, |set| set["metadata"]["annotations"] = annotations);
+            };
+            accept("DisruptionUnchecked");
+            let message = refusal(&objects, request.clone()).await;
+            assert!(message.contains("it could not start again") && message.contains(want), "{want}: {message}");
+            accept("DisruptionUnsafe");
+            assert_eq!(refusal(&objects, request).await, "");
+        }
+    }
+}
+
+fn name_settings(set: &mut Value, config_map: &str) {
+    set["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/cluster"] = json!(config_map);
+}
+
+#[tokio::test]
+async fn pod_without_an_owner_stays() {
+    let (port, _agent) = start_agent(json!([])).await;
+    let objects = cluster(port);
+    objects.edit(SIBLING, |pod| pod["metadata"]["ownerReferences"] = json!([]));
+    let message = refusal(&objects, eviction("events-1")).await;
+    assert!(message.contains("it has no owner"), "{message}");
+}
+
+#[tokio::test]
+async fn pod_that_is_removed_needs_no_settings() {
+    let removals: [fn(&FakeApiObjects); 3] = [
+        |objects| objects.remove(STATEFUL_SET),
+        |objects| objects.edit(STATEFUL_SET, |set| set["metadata"]["deletionTimestamp"] = time_from_now(0)),
+        |objects| objects.edit(STATEFUL_SET, |set| set["spec"]["replicas"] = json!(1)),
+    ];
+    let (port, _agent) = start_agent(json!([])).await;
+    for remove in removals {
+        let objects = cluster(port);
+        objects.remove(SETTINGS);
+        remove(&objects);
+        assert_eq!(refusal(&objects, eviction("events-1")).await, "");
+        assert_eq!(refusal(&objects, deletion("events-1")).await, "");
+    }
+}
+
+#[tokio::test]
+async fn pod_stays_if_its_agent_knows_that_init_refuses() {
+    // A new template may mount other certificates.
+    for (reason, revision, is_refused) in [
+        ("SettingsRefused", "new", true),
+        ("SettingsRefused", "old", true),
+        ("MountedCertificateRefused", "new", true),
+        ("MountedCertificateRefused", "old", false),
+    ] {
+        let notes = json!([{"reason": reason, "message": "this pod cannot start again"}]);
+        let (port, _agent) = start_agent_with(move || stop_report(&json!([]), &notes, 0)).await;
+        let objects = cluster(port);
+        objects.edit(SIBLING, |pod| pod["metadata"]["labels"]["controller-revision-hash"] = json!(revision));
+        let message = refusal(&objects, eviction("events-1")).await;
+        assert_eq!(message.contains("this pod cannot start again"), is_refused, "{reason} {revision}: {message}");
+    }
+}
+
+#[tokio::test]
+async fn stop_with_too_few_replicas_has_a_warning() {
+    let notes = json!([
+        {"reason": "NodeIsLeader", "message": "stop it last"},
+        {"reason": "PartitionsNotReplicated", "message": "logs-0"},
+        {"reason": "ReplicationFactorTooLow", "message": "orders-0"},
+    ]);
+    let (port, _agent) = start_agent_with(move || stop_report(&json!([]), &notes, 0)).await;
+    let want = json!([
+        "kraftlet: pod events-0: PartitionsNotReplicated: logs-0",
+        "kraftlet: pod events-0: ReplicationFactorTooLow: orders-0",
+    ]);
+    for (path, request) in [(GUARDED_EVICTION_PATH, eviction("events-0")), (REVIEW_PATH, deletion("events-0"))] {
+        let response = review_at(&replica(&cluster(port)), path, request).await;
+        assert_eq!(response["allowed"], true, "{response}");
+        assert_eq!(response["warnings"], want);
+    }
+}
+
+#[tokio::test]
+async fn stuck_update_names_the_broken_pod() {
+    let (port, _agent) = start_agent(at_minimum()).await;
+    let objects = cluster(port);
+    let broken = format!("{PODS}/events-0");
+    let names_it = async |request| refusal(&objects, request).await.contains("kubectl delete pod events-0 -n prod");
+    assert!(!names_it(deletion("events-1")).await);
+    objects.edit(&broken, |pod| pod["status"]["conditions"][0]["status"] = json!("False"));
+    assert!(names_it(deletion("events-1")).await);
+    assert!(!names_it(eviction("events-1")).await);
+
+    let names_partition = async || refusal(&objects, deletion("events-1")).await.contains("rollingUpdate.partition");
+    assert!(!names_partition().await);
+    for rolling_update in [Value::Null, json!({"partition": 1})] {
+        objects.edit(STATEFUL_SET, |set| set["spec"]["updateStrategy"]["rollingUpdate"] = rolling_update);
+        assert!(names_partition().await);
+    }
+
+    objects.edit(&broken, |pod| pod["metadata"]["labels"]["controller-revision-hash"] = json!("new"));
+    assert!(!names_it(deletion("events-1")).await);
+}
+
+#[tokio::test]
+async fn clock_of_the_agent_changes_no_result() {
+    for clock_offset_s in [-3600, 0, 3600] {
+        let (port, _agent) = start_agent_with(move || stop_report(&json!([]), &json!([]), clock_offset_s)).await;
+        for (created_s, is_refused) in [(0, true), (-600, false)] {
+            let objects = cluster(port);
+            objects.edit(SIBLING, |pod| pod["metadata"]["creationTimestamp"] = time_from_now(created_s));
+            let message = refusal(&objects, eviction("events-0")).await;
+            assert_eq!(message.contains("was replaced"), is_refused, "{clock_offset_s} {created_s}: {message}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn clock_of_another_replica_changes_no_result() {
+    let (port, _agent) = start_agent(json!([])).await;
+    for clock_offset_s in [-3600, 0, 3600] {
+        // Replicas of 0.2.0 write no uid.
+        for (uid, is_refused) in [(Some("events-1"), true), (None, true), (Some("of-a-former-pod"), false)] {
+            let at = time_from_now(clock_offset_s);
+            let stop = json!({
+                "namespace": "prod", "cluster": "events", "pod": "events-1", "uid": uid, "since": at, "at": at,
+            });
+            let annotations =
+                json!({"kraftlet.dev/admitted-stops": json!({"version": 1, "stops": [stop]}).to_string()});
+            let objects = cluster(port);
+            objects.put(LEASE, json!({"metadata": {"name": "kraftlet-webhook", "annotations": annotations}}));
+            let message = refusal(&objects, eviction("events-0")).await;
+            assert_eq!(message.contains("is about to stop"), is_refused, "{clock_offset_s} {uid:?}: {message}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn crash_during_a_slow_review_is_noticed() {
+    let has_crashed = Arc::new(AtomicBool::new(false));
+    let seen_by_agent = Arc::clone(&has_crashed);
+    let (port, _agent) = start_agent_with(move || {
+        let blockers = if seen_by_agent.load(Ordering::Relaxed) { at_minimum() } else { json!([]) };
+        stop_report(&blockers, &json!([]), 0)
+    })
+    .await;
+    let webhook = replica_with(&cluster(port), move |path| path == PODS && !has_crashed.swap(true, Ordering::Relaxed));
+    let response = review(&webhook, eviction("events-0")).await;
+    assert!(response["status"]["message"].to_string().contains("orders-0"), "{response}");
+}
+
+/// Its Kafka may be in sync, but Kubernetes ends the pod without a review.
+#[tokio::test]
+async fn running_pod_on_a_lost_machine_is_no_spare() {
+    let (port, _agent) = start_agent(json!([])).await;
+    let (closed, _closed) = closed_port();
+    for (machine, deleted_at, sibling_port, want) in [
+        ("lost", Value::Null, port, Some("still runs on a machine that is not ready")),
+        ("lost", time_from_now(-600), port, Some("is stopping")),
+        ("machine", Value::Null, port, None),
+        // The agent of events-0 has observed that Kafka is down.
+        ("lost", Value::Null, closed, None),
+        ("lost", time_from_now(-600), closed, None),
+    ] {
+        let objects = cluster(port);
+        objects.put("/api/v1/nodes/lost", json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}));
+        objects.edit(SIBLING, |pod| {
+            pod["metadata"]["deletionTimestamp"] = deleted_at;
+            pod["spec"]["nodeName"] = json!(machine);
+            pod["spec"]["initContainers"][0]["ports"][0]["containerPort"] = json!(sibling_port);
+            pod["status"]["conditions"][0]["status"] = json!("False");
+        });
+        let message = refusal(&objects, eviction("events-0")).await;
+        assert!(want.map_or(message.is_empty(), |want| message.contains(want)), "{machine} {want:?}: {message}");
+    }
+}
+
 /// With the paused clock, the agent's response may be too late. That is a refusal too.
 #[tokio::test(start_paused = true)]
 async fn refused_rolling_update_is_retried() {
-    let (port, _agent) = start_agent(json!([{"reason": "PartitionsAtMinIsr", "message": "orders-0"}])).await;
+    let (port, _agent) = start_agent(at_minimum()).await;
     let mut dry_run = deletion("events-1");
     dry_run["dryRun"] = json!(true);
     for (request, want) in [(deletion("events-1"), true), (dry_run, false), (eviction("events-1"), false)] {

@@ -55,7 +55,7 @@ pub(crate) fn all_metrics() -> String {
     let snapshot = health::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
-    webhook.set_refused("prod", "events-0", true, snapshot.taken_at);
+    webhook.set_refused("prod", "events-0", true, snapshot.taken_at, snapshot.taken_at);
     signer.count_response(Reason::CertificateIssued);
     let mut lost_cas = LostCas::default();
     lost_cas.insert(&CaOwner::Signer, Reason::CaLost);

@@ -2,6 +2,9 @@
 //!
 //! A pod is marked as terminating only after its review. Without this list, two reviews at the same time would each
 //! find the other pod running. The API server accepts only one of two changes of the same version of the Lease.
+//!
+//! The stored times are from the wall clocks of the replicas. Replicas of 0.2.0 compare them with their own. Here they
+//! only identify an admission: its age counts from when this replica first read it.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,12 +12,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::json_format;
 use crate::kubernetes::ObjectMeta;
+use crate::webhook::disruptions::event_times::EventTimes;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AdmittedStop {
     pub namespace: String,
     pub cluster: String,
     pub pod: String,
+    /// `None` if a replica of 0.2.0 has written the list.
+    #[serde(default)]
+    pub uid: Option<String>,
     /// The first of the admissions that followed each other.
     #[serde(with = "json_format")]
     pub since: SystemTime,
@@ -58,9 +65,19 @@ impl AdmittedStop {
         self.at.duration_since(self.since).is_ok_and(|duration| duration >= STUCK_AFTER)
     }
 
-    /// The clock of another replica may be ahead.
+    /// Whether it is known to be the stop of an earlier pod than the one with this uid.
+    pub(crate) fn is_before(&self, uid: &str) -> bool {
+        self.uid.as_ref().is_some_and(|own| own != uid)
+    }
+
     fn age(&self, now: SystemTime) -> Duration {
-        now.duration_since(self.at).unwrap_or_else(|ahead| ahead.duration())
+        now.duration_since(self.at).unwrap_or_default()
+    }
+
+    /// A stored stop with the times of the steady clock.
+    fn with_steady_times(&self, times: &mut EventTimes, now: SystemTime) -> Self {
+        let mut convert = |stored| times.time_of(format!("{} {} {stored:?}", self.namespace, self.pod), now);
+        Self { since: convert(self.since), at: convert(self.at), ..self.clone() }
     }
 }
 
@@ -69,22 +86,37 @@ impl AdmittedStopsLease {
         Self { metadata: ObjectMeta::named(namespace, LEASE_NAME) }
     }
 
-    /// A list that cannot be read counts as empty. Otherwise it would never be replaced.
-    pub(crate) fn recent(&self, now: SystemTime) -> Vec<AdmittedStop> {
-        let stored = self.metadata.annotations.get(ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
-        let mut stops = stored.map(|StoredStops { stops, .. }| stops).unwrap_or_default();
-        stops.retain(|stop| stop.age(now) < KEPT_FOR);
-        stops
+    /// `now` and the times of the result are from the steady clock.
+    pub(crate) fn recent(&self, times: &mut EventTimes, now: SystemTime) -> Vec<AdmittedStop> {
+        let stops = self.stored().into_iter().map(|stop| stop.with_steady_times(times, now));
+        stops.filter(|stop| stop.age(now) < KEPT_FOR).collect()
     }
 
-    pub(crate) fn add(&mut self, stop: AdmittedStop) {
-        let mut stops = self.recent(stop.at);
-        let earlier = stops.iter().position(|other| other.namespace == stop.namespace && other.pod == stop.pod);
-        let earlier = earlier.map(|index| stops.remove(index)).filter(|earlier| earlier.may_be_stopping(stop.at));
-        stops.push(AdmittedStop { since: earlier.map_or(stop.since, |earlier| earlier.since), ..stop });
+    /// `now` is from the steady clock, and the times of `stop` are from the wall clock.
+    pub(crate) fn add(&mut self, mut stop: AdmittedStop, times: &mut EventTimes, now: SystemTime) {
+        let mut stops = Vec::new();
+        for stored in self.stored() {
+            let steady = stored.with_steady_times(times, now);
+            if stored.namespace == stop.namespace && stored.pod == stop.pod {
+                if steady.may_be_stopping(now) && stored.uid == stop.uid {
+                    stop.since = stored.since;
+                }
+            } else if steady.age(now) < KEPT_FOR {
+                stops.push(stored);
+            }
+        }
+        // Its age counts from now, and not from the next read.
+        stop.with_steady_times(times, now);
+        stops.push(stop);
         // Strings and numbers can always be written as JSON.
         let text = serde_json::to_string(&StoredStops { version: FORMAT_VERSION, stops }).unwrap_or_default();
         self.metadata.annotations.insert(ANNOTATION.to_owned(), text);
+    }
+
+    /// A list that cannot be read counts as empty. Otherwise it would never be replaced.
+    fn stored(&self) -> Vec<AdmittedStop> {
+        let stored = self.metadata.annotations.get(ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
+        stored.map(|StoredStops { stops, .. }| stops).unwrap_or_default()
     }
 }
 
@@ -93,17 +125,34 @@ mod tests {
     use super::*;
     use crate::health::testing::at;
 
+    /// An admission at this second of the wall clock.
+    fn stop(pod: &str, second: u64) -> AdmittedStop {
+        let [namespace, cluster, pod] = ["prod", "events", pod].map(str::to_owned);
+        AdmittedStop { namespace, cluster, pod, uid: None, since: at(second), at: at(second) }
+    }
+
     #[test]
     fn each_pod_is_listed_once_and_for_a_short_time() {
         let mut lease = AdmittedStopsLease::new("kraftlet-system");
+        let mut times = EventTimes::default();
         lease.metadata.annotations.insert(ANNOTATION.to_owned(), "damaged".to_owned());
-        for (pod, second) in [("a-0", 100), ("b-0", 105), ("a-0", 110)] {
-            let (namespace, cluster) = ("prod".to_owned(), "events".to_owned());
-            lease.add(AdmittedStop { namespace, cluster, pod: pod.to_owned(), since: at(second), at: at(second) });
+        // The wall clock steps in both directions.
+        for (pod, wall, steady) in [("a-0", 5000, 100), ("b-0", 9000, 105), ("a-0", 10, 110)] {
+            lease.add(stop(pod, wall), &mut times, at(steady));
         }
-        for (second, want) in [(110, "b-0 a-0"), (100, "b-0 a-0"), (145, "a-0"), (150, ""), (0, "")] {
-            let pods: Vec<String> = lease.recent(at(second)).into_iter().map(|stop| stop.pod).collect();
+        for (second, want) in [(110, "b-0 a-0"), (144, "b-0 a-0"), (145, "a-0"), (150, "")] {
+            let pods: Vec<String> = lease.recent(&mut times, at(second)).into_iter().map(|stop| stop.pod).collect();
             assert_eq!(pods.join(" "), want, "{second}");
+        }
+    }
+
+    #[test]
+    fn stop_of_another_replica_ages_from_its_first_read() {
+        let mut lease = AdmittedStopsLease::new("kraftlet-system");
+        lease.add(stop("a-0", 5000), &mut EventTimes::default(), at(5000));
+        let mut times = EventTimes::default();
+        for (second, want) in [(100, true), (119, true), (120, false)] {
+            assert_eq!(lease.recent(&mut times, at(second))[0].may_be_stopping(at(second)), want, "{second}");
         }
     }
 
@@ -111,11 +160,11 @@ mod tests {
     fn pod_is_stuck_only_after_admissions_that_follow_each_other() {
         for (seconds, want) in [([100, 115, 130], true), ([100, 115, 129], false), ([100, 125, 135], false)] {
             let mut lease = AdmittedStopsLease::new("kraftlet-system");
-            for time in seconds.map(at) {
-                let [namespace, cluster, pod] = ["prod", "events", "a-0"].map(str::to_owned);
-                lease.add(AdmittedStop { namespace, cluster, pod, since: time, at: time });
+            let mut times = EventTimes::default();
+            for second in seconds {
+                lease.add(stop("a-0", 9000 - second), &mut times, at(second));
             }
-            assert_eq!(lease.recent(at(135))[0].is_stuck(), want, "{seconds:?}");
+            assert_eq!(lease.recent(&mut times, at(135))[0].is_stuck(), want, "{seconds:?}");
         }
     }
 }

@@ -4,21 +4,23 @@
 //!    if an annotation accepts `DisruptionUnsafe`. A pod that is not ready may have the last replica in sync.
 //! 2. The agent must report that its node is safe to stop. If it cannot tell, the pod stays, unless its machine is lost
 //!    too or an annotation accepts `DisruptionUnchecked`.
-//! 3. That report may be half a minute old. So no pod that it depends on may be stopping, have just been admitted to
-//!    stop, or have been replaced since the agent's observation.
+//! 3. The pod must be able to start again, as far as webhook and agent can tell.
+//! 4. The agent's observation may be half a minute old. So no pod that it depends on may be stopping, have just been
+//!    admitted to stop, or have been replaced since then.
+//!
+//! All times are from the steady clock of the webhook.
 
+use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
-use crate::cluster::Cluster;
-use crate::health::StopReport;
+use crate::cluster::{Cluster, ConfiguredSource, SIGNER_ADDRESS, SIGNER_NAME};
 use crate::inject::InjectionRefusal;
-use crate::kafka::NodeId;
 use crate::kubernetes::{ACCEPT_ANNOTATION, PodName, lists};
-use crate::quorum::StopFinding;
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
 use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet};
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
+use crate::webhook::disruptions::verdict::AgentVerdict;
 
 /// A disruption with the objects that it affects.
 #[derive(Debug)]
@@ -29,21 +31,7 @@ pub(crate) struct DisruptionTarget<'a> {
     pub stateful_set: Option<OwningStatefulSet>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum AgentVerdict {
-    Safe {
-        observed_at: SystemTime,
-        may_stop_with: Vec<NodeId>,
-    },
-    /// With the partitions or voters that need the node.
-    Needed(String),
-    /// With the cause.
-    Unknown(String),
-    /// The agent does not respond, and Kubernetes has lost its machine.
-    MachineLost,
-}
-
-/// The third step, for a pod that has passed the second.
+/// The last step, for a pod that has passed the others.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SiblingCheck<'a> {
     pub target: &'a DisruptionTarget<'a>,
@@ -53,35 +41,22 @@ pub(crate) struct SiblingCheck<'a> {
     pub now: SystemTime,
 }
 
+/// A pod that is not ready or is past its grace period, although its status shows a running Kafka. It may be on a lost
+/// machine. If it still runs there, the other agents count it as a spare.
+#[derive(Debug)]
+pub(crate) struct PossiblyLostPod {
+    name: String,
+    is_deleted: bool,
+    pub machine: String,
+    pub agent: SocketAddr,
+}
+
 type DisruptionResult = Result<(), InjectionRefusal>;
 
 /// A killed broker stays in the in-sync replicas for 9 s (`broker.session.timeout.ms`).
 const FENCING_DELAY: Duration = Duration::from_secs(10);
 
 const UNKNOWN_STATE: &str = "is not known to be safe to stop";
-
-/// The blockers of an agent that cannot observe its cluster, such as an attached one without a login.
-const NOT_OBSERVED: &[Reason] = &[
-    Reason::QuorumNotObserved,
-    Reason::QuorumNotObservable,
-    Reason::QuorumUnknown,
-    Reason::IsrNotObserved,
-    Reason::PeerStatusUnknown,
-];
-
-impl AgentVerdict {
-    pub(crate) fn of(report: StopReport) -> Self {
-        let message = format!("its agent reports {}", report.message);
-        let Some((observed_at, stop)) = report.stop.and_then(|stop| Some((stop.observed_at?, stop))) else {
-            return Self::Unknown(message);
-        };
-        if report.safe {
-            return Self::Safe { observed_at, may_stop_with: stop.may_stop_with };
-        }
-        let is_unknown = |blocker: &StopFinding| NOT_OBSERVED.iter().any(|reason| blocker.reason == *reason);
-        if stop.blockers.iter().all(is_unknown) { Self::Unknown(message) } else { Self::Needed(message) }
-    }
-}
 
 impl DisruptionTarget<'_> {
     /// The part of [`Self::needs_check`] that can be decided before the StatefulSet is read.
@@ -94,18 +69,61 @@ impl DisruptionTarget<'_> {
         self.may_need_check() && (self.disruption.kind == DisruptionKind::Eviction || self.is_rolling_update())
     }
 
-    fn is_rolling_update(&self) -> bool {
+    pub(crate) fn is_rolling_update(&self) -> bool {
         let is_updated = self.stateful_set.as_ref().is_some_and(|set| set.updates(&self.pod));
         self.disruption.kind == DisruptionKind::ControllerDeletion && is_updated
     }
 
-    pub(crate) fn check_verdict(&self, verdict: &AgentVerdict) -> DisruptionResult {
+    /// `advice` follows the cause in a refusal.
+    pub(crate) fn check_verdict(&self, verdict: &AgentVerdict, advice: &str) -> DisruptionResult {
+        let refuse = |reason, cause| Err(refusal(self.disruption, reason, &format!("{cause}{advice}")));
         match verdict {
-            AgentVerdict::Safe { .. } | AgentVerdict::MachineLost => Ok(()),
-            AgentVerdict::Needed(cause) => Err(refusal(self.disruption, Reason::DisruptionUnsafe, cause)),
+            AgentVerdict::Safe { .. } => {
+                let has_new_template = self.stateful_set.as_ref().is_some_and(|set| set.has_new_template(&self.pod));
+                verdict.start_refusal(has_new_template).map_or(Ok(()), |cause| Err(self.not_replaceable(cause)))
+            }
+            AgentVerdict::MachineLost => Ok(()),
+            AgentVerdict::Needed(cause) => refuse(Reason::DisruptionUnsafe, cause),
             AgentVerdict::Unknown(_) if self.accepts(Reason::DisruptionUnchecked) => Ok(()),
-            AgentVerdict::Unknown(cause) => Err(refusal(self.disruption, Reason::DisruptionUnchecked, cause)),
+            AgentVerdict::Unknown(cause) => refuse(Reason::DisruptionUnchecked, cause),
         }
+    }
+
+    /// The advice if the rolling update waits for `sibling`, which it may be meant to repair. The controller always
+    /// deletes the outdated pod with the highest ordinal (`updateStatefulSet`), so it would never reach that one.
+    pub(crate) fn broken_pod_advice(&self, sibling: &DisruptedPod) -> Option<String> {
+        let set = self.stateful_set.as_ref()?;
+        let name = &sibling.metadata.name;
+        let is_broken = !sibling.is_ready() && sibling.metadata.deletion_timestamp.is_none();
+        if !is_broken || !set.updates(sibling) || *name == self.disruption.pod {
+            return None;
+        }
+        let preparation = if set.updates_when_deleted(sibling) {
+            ""
+        } else {
+            "set spec.updateStrategy.rollingUpdate.partition of the StatefulSet to 0, and "
+        };
+        Some(format!(
+            ". Pod {name} is not ready, and the update reaches it only after this pod. If the new template repairs \
+             {name}, {preparation}delete it first: kubectl delete pod {name} -n {}",
+            self.disruption.namespace
+        ))
+    }
+
+    /// The ConfigMap with the settings of the pod that follows this one. `None` if that pod needs none, or if the
+    /// StatefulSet is removing this one anyway.
+    pub(crate) fn next_config_map(&self) -> Result<Option<&str>, InjectionRefusal> {
+        if !self.pod.has_owner() {
+            return Err(self.not_replaceable("it has no owner"));
+        }
+        if self.pod.stateful_set().is_none() {
+            return Ok(self.pod.metadata.annotations.config_map());
+        }
+        Ok(self.stateful_set.as_ref().filter(|set| set.replaces(&self.pod)).and_then(OwningStatefulSet::config_map))
+    }
+
+    pub(crate) fn not_replaceable(&self, cause: &str) -> InjectionRefusal {
+        refusal(self.disruption, Reason::DisruptionUnsafe, &format!("it could not start again: {cause}"))
     }
 
     fn accepts(&self, reason: Reason) -> bool {
@@ -134,10 +152,38 @@ impl SiblingCheck<'_> {
         Ok(())
     }
 
+    pub(crate) fn possibly_lost(&self, sibling: &DisruptedPod) -> Option<PossiblyLostPod> {
+        let name = sibling.metadata.name.clone();
+        let is_deleted = sibling.metadata.deletion_timestamp.is_some();
+        if (sibling.is_ready() && !is_deleted) || !sibling.is_kafka_running() || !self.depends_on(&name) {
+            return None;
+        }
+        Some(PossiblyLostPod {
+            name,
+            is_deleted,
+            machine: sibling.machine().to_owned(),
+            agent: sibling.agent_address()?,
+        })
+    }
+
+    /// For a pod whose agent accepts connections. After five minutes Kubernetes deletes the pods of a lost machine
+    /// without a review, and the kubelet ends them as soon as it is back.
+    pub(crate) fn check_running_pod(&self, sibling: &PossiblyLostPod, is_machine_ready: bool) -> DisruptionResult {
+        let name = &sibling.name;
+        if sibling.is_deleted {
+            return self.refuse(&format!("pod {name} is stopping"));
+        }
+        if !is_machine_ready {
+            return self
+                .refuse(&format!("pod {name} still runs on a machine that is not ready, and may end at any time"));
+        }
+        Ok(())
+    }
+
     /// A PodDisruptionBudget can refuse what the webhook has admitted, again and again. Such a pod has to pause, because
     /// the others would never get their turn.
     pub(crate) fn check_admitted(&self, stops: &[AdmittedStop]) -> DisruptionResult {
-        let own = self.own_stop();
+        let own = self.own_stop(self.now);
         for stop in stops.iter().filter(|stop| stop.namespace == own.namespace && stop.cluster == own.cluster) {
             if stop.pod == own.pod && stop.is_stuck() {
                 return self.refuse(
@@ -151,10 +197,11 @@ impl SiblingCheck<'_> {
         Ok(())
     }
 
-    pub(crate) fn own_stop(&self) -> AdmittedStop {
+    pub(crate) fn own_stop(&self, at: SystemTime) -> AdmittedStop {
         let Disruption { namespace, pod, .. } = self.target.disruption;
         let cluster = self.target.pod.metadata.labels.cluster.clone();
-        AdmittedStop { namespace: namespace.clone(), cluster, pod: pod.clone(), since: self.now, at: self.now }
+        let uid = Some(self.target.pod.metadata.uid.clone());
+        AdmittedStop { namespace: namespace.clone(), cluster, pod: pod.clone(), uid, since: at, at }
     }
 
     /// The same rule as between agents (`src/quorum/stop.rs`): controllers depend on each other, and so do brokers,
@@ -179,6 +226,18 @@ impl SiblingCheck<'_> {
     fn refuse(&self, cause: &str) -> DisruptionResult {
         Err(refusal(self.target.disruption, Reason::DisruptionUnsafe, cause))
     }
+}
+
+/// Whether a new pod gets a certificate from the signer that is installed with the webhook.
+pub(crate) fn needs_installed_signer(cluster: &Cluster) -> bool {
+    cluster.certificates.values().any(|certificate| match &certificate.source {
+        ConfiguredSource::Signer(address) => address == SIGNER_ADDRESS,
+        ConfiguredSource::PodCertificate(signer) => signer == SIGNER_NAME,
+        ConfiguredSource::Mounted(_)
+        | ConfiguredSource::Secret(_)
+        | ConfiguredSource::CertManager(_)
+        | ConfiguredSource::LocalCa(_) => false,
+    })
 }
 
 /// The refusal if the webhook itself is busy or cannot read an object. The agent may know blockers, so an annotation
@@ -207,8 +266,8 @@ mod tests {
     use super::*;
     use crate::base::reporting::rfc3339;
     use crate::cluster;
-    use crate::health::testing::{at, full_snapshot};
-    use crate::health::{parse_stop_report, render_stop};
+    use crate::health::testing::at;
+    use crate::kafka::NodeId;
 
     const NOW: u64 = 1000;
     const OBSERVED: u64 = 990;
@@ -275,7 +334,7 @@ mod tests {
         if !target.needs_check() {
             return Ok(());
         }
-        target.check_verdict(verdict)?;
+        target.check_verdict(verdict, "")?;
         let settings = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
             clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\npools:\n\
             - {statefulSet: broker, roles: [broker], replicas: 3}\n\
@@ -290,14 +349,15 @@ mod tests {
             cluster: text("cluster"),
             since: time("admittedSince"),
             at: time("admittedAt"),
-            ..siblings.own_stop()
+            ..siblings.own_stop(at(NOW))
         };
         siblings.check_admitted(&Vec::from_iter(request["admitted"].is_string().then_some(admitted)))
     }
 
     /// Broker 2 is in the same rack.
     fn safe() -> AgentVerdict {
-        AgentVerdict::Safe { observed_at: at(OBSERVED), may_stop_with: vec![NodeId::try_from(2).unwrap()] }
+        let may_stop_with = vec![NodeId::try_from(2).unwrap()];
+        AgentVerdict::Safe { observed_at: at(OBSERVED), may_stop_with, notes: Vec::new() }
     }
 
     fn needed() -> AgentVerdict {
@@ -408,25 +468,5 @@ mod tests {
         ] {
             check(&safe(), &changes, want);
         }
-    }
-
-    #[test]
-    fn report_without_an_observation_is_unknown() {
-        let verdict = |document: &str| AgentVerdict::of(parse_stop_report(document.as_bytes()).unwrap());
-        let mut stop = full_snapshot().stop.unwrap();
-        let message = "its agent reports why".to_owned();
-        assert!(matches!(verdict(&render_stop(true, "", Some(&stop))), AgentVerdict::Safe { .. }));
-        assert_eq!(verdict(&render_stop(false, "why", Some(&stop))), AgentVerdict::Needed(message.clone()));
-        stop.blockers.push(StopFinding::new(Reason::QuorumNotObservable, ""));
-        assert_eq!(verdict(&render_stop(false, "why", Some(&stop))), AgentVerdict::Needed(message.clone()));
-        stop.blockers.remove(0);
-        assert_eq!(verdict(&render_stop(false, "why", Some(&stop))), AgentVerdict::Unknown(message.clone()));
-        stop.observed_at = None;
-        for (is_safe, stop) in [(true, None), (false, None), (true, Some(&stop)), (false, Some(&stop))] {
-            assert_eq!(verdict(&render_stop(is_safe, "why", stop)), AgentVerdict::Unknown(message.clone()));
-        }
-        let of_3f19185 = json!({"safe": true, "sentence": "", "stop": {"blockers": [], "seenAt": time(OBSERVED)}});
-        let want = AgentVerdict::Safe { observed_at: at(OBSERVED), may_stop_with: Vec::new() };
-        assert_eq!(verdict(&of_3f19185.to_string()), want);
     }
 }

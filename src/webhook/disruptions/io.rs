@@ -1,27 +1,34 @@
 //! Reads what the decision about a disruption needs, from the API server and from the pod's agent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use kube::core::params::ListParams;
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::agent_api::{AgentTarget, fetch_stop_report};
-use crate::base::network::{RateLimiter, TokenBucketRate};
+use crate::base::network::{RateLimiter, TokenBucketRate, connect_tcp};
 use crate::base::reporting::rfc3339;
-use crate::base::{error_chain, lock};
+use crate::base::{Reason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
-use crate::inject::{InjectionPlan, InjectionRefusal, PlanResult};
+use crate::inject;
+use crate::inject::{InjectionConfig, InjectionPlan, InjectionRefusal, PlanResult, SettingsResult};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION};
 use crate::webhook::check_slots::CheckSlots;
 use crate::webhook::disruptions::admitted_stops::{AdmittedStopsLease, LEASE_NAME};
-use crate::webhook::disruptions::decision::{AgentVerdict, DisruptionTarget, SiblingCheck, unfinished_check};
+use crate::webhook::disruptions::decision::{
+    DisruptionTarget, PossiblyLostPod, SiblingCheck, needs_installed_signer, unfinished_check,
+};
+use crate::webhook::disruptions::event_times::EventTimes;
 use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet, PodMachine};
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
+use crate::webhook::disruptions::verdict::{AgentVerdict, outage_warnings};
+use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::not_queried;
 
@@ -31,8 +38,23 @@ pub(crate) struct DisruptionChecks {
     /// How often one caller may have pods read: of all namespaces together, and of one.
     read_limits: Mutex<[RateLimiter; 2]>,
     slots: CheckSlots,
+    /// When pods were created and deleted.
+    pod_times: Mutex<EventTimes>,
+    /// When the stops in the Lease were admitted. The pods of a tenant cannot push these out.
+    stop_times: Mutex<EventTimes>,
     /// The namespaces and names of the StatefulSets whose retry is scheduled.
     scheduled_retries: Arc<Mutex<BTreeSet<(String, String)>>>,
+}
+
+/// What the injection into a new pod needs.
+pub(crate) type InjectionInputs = (SettingsResult, InjectionConfig);
+
+/// What remains of the list of a cluster's pods.
+#[derive(Default)]
+struct ListedPods {
+    /// By the name of the pod.
+    uids: BTreeMap<String, String>,
+    possibly_lost: Vec<PossiblyLostPod>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -45,16 +67,36 @@ enum CheckFailure {
     Busy,
     #[error("the API server does not respond in time")]
     TimedOut,
+    #[error("{0}")]
+    Unreadable(String),
 }
 
-/// After 10 s, the API server admits an eviction (manifests/chart/objects/webhook-configuration.yaml).
+/// After 10 s, the call counts as failed (manifests/chart/objects/webhook-configuration.yaml).
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The longest delay of the eviction of another workload.
 const POD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An agent responds from memory.
-const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// An agent checks its peers for up to two seconds before it responds.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// An agent notices the crash of a peer within this time. After a slower review, it is queried again.
+const MAX_VERDICT_AGE: Duration = Duration::from_secs(1);
+
+/// For a connection to a pod that may be on a lost machine. TCP repeats its first packet after a second.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Machines that are cut off together, such as a zone, need no connection to each of their pods.
+const MAX_CONNECTIONS: usize = 8;
+
+/// In a larger cluster, the admitted stop of a pod counts even after that pod was replaced.
+const MAX_LISTED_UIDS: usize = 256;
+
+/// The memory of the one object that is parsed at a time (`MAX_OBJECT_BYTES`), for a StatefulSet and a copy of its pod.
+const MAX_STATEFUL_SET_MEMORY: usize = 6 * 1024 * 1024;
+
+/// The label of manifests/chart/objects/signer.yaml.
+const SIGNER_PODS: &str = "kraftlet.dev/component=signer";
 
 /// `kubectl drain` evicts all pods of a machine at once.
 const CHECKS_PER_NAMESPACE: usize = 4;
@@ -76,17 +118,19 @@ impl DisruptionChecks {
             api,
             read_limits: Mutex::new([limiter(2048, 5), limiter(512, 20)]),
             slots: CheckSlots::new(CHECKS_PER_NAMESPACE),
+            pod_times: Mutex::default(),
+            stop_times: Mutex::default(),
             scheduled_retries: Arc::default(),
         }
     }
 
-    /// `from` is the address of the caller. `read_settings` gets the name of a ConfigMap.
-    pub(crate) async fn review<F: Future<Output = Option<Arc<Cluster>>>>(
+    /// `from` is the address of the caller. `read_inputs` gets the name of a ConfigMap.
+    pub(crate) async fn review<F: Future<Output = InjectionInputs>>(
         &self,
         disruption: &Disruption,
         from: IpAddr,
         metrics: &WebhookMetrics,
-        read_settings: impl FnOnce(String) -> F,
+        read_inputs: impl FnOnce(String) -> F,
     ) -> PlanResult {
         let deadline = Instant::now() + REVIEW_TIMEOUT;
         let pod = match self.read_pod(disruption, from).await {
@@ -95,19 +139,25 @@ impl DisruptionChecks {
             Err(failure) => return review_unread_pod(disruption, &failure),
         };
         let mut target = DisruptionTarget { disruption, pod, stateful_set: None };
-        let checked = timeout_at(deadline, self.check(&mut target, read_settings)).await;
+        let checked = timeout_at(deadline, self.check(&mut target, read_inputs)).await;
         let result = match checked.unwrap_or(Err(CheckFailure::TimedOut)) {
-            Ok(()) => Ok(()),
+            Ok(warnings) => Ok(InjectionPlan { operations: Vec::new(), warnings }),
             Err(CheckFailure::Refused(refusal)) => Err(refusal),
             Err(failure) => Err(unfinished_check(disruption, &error_chain(&failure))),
         };
         if !disruption.is_dry_run {
-            metrics.set_refused(&disruption.namespace, &disruption.pod, result.is_err(), SystemTime::now());
+            metrics.set_refused(
+                &disruption.namespace,
+                &disruption.pod,
+                result.is_err(),
+                SystemTime::now(),
+                steady_now(),
+            );
             if result.is_err() && disruption.kind == DisruptionKind::ControllerDeletion {
                 self.schedule_retry(&target);
             }
         }
-        result.map(|()| InjectionPlan::default())
+        result
     }
 
     /// The review of a deletion contains the pod, but any client can send a review.
@@ -120,21 +170,23 @@ impl DisruptionChecks {
 
     fn count_read(&self, namespace: &str, from: IpAddr) -> Result<(), Duration> {
         let [per_caller, per_namespace] = &mut *lock(&self.read_limits);
-        let (key, now) = (format!("{from} {namespace}"), SystemTime::now());
+        let key = format!("{from} {namespace}");
+        let now = steady_now();
         // A namespace that is over its limit must not use up that of the caller.
         per_namespace.check(&key, now)?;
         per_caller.acquire(&from.to_string(), now)?;
         per_namespace.acquire(&key, now)
     }
 
-    async fn check<F: Future<Output = Option<Arc<Cluster>>>>(
+    /// Returns the warnings.
+    async fn check<F: Future<Output = InjectionInputs>>(
         &self,
         target: &mut DisruptionTarget<'_>,
-        read_settings: impl FnOnce(String) -> F,
-    ) -> Result<(), CheckFailure> {
-        let namespace = &target.disruption.namespace;
+        read_inputs: impl FnOnce(String) -> F,
+    ) -> Result<Vec<String>, CheckFailure> {
+        let Disruption { namespace, pod, .. } = target.disruption;
         if !target.may_need_check() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         // Before any wait, so that the slots also limit the memory of the pods.
         let _running = self.slots.start(namespace).ok_or(CheckFailure::Busy)?;
@@ -143,67 +195,172 @@ impl DisruptionChecks {
             target.stateful_set = self.api.find::<OwningStatefulSet>(&path).await?;
         }
         if !target.needs_check() {
-            return Ok(());
+            return Ok(Vec::new());
         }
+        // Before the query, so that the verdict is recent when the pod is admitted.
+        let settings = self.check_next_pod(target, read_inputs).await;
         let verdict = self.query_agent(&target.pod).await?;
-        target.check_verdict(&verdict)?;
+        let responded_at = Instant::now();
         if verdict == AgentVerdict::MachineLost {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let settings = match target.pod.config_map() {
-            Some(name) => read_settings(name.to_owned()).await,
-            None => None,
+        let settings = settings?;
+        self.check_verdict(target, &verdict).await?;
+        let siblings = SiblingCheck { target, verdict: &verdict, settings: settings.as_deref(), now: steady_now() };
+        let listed = self.check_pods(siblings).await?;
+        self.check_lost_pods(siblings, listed.possibly_lost).await?;
+        if matches!(verdict, AgentVerdict::Safe { .. }) && responded_at.elapsed() > MAX_VERDICT_AGE {
+            target.check_verdict(&self.query_agent(&target.pod).await?, "")?;
+        }
+        self.record_stop(siblings, &listed.uids).await?;
+        Ok(outage_warnings(verdict.notes()).iter().map(|warning| format!("kraftlet: pod {pod}: {warning}")).collect())
+    }
+
+    /// Checks that the webhook would admit the pod that follows, and that this pod could get its certificate. Returns
+    /// its settings, if it has any.
+    async fn check_next_pod<F: Future<Output = InjectionInputs>>(
+        &self,
+        target: &DisruptionTarget<'_>,
+        read_inputs: impl FnOnce(String) -> F,
+    ) -> Result<Option<Arc<Cluster>>, CheckFailure> {
+        let Disruption { namespace, pod, .. } = target.disruption;
+        let Some(config_map) = target.next_config_map()? else { return Ok(None) };
+        let failure = |refusal: InjectionRefusal| {
+            if matches!(refusal.reason(), Reason::SettingsUnreadable | Reason::SettingsReadLimitExceeded) {
+                return CheckFailure::Unreadable(refusal.to_string());
+            }
+            target.not_replaceable(&refusal.to_string()).into()
         };
-        let siblings =
-            SiblingCheck { target, verdict: &verdict, settings: settings.as_deref(), now: SystemTime::now() };
-        self.check_pods(&siblings).await?;
-        self.record_stop(siblings).await
+        let (settings, config) = read_inputs(config_map.to_owned()).await;
+        let settings = settings.map_err(failure)?;
+        if let Some(owner) = target.pod.stateful_set()
+            && let Some(next) = inject::next_pod(&self.read_whole_stateful_set(namespace, &owner.name).await?, pod)
+        {
+            inject::plan_pod(&next, namespace, Ok(Arc::clone(&settings)), &config).map_err(failure)?;
+        }
+        if needs_installed_signer(&settings) && !self.is_signer_ready().await? {
+            return Err(target.not_replaceable("no pod of the signer is ready").into());
+        }
+        Ok(Some(settings))
+    }
+
+    /// The caller must drop the result before it waits again.
+    async fn read_whole_stateful_set(&self, namespace: &str, name: &str) -> Result<Value, CheckFailure> {
+        let text = self.api.get_text(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await?;
+        if memory_estimate::estimate_json(text.as_bytes()) > MAX_STATEFUL_SET_MEMORY {
+            return Err(CheckFailure::Unreadable(format!("StatefulSet {name} is too large to be checked")));
+        }
+        Ok(serde_json::from_str(&text).map_err(ApiError::InvalidJson)?)
+    }
+
+    async fn is_signer_ready(&self) -> ApiResult<bool> {
+        let path = ApiResource::PODS.in_namespace(self.api.namespace())?;
+        let pods: Vec<DisruptedPod> = self.api.list(&path, SIGNER_PODS).await?;
+        Ok(pods.iter().any(|pod| pod.is_ready() && pod.metadata.deletion_timestamp.is_none()))
     }
 
     async fn query_agent(&self, pod: &DisruptedPod) -> ApiResult<AgentVerdict> {
-        let Some(address) = pod.agent_address() else {
-            return Ok(AgentVerdict::Unknown("its agent has no address".to_owned()));
-        };
-        let agent = AgentTarget::Direct(address.to_string());
-        let error = match fetch_stop_report(&agent, Instant::now() + AGENT_TIMEOUT).await {
-            Ok(report) => return Ok(AgentVerdict::of(report)),
-            Err(error) => error,
-        };
-        // The status of a pod on a lost machine still shows running containers.
-        let machine: Option<PodMachine> = self.api.find(&ApiResource::NODES.cluster_scoped(pod.machine())?).await?;
-        if machine.is_some_and(|machine| machine.is_ready()) {
-            return Ok(AgentVerdict::Unknown(not_queried(&pod.metadata.name, &error)));
+        let mut cause = "its agent has no address".to_owned();
+        if let Some(address) = pod.agent_address() {
+            let queried_at = steady_now();
+            match fetch_stop_report(&AgentTarget::Direct(address.to_string()), Instant::now() + AGENT_TIMEOUT).await {
+                Ok(report) => return Ok(AgentVerdict::of(report, queried_at)),
+                Err(error) => cause = not_queried(&pod.metadata.name, &error),
+            }
         }
-        Ok(AgentVerdict::MachineLost)
+        // The status of a pod on a lost machine still shows running containers.
+        let is_machine_ready = self.is_machine_ready(pod.machine()).await?;
+        Ok(if is_machine_ready { AgentVerdict::Unknown(cause) } else { AgentVerdict::MachineLost })
     }
 
-    async fn check_pods(&self, siblings: &SiblingCheck<'_>) -> Result<(), CheckFailure> {
-        let DisruptionTarget { disruption, pod, .. } = siblings.target;
-        let path = ApiResource::PODS.in_namespace(&disruption.namespace)?;
-        let selector = format!("{}={}", CLUSTER_ANNOTATION, pod.metadata.labels.cluster);
+    async fn is_machine_ready(&self, name: &str) -> ApiResult<bool> {
+        let machine: Option<PodMachine> = self.api.find(&ApiResource::NODES.cluster_scoped(name)?).await?;
+        Ok(machine.is_some_and(|machine| machine.is_ready()))
+    }
+
+    /// The refusal of a rolling update names the pod that a person may have to delete.
+    async fn check_verdict(&self, target: &DisruptionTarget<'_>, verdict: &AgentVerdict) -> Result<(), CheckFailure> {
+        let mut advice = None;
+        if target.is_rolling_update() && target.check_verdict(verdict, "").is_err() {
+            let mut find_advice = |sibling| advice = advice.take().or_else(|| target.broken_pod_advice(&sibling));
+            self.for_each_pod(target, &mut find_advice).await?;
+        }
+        Ok(target.check_verdict(verdict, &advice.unwrap_or_default())?)
+    }
+
+    async fn check_pods(&self, siblings: SiblingCheck<'_>) -> Result<ListedPods, CheckFailure> {
+        let server_now = self.api.server_time().await?;
+        let now = steady_now();
+        let mut listed = ListedPods::default();
         let mut result = Ok(());
-        let mut check_pod = |sibling: DisruptedPod| {
+        let mut check_pod = |mut sibling: DisruptedPod| {
+            let mut times = lock(&self.pod_times);
+            sibling.metadata.convert_timestamps(|uid, at| times.time_of_timestamp(uid, at, server_now, now));
             if result.is_ok() {
                 result = siblings.check_pod(&sibling);
             }
+            if listed.uids.len() < MAX_LISTED_UIDS {
+                listed.uids.insert(sibling.metadata.name.clone(), sibling.metadata.uid.clone());
+            }
+            if listed.possibly_lost.len() < MAX_CONNECTIONS {
+                listed.possibly_lost.extend(siblings.possibly_lost(&sibling));
+            }
         };
-        self.api.for_each(&path, ListParams::default().labels(&selector), &mut check_pod).await?;
-        Ok(result?)
+        self.for_each_pod(siblings.target, &mut check_pod).await?;
+        result?;
+        Ok(listed)
     }
 
-    /// Adds the pod to the admitted stops, unless it depends on one of them.
-    async fn record_stop(&self, siblings: SiblingCheck<'_>) -> Result<(), CheckFailure> {
+    /// Passes each pod of the target's cluster to `take`.
+    async fn for_each_pod(
+        &self,
+        target: &DisruptionTarget<'_>,
+        take: &mut (dyn FnMut(DisruptedPod) + Send),
+    ) -> ApiResult<()> {
+        let path = ApiResource::PODS.in_namespace(&target.disruption.namespace)?;
+        let selector = format!("{CLUSTER_ANNOTATION}={}", target.pod.metadata.labels.cluster);
+        self.api.for_each(&path, ListParams::default().labels(&selector), take).await.map(drop)
+    }
+
+    /// A pod that accepts no connection is down. Kubernetes loses a machine only after 40 s or more, and the agent has
+    /// observed that by then.
+    async fn check_lost_pods(
+        &self,
+        siblings: SiblingCheck<'_>,
+        pods: Vec<PossiblyLostPod>,
+    ) -> Result<(), CheckFailure> {
+        let deadline = Instant::now() + CONNECT_TIMEOUT;
+        let connect = |pod: PossiblyLostPod| async move {
+            connect_tcp(&pod.agent.to_string(), deadline).await.ok()?;
+            Some(pod)
+        };
+        let connections: JoinSet<_> = pods.into_iter().map(connect).collect();
+        for pod in connections.join_all().await.into_iter().flatten() {
+            siblings.check_running_pod(&pod, self.is_machine_ready(&pod.machine).await?)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the pod to the admitted stops, unless it depends on one of them. `uids` are those of the cluster's pods.
+    async fn record_stop(
+        &self,
+        siblings: SiblingCheck<'_>,
+        uids: &BTreeMap<String, String>,
+    ) -> Result<(), CheckFailure> {
         let path = ApiResource::LEASES.named(self.api.namespace(), LEASE_NAME)?;
         for _ in 0..MAX_LEASE_CONFLICTS {
             let stored: Option<AdmittedStopsLease> = self.api.find(&path).await?;
             let exists = stored.is_some();
             let mut lease = stored.unwrap_or_else(|| AdmittedStopsLease::new(self.api.namespace()));
-            let siblings = SiblingCheck { now: SystemTime::now(), ..siblings };
-            siblings.check_admitted(&lease.recent(siblings.now))?;
+            let siblings = SiblingCheck { now: steady_now(), ..siblings };
+            let mut stops = lease.recent(&mut lock(&self.stop_times), siblings.now);
+            // The pods that have replaced these were checked in the list.
+            stops.retain(|stop| !uids.get(&stop.pod).is_some_and(|uid| stop.is_before(uid)));
+            siblings.check_admitted(&stops)?;
             if siblings.target.disruption.is_dry_run {
                 return Ok(());
             }
-            lease.add(siblings.own_stop());
+            lease.add(siblings.own_stop(SystemTime::now()), &mut lock(&self.stop_times), siblings.now);
             let object = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": lease.metadata});
             let written: ApiResult<IgnoredAny> = if exists {
                 self.api.replace(&path, &object).await
@@ -248,7 +405,7 @@ impl DisruptionChecks {
 
 async fn mark_retry(api: &ApiClient, namespace: &str, name: &str) -> ApiResult<()> {
     let path = ApiResource::STATEFUL_SETS.named(namespace, name)?.subresource("status");
-    let now = format!("{:.0}", rfc3339(SystemTime::now()));
+    let now = format!("{:.3}", rfc3339(SystemTime::now()));
     api.patch(&path, &json!({"metadata": {"annotations": {RETRY_ANNOTATION: now}}})).await
 }
 

@@ -2,6 +2,8 @@
 
 pub(super) mod request;
 pub(super) mod objects;
+pub(super) mod event_times;
 pub(super) mod admitted_stops;
+pub(super) mod verdict;
 pub(super) mod decision;
 pub(super) mod io;

@@ -2,7 +2,7 @@
 //! all tenants, so it skips every other field.
 
 use std::net::SocketAddr;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -38,13 +38,14 @@ pub(crate) struct PodMachine {
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct DisruptedMetadata {
     pub name: String,
-    uid: String,
+    pub uid: String,
     generation: i64,
     #[serde(with = "json_format")]
     pub creation_timestamp: Option<SystemTime>,
     /// For a pod, this is the end of its grace period.
     #[serde(with = "json_format")]
     pub deletion_timestamp: Option<SystemTime>,
+    deletion_grace_period_seconds: Option<u64>,
     pub labels: DisruptedLabels,
     pub annotations: DisruptedAnnotations,
     owner_references: Vec<OwnerReference>,
@@ -66,6 +67,8 @@ pub(crate) struct DisruptedAnnotations {
     pub accept: String,
     #[serde(rename = "kraftlet.dev/cluster")]
     cluster: Option<String>,
+    #[serde(rename = "kraftlet.dev/inject")]
+    inject: String,
     #[serde(rename = "kraftlet.dev/mode")]
     mode: String,
     #[serde(rename = "kraftlet.dev/container")]
@@ -132,6 +135,19 @@ struct OwningSpec {
     replicas: u32,
     ordinals: OwningOrdinals,
     update_strategy: OwningStrategy,
+    template: OwningTemplate,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct OwningTemplate {
+    metadata: OwningTemplateMetadata,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct OwningTemplateMetadata {
+    annotations: DisruptedAnnotations,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -141,9 +157,16 @@ struct OwningOrdinals {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct OwningStrategy {
     r#type: String,
+    rolling_update: Option<OwningRollingUpdate>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct OwningRollingUpdate {
+    partition: u32,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -151,6 +174,25 @@ struct OwningStrategy {
 struct OwningStatus {
     observed_generation: i64,
     update_revision: String,
+}
+
+impl DisruptedAnnotations {
+    /// The ConfigMap with the settings of a pod or a template; `None` in attach mode, and without kraftlet.
+    pub(crate) fn config_map(&self) -> Option<&str> {
+        if self.inject == "true" && self.mode != "attach" { self.cluster.as_deref() } else { None }
+    }
+}
+
+impl DisruptedMetadata {
+    /// Changes the timestamps to those of another clock. `convert` gets the uid, and the time of an event.
+    pub(crate) fn convert_timestamps(&mut self, mut convert: impl FnMut(&str, SystemTime) -> SystemTime) {
+        self.creation_timestamp = self.creation_timestamp.map(|created_at| convert(&self.uid, created_at));
+        let grace_period = Duration::from_secs(self.deletion_grace_period_seconds.unwrap_or_default());
+        self.deletion_timestamp = self.deletion_timestamp.map(|end| {
+            let deleted_at = end.checked_sub(grace_period);
+            deleted_at.and_then(|at| convert(&self.uid, at).checked_add(grace_period)).unwrap_or(end)
+        });
+    }
 }
 
 impl DisruptedPod {
@@ -171,14 +213,17 @@ impl DisruptedPod {
         self.status.phase == "Running" && running.any(|status| kafka.is_none_or(|kafka| kafka.name == status.name))
     }
 
+    /// Kubernetes also clears this condition when it loses the pod's machine.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.status.is_ready()
+    }
+
     pub(crate) fn machine(&self) -> &str {
         &self.spec.node_name
     }
 
-    /// The ConfigMap with its settings; `None` in attach mode.
-    pub(crate) fn config_map(&self) -> Option<&str> {
-        let annotations = &self.metadata.annotations;
-        if annotations.mode == "attach" { None } else { annotations.cluster.as_deref() }
+    pub(crate) fn has_owner(&self) -> bool {
+        self.metadata.owner_references.iter().any(|owner| owner.controller)
     }
 
     /// Its owner, if that is a StatefulSet.
@@ -204,15 +249,37 @@ impl DisruptedPod {
 impl OwningStatefulSet {
     /// Whether its controller deletes the pod to update it, and not because of a scale-down or its own removal.
     pub(crate) fn updates(&self, pod: &DisruptedPod) -> bool {
-        let OwningSpec { replicas, ordinals, update_strategy } = &self.spec;
+        self.replaces(pod) && self.has_new_template(pod) && self.spec.update_strategy.r#type != "OnDelete"
+    }
+
+    /// Whether its controller creates the pod again after it has ended.
+    pub(crate) fn replaces(&self, pod: &DisruptedPod) -> bool {
         let is_owner = pod.stateful_set().is_some_and(|owner| owner.uid == self.metadata.uid);
-        let kept = ordinals.start..ordinals.start.saturating_add(*replicas);
-        let is_kept = pod.metadata.name.parse::<PodName>().is_ok_and(|name| kept.contains(&name.ordinal()));
+        let is_kept = self.index(pod).is_some_and(|index| index < self.spec.replicas);
+        is_owner && is_kept && self.metadata.deletion_timestamp.is_none()
+    }
+
+    pub(crate) fn has_new_template(&self, pod: &DisruptedPod) -> bool {
         // The controller deletes the first pod before it writes the new revision to the status (`performUpdate`).
         let is_status_outdated = self.status.observed_generation < self.metadata.generation;
-        let is_outdated = is_status_outdated || pod.metadata.labels.revision != self.status.update_revision;
-        let is_updating = self.metadata.deletion_timestamp.is_none() && update_strategy.r#type != "OnDelete";
-        is_owner && is_kept && is_outdated && is_updating
+        is_status_outdated || pod.metadata.labels.revision != self.status.update_revision
+    }
+
+    /// Whether a pod that is deleted before its turn in a rolling update gets the new template. Without `rollingUpdate`,
+    /// it may get the old one (`newVersionedStatefulSetPod`).
+    pub(crate) fn updates_when_deleted(&self, pod: &DisruptedPod) -> bool {
+        let rolling_update = self.spec.update_strategy.rolling_update.as_ref();
+        rolling_update.zip(self.index(pod)).is_some_and(|(update, index)| index >= update.partition)
+    }
+
+    /// The ConfigMap with the settings of its next pods.
+    pub(crate) fn config_map(&self) -> Option<&str> {
+        self.spec.template.metadata.annotations.config_map()
+    }
+
+    /// The position of a pod, from the first ordinal on.
+    fn index(&self, pod: &DisruptedPod) -> Option<u32> {
+        pod.metadata.name.parse::<PodName>().ok()?.ordinal().checked_sub(self.spec.ordinals.start)
     }
 }
 
