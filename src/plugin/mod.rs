@@ -38,6 +38,7 @@ mod rebalance;
 mod recover_quorum;
 mod replaced_pod;
 mod replace;
+mod next_pod_check;
 mod restart;
 mod scale;
 mod drain;

@@ -20,10 +20,11 @@ use crate::cluster::ClusterPod;
 use crate::deprecated::PodsFlag;
 use crate::doctor::NextCommand;
 use crate::health::{AgentMode, Snapshot};
-use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, CLUSTER_ANNOTATION};
+use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, CLUSTER_ANNOTATION, ResourcePath};
 use crate::on_call::{parse_timeout, span};
 use crate::plugin::decisions::restart_order;
 use crate::plugin::decisions::restart_order::ObservedPod;
+use crate::plugin::next_pod_check;
 use crate::plugin::pod_selection::PodSelectionArgs;
 use crate::plugin::progress::{CommandProgress, StepError};
 use crate::plugin::rebalance::elect_leaders;
@@ -32,6 +33,7 @@ use crate::plugin::session::{
 };
 use crate::program::{CommandError, Exit};
 use crate::quorum::StopDecision;
+use crate::webhook::outage_warnings;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -42,12 +44,13 @@ use crate::quorum::StopDecision;
   kubectl kraftlet restart --namespace prod --dry-run        # print the order of the pods
 
 Without a pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
-other pods are ready and its agent reports that the node can stop safely. The next pod follows when the \
+other pods are ready, its agent reports that the node can stop safely, and it could be created again. The next pod follows when the \
 new one is ready and reports a healthy quorum. After Ctrl-C, the command prints how to continue. \
 A changed ConfigMap reaches the pods within about two minutes. --only-pending waits for that.
 
 Required permissions: list pods; get and create pods/portforward; create pods/eviction; for --only-pending also get \
-statefulsets and configmaps.
+statefulsets and configmaps. With get statefulsets, configmaps and secrets, and create pods for a dry run, it checks more of what \
+the new pod needs.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub(crate) struct KubectlRestartArgs {
     #[command(flatten)]
@@ -104,11 +107,13 @@ struct RollingRestart<'a> {
     resume_command: &'a mut Option<String>,
 }
 
-/// Why a pod is not evicted, with the message of its agent.
+/// Why a pod is not evicted. Waiting helps only with the first two.
 enum StopRefusal {
     NotYet(String),
-    /// Waiting does not help.
+    Api(ApiError),
     Unobservable(String),
+    /// The new pod would not start.
+    NotReplaceable(Reason, String),
 }
 
 impl RollingRestart<'_> {
@@ -131,9 +136,10 @@ impl RollingRestart<'_> {
         while !remaining.is_empty() {
             let (next, mut evicted_at) = (self.next_pods(&remaining).await?, Vec::new());
             for pod in &next {
-                self.evict(pod, &next).await?;
+                let warnings = self.evict(pod, &next).await?;
                 evicted_at.push(Instant::now());
                 self.progress.print(&format!("{}: evicted", pod.name()));
+                self.print_warnings(pod, &warnings);
             }
             for (pod, evicted_at) in next.iter().zip(evicted_at) {
                 self.wait_until_ready(pod).await?;
@@ -206,7 +212,7 @@ impl RollingRestart<'_> {
         if let Some(oldest) = others.min_by_key(|pod| pod.created_at())
             && let Some(config_map) = self.settings_object(oldest).await?
         {
-            restart_order::check_settings_arrived(oldest, &config_map, SystemTime::now())?;
+            restart_order::check_settings_arrived(oldest, &config_map, self.session.api.server_time().await?)?;
         }
         Ok(pending)
     }
@@ -225,21 +231,34 @@ impl RollingRestart<'_> {
             let next = restart_order::next_pods(&remaining, &found, self.args.parallel_racks)
                 .map_err(|message| CommandError::new(Exit::Retryable, Reason::RestartBlocked, message))?;
             for pod in &next {
-                let status = found.iter().find(|one| one.pod.name() == pod.name()).map(|one| &one.status);
-                let refused = status.and_then(|status| restart_order::settings_refusal(status.as_ref().ok()?));
-                let result = match (refused, self.check_may_stop(pod).await) {
-                    (Some(message), _) => format!("must not stop: {message}"),
-                    (None, Ok(())) => "can stop now".to_owned(),
-                    (None, Err(StopRefusal::NotYet(message))) => format!("cannot stop now: {message}"),
-                    (None, Err(StopRefusal::Unobservable(message))) => format!("needs --accept-unknown: {message}"),
+                let (result, warnings) = match self.try_stop(pod).await {
+                    Ok(warnings) => ("can stop now".to_owned(), warnings),
+                    Err(refusal) => (refusal.describe(), Vec::new()),
                 };
                 let first = next.first().map(ClusterPod::name).filter(|first| *first != pod.name());
                 let together = first.map(|first| format!(" (together with {first})")).unwrap_or_default();
                 self.progress.print(&format!("{}{together}: {result}", pod.name()));
+                self.print_warnings(pod, &warnings);
                 remaining.remove(pod.name());
             }
         }
         Ok(())
+    }
+
+    /// The checks of the pod, and its eviction as a dry run. Returns the warnings.
+    async fn try_stop(&self, pod: &ClusterPod) -> Result<Vec<String>, StopRefusal> {
+        let warnings = self.check_stop(pod).await?;
+        match self.session.api.create::<Json>(&self.eviction_path(pod)?.dry_run(), &eviction(pod)).await {
+            // A user who may only read can run a dry run too.
+            Err(error) if !error.is_forbidden() => Err(error.into()),
+            Ok(_) | Err(_) => Ok(warnings),
+        }
+    }
+
+    fn print_warnings(&self, pod: &ClusterPod, warnings: &[String]) {
+        for warning in warnings {
+            self.progress.print(&format!("{}: warning: {warning}", pod.name()));
+        }
     }
 
     /// Prepares the command to continue after an interruption. The API server sets creation times, so the restart
@@ -272,40 +291,29 @@ impl RollingRestart<'_> {
     }
 
     /// Evicts the pod as soon as it can stop. If it is deleted for another reason, that counts as its restart.
-    /// `together` are the pods that restart at the same time, with this one.
-    async fn evict(&self, pod: &ClusterPod, together: &[ClusterPod]) -> Result<(), CommandError> {
+    /// `together` are the pods that restart at the same time, with this one. Returns the warnings.
+    async fn evict(&self, pod: &ClusterPod, together: &[ClusterPod]) -> Result<Vec<String>, CommandError> {
         let name = pod.name();
-        // The uid protects a new pod of the same name. This command queries the agent itself, so it also works where
-        // the webhook cannot do that.
-        let accepted = json!({ACCEPT_ANNOTATION: Reason::DisruptionUnchecked});
-        let eviction = json!({
-            "apiVersion": "policy/v1",
-            "kind": "Eviction",
-            "metadata": {"name": name, "namespace": pod.metadata.namespace, "annotations": accepted},
-            "deleteOptions": {"preconditions": {"uid": pod.metadata.uid}},
-        });
         self.progress
             .retry_until(&format!("{name} cannot stop yet"), async || {
-                let path = ApiResource::PODS.named(self.session.api.namespace(), name)?.subresource("eviction");
                 let pods = self.session.list_pods().await?;
                 let same = pods.iter().find(|one| one.metadata.uid == pod.metadata.uid);
-                if same.is_none_or(|one| one.metadata.deletion_timestamp.is_some()) {
-                    return Ok(());
-                }
+                let Some(pod) = same.filter(|one| one.metadata.deletion_timestamp.is_none()) else {
+                    return Ok(Vec::new());
+                };
                 restart_order::check_other_pods(together, &self.session.pods, &pods)?;
-                self.check_settings(pod).await?;
-                match self.check_may_stop(pod).await {
-                    Err(StopRefusal::Unobservable(cause)) => return Err(StepError::Failed(unobservable(name, &cause))),
-                    Err(StopRefusal::NotYet(cause)) => return Err(cause.into()),
-                    Ok(()) => {}
-                }
-                if let Err(error) = self.session.api.create::<Json>(&path, &eviction).await {
+                let warnings = self.check_stop(pod).await.map_err(|refusal| refusal.into_step_error(name))?;
+                if let Err(error) = self.session.api.create::<Json>(&self.eviction_path(pod)?, &eviction(pod)).await {
                     sleep(EVICTION_RETRY_DELAY).await;
                     return Err(error.into());
                 }
-                Ok(())
+                Ok(warnings)
             })
             .await
+    }
+
+    fn eviction_path(&self, pod: &ClusterPod) -> Result<ResourcePath, ApiError> {
+        Ok(ApiResource::PODS.named(self.session.api.namespace(), pod.name())?.subresource("eviction"))
     }
 
     async fn wait_until_ready(&self, pod: &ClusterPod) -> Result<(), CommandError> {
@@ -329,39 +337,53 @@ impl RollingRestart<'_> {
             .await
     }
 
+    /// Returns the warnings. The agent is queried last, so that its verdict is recent when the pod is evicted.
+    async fn check_stop(&self, pod: &ClusterPod) -> Result<Vec<String>, StopRefusal> {
+        self.check_settings(pod).await?;
+        if let Some(cause) = next_pod_check::find_obstacle(&self.session.api, pod).await? {
+            let accept = format!("annotate it with {ACCEPT_ANNOTATION}={}", Reason::DisruptionUnsafe);
+            let message = format!("it could not start again: {cause}. To restart it anyway, {accept}");
+            return Err(StopRefusal::NotReplaceable(Reason::DisruptionUnsafe, message));
+        }
+        self.check_may_stop(pod).await
+    }
+
     /// The settings may have changed during the wait. If the agent refuses them, the new pod would not start.
-    async fn check_settings(&self, pod: &ClusterPod) -> Result<(), StepError> {
-        let snapshot = self.session.fetch_status(pod).await?;
+    async fn check_settings(&self, pod: &ClusterPod) -> Result<(), StopRefusal> {
+        let snapshot = self.session.fetch_status(pod).await.map_err(StopRefusal::NotYet)?;
         let Some(refusal) = restart_order::settings_refusal(&snapshot) else { return Ok(()) };
         if !restart_order::has_refused_settings(&snapshot) && self.has_new_template(pod).await? {
             // The new pod may mount another Secret.
             return Ok(());
         }
-        let message = format!("{} is not restarted: {refusal}", pod.name());
-        Err(StepError::Failed(CommandError::new(Exit::ActionRequired, Reason::SettingsRefused, message)))
+        Err(StopRefusal::NotReplaceable(Reason::SettingsRefused, refusal.to_string()))
     }
 
-    async fn has_new_template(&self, pod: &ClusterPod) -> Result<bool, StepError> {
+    async fn has_new_template(&self, pod: &ClusterPod) -> Result<bool, StopRefusal> {
         for owner in self.session.owners().await? {
-            if owner.outdated_pods(&self.session.pods)?.contains(&pod.name()) {
+            if owner.outdated_pods(&self.session.pods).map_err(StopRefusal::NotYet)?.contains(&pod.name()) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Queries the pod's agent, which observes the quorum, the partitions and the other agents.
-    async fn check_may_stop(&self, pod: &ClusterPod) -> Result<(), StopRefusal> {
+    /// Queries the pod's agent, which observes the quorum, the partitions and the other agents. Returns the warnings.
+    async fn check_may_stop(&self, pod: &ClusterPod) -> Result<Vec<String>, StopRefusal> {
         let address = self.session.status_port(pod).address;
-        let answer = agent_api::check_safe_to_stop(&address, Instant::now() + RESPONSE_TIMEOUT).await;
-        let Err(message) = answer.map_err(|error| StopRefusal::NotYet(error_chain(&error)))? else { return Ok(()) };
+        let report = agent_api::fetch_stop_report(&address, Instant::now() + RESPONSE_TIMEOUT).await;
+        let report = report.map_err(|error| StopRefusal::NotYet(error_chain(&error)))?;
+        let warnings = report.stop.map(|stop| outage_warnings(&stop.notes)).unwrap_or_default();
+        if report.safe {
+            return Ok(warnings);
+        }
         let snapshot = self.session.fetch_status(pod).await.map_err(StopRefusal::NotYet)?;
         if !snapshot.stop.as_ref().is_some_and(StopDecision::is_unobservable) {
-            Err(StopRefusal::NotYet(message.to_string()))
+            Err(StopRefusal::NotYet(report.message.to_string()))
         } else if self.args.accept_unknown {
-            Ok(())
+            Ok(warnings)
         } else {
-            Err(StopRefusal::Unobservable(message.to_string()))
+            Err(StopRefusal::Unobservable(report.message.to_string()))
         }
     }
 
@@ -373,8 +395,46 @@ impl RollingRestart<'_> {
     }
 }
 
-fn unobservable(pod: &str, cause: &str) -> CommandError {
-    let message =
-        format!("{pod} is not restarted: {cause}; to rely on the readiness of the pods, add --accept-unknown");
-    CommandError::new(Exit::ActionRequired, Reason::QuorumNotObservable, message)
+impl StopRefusal {
+    /// The result of a dry run.
+    fn describe(&self) -> String {
+        match self {
+            Self::NotYet(cause) => format!("cannot stop now: {cause}"),
+            Self::Api(error) => format!("cannot stop now: {}", error_chain(error)),
+            Self::Unobservable(cause) => format!("needs --accept-unknown: {cause}"),
+            Self::NotReplaceable(_, cause) => format!("must not stop: {cause}"),
+        }
+    }
+
+    fn into_step_error(self, pod: &str) -> StepError {
+        let (reason, cause) = match self {
+            Self::NotYet(cause) => return StepError::NotYet(cause),
+            Self::Api(error) => return StepError::Api(error),
+            Self::Unobservable(cause) => {
+                let advice = "to rely on the readiness of the pods, add --accept-unknown";
+                (Reason::QuorumNotObservable, format!("{cause}; {advice}"))
+            }
+            Self::NotReplaceable(reason, cause) => (reason, cause),
+        };
+        StepError::Failed(CommandError::new(Exit::ActionRequired, reason, format!("{pod} is not restarted: {cause}")))
+    }
+}
+
+impl From<ApiError> for StopRefusal {
+    fn from(error: ApiError) -> Self {
+        Self::Api(error)
+    }
+}
+
+/// The uid protects a new pod of the same name. This command queries the agent itself, so the annotation lets it work
+/// where the webhook cannot do that. It also makes the API server reject the eviction while the webhook is down
+/// (`restart-evictions.kraftlet.dev`).
+fn eviction(pod: &ClusterPod) -> Json {
+    let accepted = json!({ACCEPT_ANNOTATION: Reason::DisruptionUnchecked});
+    json!({
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": pod.name(), "namespace": pod.metadata.namespace, "annotations": accepted},
+        "deleteOptions": {"preconditions": {"uid": pod.metadata.uid}},
+    })
 }

@@ -36,6 +36,8 @@ struct FakeApiState {
     unserved_paths: Vec<String>,
     /// By path: the error with which a request is refused.
     refusals: BTreeMap<String, (u16, String)>,
+    /// The error with which the creation of a pod is refused.
+    creation_refusal: Option<(u16, String)>,
     /// How many TokenReviews were created.
     token_reviews: usize,
     /// The largest number of objects in one response.
@@ -108,6 +110,10 @@ impl FakeApiObjects {
         self.0.lock().unwrap().refusals.insert(path.to_owned(), (code, message.to_owned()));
     }
 
+    pub(crate) fn set_creation_refusal(&self, code: u16, message: &str) {
+        self.0.lock().unwrap().creation_refusal = Some((code, message.to_owned()));
+    }
+
     pub(crate) fn token_reviews(&self) -> usize {
         self.0.lock().unwrap().token_reviews
     }
@@ -128,6 +134,12 @@ impl FakeApiObjects {
         let outage = error_response(503, "the API server is down");
         if state.writes_until_outage == Some(0) {
             return outage;
+        }
+        if let Some((code, message)) = &state.creation_refusal
+            && method == Method::POST
+            && path.ends_with("/pods")
+        {
+            return error_response(*code, message);
         }
         let version = state.version;
         let response = Self::execute(&mut state, method, path, query, body);
@@ -210,6 +222,7 @@ impl FakeApiObjects {
                 }
                 None => error_response(404, "not found"),
             },
+            Method::POST if query.contains("dryRun=All") => (201, body.clone()),
             Method::POST => {
                 let generated = body["metadata"]["generateName"].as_str().map(|one| format!("{one}{}", state.version));
                 let name = body["metadata"]["name"].as_str().or(generated.as_deref()).unwrap_or_default();

@@ -83,7 +83,8 @@ impl FakeCluster {
         if let Some(agent) = agent {
             return forward(request, agent);
         }
-        let is_eviction = request.method() == Method::POST && path.ends_with("/eviction");
+        let is_eviction =
+            request.method() == Method::POST && path.ends_with("/eviction") && request.uri().query().is_none();
         let (head, body) = request.into_parts();
         let request = Request::from_parts(head, body.collect().await.unwrap().to_bytes());
         let answer = fake_api_server::respond(self.objects.clone(), request).await;

@@ -58,6 +58,8 @@ mod releases;
 #[cfg(test)]
 mod renewal;
 #[cfg(test)]
+mod restart;
+#[cfg(test)]
 mod revocation;
 #[cfg(test)]
 mod simulation;

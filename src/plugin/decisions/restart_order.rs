@@ -63,7 +63,7 @@ pub(crate) fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) 
 const MAX_SETTINGS_DELAY: Duration = Duration::from_secs(130);
 
 /// Checks that a pod that reports no pending restart has the present settings. `config_map` is their object, in which
-/// the API server records the time of each change.
+/// the API server records the time of each change. `now` is from the same clock.
 pub(crate) fn check_settings_arrived(pod: &ClusterPod, config_map: &Value, now: SystemTime) -> Result<(), String> {
     let managers = list(config_map.get("metadata"), "managedFields").iter();
     let changed_at = managers.filter_map(|one| text(one, "time")?.parse::<Timestamp>().ok()).max();
@@ -105,10 +105,7 @@ pub(crate) fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<()
 
 /// The message of the agent's condition that a new pod would not start with the mounted settings or certificates.
 pub(crate) fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
-    let reasons =
-        [Reason::SettingsRefused, Reason::MountedCertificateRefused, Reason::CrlInvalid, Reason::RevocationListInvalid];
-    let refused = snapshot.conditions.iter().find(|condition| reasons.iter().any(|reason| condition.reason == *reason));
-    refused.map(|condition| &condition.message)
+    snapshot.start_refusals().next().map(|condition| &condition.message)
 }
 
 /// Whether the settings themselves are refused, and not only a mounted certificate.

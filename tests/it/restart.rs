@@ -1,0 +1,112 @@
+//! `kubectl kraftlet restart` and pods that could not be created again, with a fake API server and fake agents.
+
+use serde_json::json;
+
+use crate::disruptions::example;
+use crate::fake_api_server::FakeApiObjects;
+use crate::fake_kubectl_proxy::FakeCluster;
+use crate::kubectl;
+use crate::kubectl::{PROXY_SCRIPT, run_plugin};
+
+const POD: &str = "/api/v1/namespaces/prod/pods/events-1";
+const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulsets/events";
+const SETTINGS: &str = "/api/v1/namespaces/prod/configmaps/events";
+const SECRET: &str = "/api/v1/namespaces/prod/secrets/events-tls";
+
+/// The fake API server injects nothing, so the template has the agent already.
+fn cluster() -> FakeCluster {
+    let proxied = kubectl::cluster();
+    let mut set = example("StatefulSet");
+    set["spec"]["replicas"] = json!(2);
+    let pod = &mut set["spec"]["template"]["spec"];
+    pod["initContainers"] = json!([{"name": "kraftlet"}]);
+    pod["volumes"] = json!([
+        {"name": "certificate", "secret": {"secretName": "events-tls"}},
+        {"name": "login", "secret": {"secretName": "missing", "optional": true}},
+    ]);
+    proxied.objects.put(STATEFUL_SET, set);
+    proxied.objects.put(SETTINGS, example("ConfigMap"));
+    proxied.objects.put(SECRET, json!({}));
+    proxied
+}
+
+fn is_evicted(proxied: &FakeCluster) -> bool {
+    proxied.objects.get(POD).unwrap()["metadata"]["uid"] != "uid-1"
+}
+
+fn dry_run(proxied: &FakeCluster) -> String {
+    let (code, printed, failed) = run_plugin(proxied, PROXY_SCRIPT, "restart events-1 --dry-run");
+    assert_eq!(code, 0, "{failed}");
+    assert!(!is_evicted(proxied));
+    printed
+}
+
+#[test]
+fn pod_that_cannot_be_created_again_is_not_restarted() {
+    type Fault = fn(&FakeApiObjects);
+    let faults: [(Fault, &str); 5] = [
+        (|objects| objects.remove(SETTINGS), "ConfigMap events does not exist"),
+        (|objects| objects.remove(SECRET), "Secret events-tls does not exist"),
+        (|objects| objects.set_creation_refusal(403, "violates PodSecurity"), "violates PodSecurity"),
+        (|objects| objects.edit(POD, |pod| pod["metadata"]["ownerReferences"] = json!([])), "it has no owner"),
+        (
+            |objects| objects.edit(STATEFUL_SET, |set| set["spec"]["template"]["spec"]["initContainers"] = json!([])),
+            "kraftlet would not be added",
+        ),
+    ];
+    for (fault, want) in faults {
+        let proxied = cluster();
+        // Otherwise the pod without an owner counts as missing.
+        proxied.objects.edit(STATEFUL_SET, |set| set["spec"]["replicas"] = json!(1));
+        fault(&proxied.objects);
+        let printed = dry_run(&proxied);
+        assert!(printed.starts_with("events-1: must not stop: ") && printed.contains(want), "{want}: {printed}");
+        let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1");
+        assert!(code == 2 && failed.contains(want) && !is_evicted(&proxied), "{failed}");
+
+        proxied
+            .objects
+            .edit(POD, |pod| pod["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("DisruptionUnsafe"));
+        assert_eq!(dry_run(&proxied), "events-1: can stop now\n");
+    }
+}
+
+#[test]
+fn restart_waits_for_a_webhook_that_is_down() {
+    const FAILED_CALL: &str = "failed calling webhook";
+    let faults: [fn(&FakeApiObjects); 2] = [
+        |objects| objects.set_creation_refusal(500, FAILED_CALL),
+        |objects| objects.set_refusal(&format!("{POD}/eviction"), 500, FAILED_CALL),
+    ];
+    for fault in faults {
+        let proxied = cluster();
+        fault(&proxied.objects);
+        let printed = dry_run(&proxied);
+        assert!(printed.starts_with("events-1: cannot stop now: ") && printed.contains(FAILED_CALL), "{printed}");
+        let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1 --timeout 1s");
+        assert!(code == 1 && failed.contains(FAILED_CALL) && !is_evicted(&proxied), "{failed}");
+    }
+}
+
+#[test]
+fn missing_permissions_and_a_full_quota_block_nothing() {
+    for message in [r#"User "on-call" cannot create resource "pods" in API group"#, "exceeded quota: pods"] {
+        let proxied = cluster();
+        proxied.objects.set_creation_refusal(403, message);
+        proxied.objects.set_refusal(SECRET, 403, "secrets is forbidden");
+        proxied.objects.set_refusal(&format!("{POD}/eviction"), 403, "pods/eviction is forbidden");
+        assert_eq!(dry_run(&proxied), "events-1: can stop now\n");
+    }
+}
+
+#[test]
+fn restart_warns_of_partitions_with_too_few_replicas() {
+    let proxied = cluster();
+    let notes = json!([{"reason": "PartitionsNotReplicated", "message": "logs-0"}]);
+    let report = json!({"safe": true, "message": "", "stop": {"blockers": [], "notes": notes}});
+    proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/safe-to-stop", (200, report));
+    let warning = "events-1: warning: PartitionsNotReplicated: logs-0\n";
+    assert_eq!(dry_run(&proxied), format!("events-1: can stop now\n{warning}"));
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1");
+    assert!(code == 0 && printed.starts_with(&format!("events-1: evicted\n{warning}")), "{printed}{failed}");
+}
