@@ -1,12 +1,15 @@
 //! `kubectl drain` and `kubectl rollout restart` while a replica is out of sync for longer than the grace period. Both
 //! must wait, and then finish by themselves. There is no PodDisruptionBudget, so only the webhook makes them wait.
+//! Then the webhook, the signer, the settings and a pod fail, one after the other.
 
 use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Result, ensure};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use regex::Regex;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cases::kubernetes::combined::create_volumes;
 use crate::kubernetes::SYSTEM_NAMESPACE;
@@ -17,6 +20,7 @@ use crate::wait;
 
 const MACHINE: &str = "node1";
 pub(super) const TOPIC: &str = "load-9092";
+const GUARD_LABEL: &str = "kraftlet.dev/guard-evictions";
 const GRACE_PERIOD: &str = "agent: {terminationGracePeriodSeconds: 30}";
 
 /// `kubectl drain` tries every 5 s and the rolling update every 10 s, so these take longer than the grace period.
@@ -26,15 +30,16 @@ const UPDATE_RETRIES: usize = 5;
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     disrupt(kafka).inspect_err(|_| {
         // Only this log shows an eviction that was admitted without a review.
-        let log = fs::read_to_string(kafka.cluster.node.folder.join("log/kube-apiserver.log")).unwrap_or_default();
-        log.lines().filter(|line| line.contains("failing open")).for_each(|line| kafka.context.note(line));
+        failed_calls(kafka).iter().for_each(|line| kafka.context.note(line));
         kafka.context.note(kafka.cluster.pods_and_logs(SYSTEM_NAMESPACE));
     })
 }
 
-fn disrupt(kafka: &KafkaPods<'_>) -> Result<()> {
+fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volumes(kafka)?;
     let example = with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?);
+    let example = example.replace("        name: kafka\n", "        name: kafka\n        imagePullPolicy: Never\n");
+    set_guard(kafka, true)?;
     kafka.apply(&with_setting(&example, GRACE_PERIOD))?;
     kafka.kubectl(&["delete", "poddisruptionbudget", "events"])?;
     kafka.expect_healthy()?;
@@ -49,6 +54,11 @@ fn disrupt(kafka: &KafkaPods<'_>) -> Result<()> {
     rolling_update(kafka)?;
     verify_isr_history(kafka)?;
     kafka.stop_clients()?;
+    update_behind_broken_pod(kafka)?;
+    without_settings_or_signer(kafka, &document(&example, "ConfigMap")?)?;
+    single_replica(kafka)?;
+    kafka.restrict_permissions()?;
+    without_webhook(kafka)?;
 
     kafka.cluster.kubectl(&["cordon", MACHINE])?;
     never_blocked(kafka)?;
@@ -64,6 +74,7 @@ fn drain(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["delete", "pod", "events-2"])?;
     expect_lagging_but_ready(kafka, &lagging)?;
     let before = needed_uids(kafka)?;
+    let unguarded_calls = count_unguarded_calls(kafka)?;
     let log = kafka.context.folder.join("drain.log");
     let text = || fs::read_to_string(&log).unwrap_or_default();
     let selector = "--pod-selector=statefulset.kubernetes.io/pod-name in (events-0, events-1)";
@@ -73,6 +84,7 @@ fn drain(kafka: &KafkaPods<'_>) -> Result<()> {
         let refusals = text().lines().filter(|line| line.contains("events-0 cannot") && line.contains(TOPIC)).count();
         wait::holds(refusals >= DRAIN_REFUSALS, text)
     })?;
+    one_failed_call(kafka)?;
     kafka.context.verify("no pod was evicted", needed_uids(kafka)? == before)?;
     // There is no other machine for the new pods.
     kafka.cluster.kubectl(&["uncordon", MACHINE])?;
@@ -83,9 +95,109 @@ fn drain(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.expect_ready()?;
     let after = needed_uids(kafka)?;
     kafka.context.verify("both pods were replaced", after.iter().all(|uid| !before.contains(uid)))?;
-    kafka.context.eventually("all pods can be evicted again", || {
-        kafka.pods.iter().try_for_each(|pod| try_eviction(kafka, pod)?.require_success("the eviction").map(drop))
-    })
+    kafka
+        .context
+        .verify("an admitted eviction is not checked again", count_unguarded_calls(kafka)? == unguarded_calls)?;
+    expect_all_admitted(kafka)
+}
+
+/// Both replicas of the webhook are frozen until the API server has given up a call.
+fn one_failed_call(kafka: &KafkaPods<'_>) -> Result<()> {
+    let path = "jsonpath={.items[*].status.containerStatuses[*].containerID}";
+    let pods = ["-n", SYSTEM_NAMESPACE, "get", "pods", "-l", "kraftlet.dev/component=webhook", "-o", path];
+    let mut replicas = Vec::new();
+    for container in kafka.cluster.kubectl(&pods)?.split_whitespace() {
+        replicas.push(Pid::from_raw(kafka.cluster.process_of(container)?.cast_signed()));
+    }
+    let signal = |signal: Signal| replicas.iter().try_for_each(|replica| kill(*replica, signal));
+    let (path, eviction) = dry_run_eviction(kafka, "events-1");
+    let file = kafka.context.folder.join("eviction.json");
+    fs::write(&file, eviction.to_string())?;
+    let mut command = kafka.cluster.node.kubectl(&["create", "--raw", &path, "-f", &file.display().to_string()]);
+    let log = kafka.context.folder.join("eviction.log");
+    let before = failed_calls(kafka).len();
+    signal(Signal::SIGSTOP)?;
+    let process = ChildProcess::start("kubectl create", &mut command, &log);
+    let failed = wait::until("a call fails", || wait::holds(failed_calls(kafka).len() > before, String::new));
+    signal(Signal::SIGCONT)?;
+    failed?;
+    process?.wait()?;
+    let text = fs::read_to_string(&log)?;
+    kafka.context.verify_observed("the webhook refuses the eviction after a failed call", text.contains(TOPIC), &text)
+}
+
+/// Kafka's container of events-0 gets an image without Kafka. The update begins with events-2, which is then needed.
+fn update_behind_broken_pod(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.kubectl(&["set", "image", "pod/events-0", "kafka=localhost/pause:1"])?;
+    kafka.kubectl(&["wait", "pod/events-0", "--for=condition=Ready=false", "--timeout=300s"])?;
+    expect_refused(kafka, "events-2", "its agent reports")?;
+    kafka.kubectl(&["rollout", "restart", "statefulset/events"])?;
+    let events = kafka.context.eventually("an Event names the broken pod, and what to do", || {
+        let events = kafka.kubectl(&["get", "events", "--field-selector=reason=FailedDelete"])?;
+        ensure!(events.contains("kubectl delete pod events-0"), "{events}");
+        Ok(events)
+    })?;
+    kafka.context.note(&events);
+    if events.contains("rollingUpdate.partition") {
+        let partition = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": 0}}}});
+        kafka.kubectl(&["patch", "statefulset", "events", &format!("-p={partition}")])?;
+    }
+    kafka.kubectl(&["delete", "pod", "events-0"])?;
+    let finished = kafka.kubectl(&["rollout", "status", "statefulset/events", "--timeout=900s"]);
+    kafka.context.verify_that("the rolling update finishes after that advice", finished)?;
+    kafka.expect_ready()?;
+    expect_all_admitted(kafka)
+}
+
+fn without_settings_or_signer(kafka: &KafkaPods<'_>, config_map: &str) -> Result<()> {
+    kafka.kubectl(&["delete", "configmap", "events"])?;
+    expect_refused(kafka, "events-1", "it could not start again: there is no ConfigMap events")?;
+    expect_dry_run(kafka, "must not stop: it could not start again: ConfigMap events does not exist")?;
+    kafka.apply(config_map)?;
+    while_down(kafka, "signer", || {
+        expect_refused(kafka, "events-1", "no pod of the signer is ready")?;
+        expect_dry_run(kafka, "no pod of the signer is ready")
+    })?;
+    // The stop of the old pod makes room for the new one.
+    kafka.kubectl(&["create", "quota", "full", "--hard=pods=3"])?;
+    kafka.kubectl(&["wait", "quota/full", "--for=jsonpath={.status.used.pods}=3", "--timeout=300s"])?;
+    expect_dry_run(kafka, "can stop now")?;
+    kafka.kubectl(&["delete", "quota", "full"]).map(drop)
+}
+
+fn single_replica(kafka: &KafkaPods<'_>) -> Result<()> {
+    run_tool(kafka, "kafka-topics.sh --create --topic single --replica-assignment 1")?;
+    let warning = "PartitionsNotReplicated: 1 partition (single-0)";
+    kafka.context.eventually("the eviction of the only replica is admitted with a warning", || {
+        let admitted = try_eviction(kafka, "events-1")?.require_success("the eviction")?;
+        wait::holds(admitted.stderr.contains(warning), || admitted.output())
+    })?;
+    let printed = kafka.expect_plugin_succeeds(&["restart", "events-1"])?.stdout;
+    kafka.context.verify_observed("restart prints the warning", printed.contains(warning), &printed)?;
+    expect_all_admitted(kafka)
+}
+
+/// The user of `restart` may not create pods, so only its Eviction can show that the webhook is down.
+fn without_webhook(kafka: &KafkaPods<'_>) -> Result<()> {
+    while_down(kafka, "webhook", || {
+        expect_refused(kafka, "events-1", r#"failed calling webhook "guarded-evictions.kraftlet.dev""#)?;
+        set_guard(kafka, false)?;
+        kafka.context.eventually("a namespace without the label does not depend on the webhook", || {
+            try_eviction(kafka, "events-1")?.require_success("the eviction")
+        })?;
+        expect_dry_run(kafka, r#"failed calling webhook "restart-evictions.kraftlet.dev""#)?;
+        set_guard(kafka, true)
+    })?;
+    expect_dry_run(kafka, "can stop now")
+}
+
+/// Later cases share the cluster, so the component is started after a failure too.
+fn while_down(kafka: &KafkaPods<'_>, component: &str, check: impl FnOnce() -> Result<()>) -> Result<()> {
+    let deployment = format!("deployment/kraftlet-{component}");
+    kafka.cluster.kubectl(&["-n", SYSTEM_NAMESPACE, "scale", &deployment, "--replicas=0"])?;
+    let checked = check();
+    kafka.cluster.install(kafka.context)?;
+    checked
 }
 
 fn rolling_update(kafka: &KafkaPods<'_>) -> Result<()> {
@@ -144,8 +256,8 @@ fn never_blocked(kafka: &KafkaPods<'_>) -> Result<()> {
 
     // The name has an ordinal, so the API server sends its eviction to the webhook.
     let placed = json!({"spec": {"nodeName": MACHINE, "terminationGracePeriodSeconds": 1}});
-    let run = ["-n", "default", "run", "other-0", "--image=localhost/pause:1", &format!("--overrides={placed}")];
-    kafka.cluster.kubectl(&run)?;
+    let run = ["-n", "default", "run", "other-0", "--image=localhost/pause:1", "--image-pull-policy=Never"];
+    kafka.cluster.kubectl(&[&run[..], &[&format!("--overrides={placed}")]].concat())?;
     kafka.cluster.kubectl(&["-n", "default", "wait", "pod/other-0", "--for=condition=Ready", "--timeout=300s"])?;
     let drained = kafka.cluster.kubectl(&["drain", MACHINE, "--force", "--pod-selector=run=other-0", "--timeout=300s"]);
     kafka.context.verify_that("another workload can be evicted", drained).map(drop)
@@ -198,11 +310,47 @@ pub(super) fn expect_refused(kafka: &KafkaPods<'_>, pod: &str, cause: &str) -> R
     Ok(())
 }
 
+fn expect_all_admitted(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.context.eventually("all pods can be evicted again", || {
+        kafka.pods.iter().try_for_each(|pod| try_eviction(kafka, pod)?.require_success("the eviction").map(drop))
+    })
+}
+
+fn expect_dry_run(kafka: &KafkaPods<'_>, want: &str) -> Result<()> {
+    kafka.context.eventually(&format!("restart --dry-run prints {want:?}"), || {
+        let printed = kafka.expect_plugin_succeeds(&["restart", "events-1", "--dry-run"])?.stdout;
+        wait::holds(printed.contains(want), || printed)
+    })
+}
+
+fn set_guard(kafka: &KafkaPods<'_>, is_guarded: bool) -> Result<()> {
+    let change = if is_guarded { format!("{GUARD_LABEL}=true") } else { format!("{GUARD_LABEL}-") };
+    kafka.cluster.kubectl(&["label", "namespace", &kafka.namespace, &change]).map(drop)
+}
+
+/// The lines in the API server's log about failed calls that it has ignored.
+fn failed_calls(kafka: &KafkaPods<'_>) -> Vec<String> {
+    let log = fs::read_to_string(kafka.cluster.node.folder.join("log/kube-apiserver.log")).unwrap_or_default();
+    log.lines().filter(|line| line.contains("failing open")).map(str::to_owned).collect()
+}
+
+/// How often the API server has called the webhook for an eviction that it would admit after a failure.
+fn count_unguarded_calls(kafka: &KafkaPods<'_>) -> Result<u64> {
+    let metrics = kafka.cluster.kubectl(&["get", "--raw", "/metrics"])?;
+    let series = r#"apiserver_admission_webhook_request_total\{.*name="evictions\.kraftlet\.dev".*\} (\d+)"#;
+    Regex::new(series)?.captures_iter(&metrics).map(|sample| Ok(sample[1].parse::<u64>()?)).sum()
+}
+
 /// An eviction as a dry run.
 pub(super) fn try_eviction(kafka: &KafkaPods<'_>, pod: &str) -> Result<ProcessOutput> {
-    let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction?dryRun=All", kafka.namespace);
-    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
+    let (path, eviction) = dry_run_eviction(kafka, pod);
     kafka.kubectl_with(&["create", "--raw", &path, "-f", "-"], &eviction.to_string())
+}
+
+/// The path and the body of the request.
+fn dry_run_eviction(kafka: &KafkaPods<'_>, pod: &str) -> (String, Value) {
+    let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction?dryRun=All", kafka.namespace);
+    (path, json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}))
 }
 
 /// The uids of events-0 and events-1, which must not be terminating.
@@ -222,9 +370,13 @@ fn set_throttle(kafka: &KafkaPods<'_>, is_throttled: bool) -> Result<()> {
 }
 
 fn configure(kafka: &KafkaPods<'_>, arguments: &str) -> Result<()> {
+    run_tool(kafka, &format!("kafka-configs.sh --alter {arguments}"))
+}
+
+fn run_tool(kafka: &KafkaPods<'_>, command: &str) -> Result<()> {
     let server = format!("events-2.events.{}.svc.cluster.local:9092", kafka.namespace);
     let connection = format!("--bootstrap-server {server} --command-config /run/kraftlet/client.properties");
-    run_in_kafka(kafka, &format!("/opt/kafka/bin/kafka-configs.sh --alter {arguments} {connection}")).map(drop)
+    run_in_kafka(kafka, &format!("/opt/kafka/bin/{command} {connection}")).map(drop)
 }
 
 /// The metadata log has every change of the in-sync replicas.
