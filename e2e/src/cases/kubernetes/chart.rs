@@ -123,10 +123,11 @@ fn helm(kafka: &KafkaPods<'_>, arguments: &str) -> Result<String> {
     output_of(helm.args(arguments.split_whitespace()))
 }
 
-/// Writes the objects of a kustomization to a file, without the labels that only the chart sets.
+/// Writes the objects of a kustomization to a file, without the labels of the chart and the pull policy of the tests.
 fn write_objects(kafka: &KafkaPods<'_>, kustomization: &Path, file: &str) -> Result<PathBuf> {
     let text = kafka.cluster.kubectl(&["kustomize", &kustomization.display().to_string()])?;
-    let lines = text.lines().filter(|line| !line.contains("app.kubernetes.io/") && line.trim() != "labels:");
+    let differs = |line: &str| ["labels:", "imagePullPolicy: Never"].contains(&line.trim());
+    let lines = text.lines().filter(|line| !line.contains("app.kubernetes.io/") && !differs(line));
     let file = kafka.context.folder.join(file);
     fs::write(&file, lines.collect::<Vec<_>>().join("\n"))?;
     Ok(file)
