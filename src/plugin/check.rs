@@ -3,7 +3,6 @@
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -110,7 +109,7 @@ pub(crate) async fn check_services(api: &ApiClient, needs_signer: bool, report: 
     if !deployments.check_replicas(api, report).await? {
         return Ok(());
     }
-    let now = api_server_time(api).await?;
+    let now = api.server_time().await?;
     if deployments.signer.is_some() {
         check_signer(api, now, report).await?;
     }
@@ -127,7 +126,7 @@ async fn check_components(
     mutating: &Value,
     report: &mut DoctorReport,
 ) -> ApiResult<()> {
-    let now = api_server_time(api).await?;
+    let now = api.server_time().await?;
     let deployments = Deployments::read(api).await?;
     if !deployments.check_replicas(api, report).await? {
         return Ok(());
@@ -197,13 +196,6 @@ async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<O
     let review = json!({"spec": {"resourceAttributes": {"verb": "create", "group": group, "resource": resource}}});
     let review: Value = api.create(&ApiResource::SELF_ACCESS_REVIEWS.all(), &review).await?;
     Ok(doctor::check_permission(resource, &review))
-}
-
-/// Every user may create a SelfSubjectReview. It is not stored, but has a time of creation.
-async fn api_server_time(api: &ApiClient) -> ApiResult<SystemTime> {
-    let review: Value = api.create(&ApiResource::SELF_REVIEWS.all(), &json!({})).await?;
-    let time = review.pointer("/metadata/creationTimestamp").and_then(|time| time.as_str()?.parse::<Timestamp>().ok());
-    Ok(time.map_or_else(SystemTime::now, SystemTime::from))
 }
 
 /// Sends invalid settings, which only the webhook refuses. This tests the whole path from the API server.

@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
-use crate::cluster::{Cluster, ConfiguredSource, SIGNER_ADDRESS, SIGNER_NAME};
+use crate::cluster::{Cluster, ConfiguredSource, SIGNER_ADDRESS};
 use crate::inject::InjectionRefusal;
 use crate::kubernetes::{ACCEPT_ANNOTATION, PodName, lists};
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
@@ -230,13 +230,10 @@ impl SiblingCheck<'_> {
 
 /// Whether a new pod gets a certificate from the signer that is installed with the webhook.
 pub(crate) fn needs_installed_signer(cluster: &Cluster) -> bool {
-    cluster.certificates.values().any(|certificate| match &certificate.source {
-        ConfiguredSource::Signer(address) => address == SIGNER_ADDRESS,
-        ConfiguredSource::PodCertificate(signer) => signer == SIGNER_NAME,
-        ConfiguredSource::Mounted(_)
-        | ConfiguredSource::Secret(_)
-        | ConfiguredSource::CertManager(_)
-        | ConfiguredSource::LocalCa(_) => false,
+    cluster.certificates.values().any(|certificate| {
+        let is_elsewhere =
+            matches!(&certificate.source, ConfiguredSource::Signer(address) if address != SIGNER_ADDRESS);
+        certificate.is_from_signer() && !is_elsewhere
     })
 }
 

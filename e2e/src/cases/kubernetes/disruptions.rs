@@ -1,6 +1,6 @@
 //! `kubectl drain` and `kubectl rollout restart` while a replica is out of sync for longer than the grace period. Both
 //! must wait, and then finish by themselves. There is no PodDisruptionBudget, so only the webhook makes them wait.
-//! Then the webhook, the signer, the settings and a pod fail, one after the other.
+//! The webhook, the signer, the settings and a pod fail too, one after the other.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use regex::Regex;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cases::kubernetes::combined::create_volumes;
 use crate::kubernetes::SYSTEM_NAMESPACE;
@@ -40,25 +40,26 @@ fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let example = with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?);
     let example = example.replace("        name: kafka\n", "        name: kafka\n        imagePullPolicy: Never\n");
     set_guard(kafka, true)?;
-    kafka.apply(&with_setting(&example, GRACE_PERIOD))?;
+    let manifests = with_setting(&example, GRACE_PERIOD);
+    kafka.apply(&manifests)?;
     kafka.kubectl(&["delete", "poddisruptionbudget", "events"])?;
     kafka.expect_healthy()?;
+    without_settings_or_signer(kafka, &document(&manifests, "ConfigMap")?)?;
+    kafka.restrict_permissions()?;
+    without_webhook(kafka)?;
     kafka.start_clients_of_signer()?;
     for broker in 0..3 {
         configure(kafka, &format!("--broker {broker} --add-config leader.replication.throttled.rate=1"))?;
     }
     drain(kafka)?;
-    verify_isr_history(kafka)?;
+    kafka.verify_isr_history("events-2")?;
     // The pods of the rolling update get the default grace period.
     kafka.apply(&document(&example, "ConfigMap")?)?;
     rolling_update(kafka)?;
-    verify_isr_history(kafka)?;
+    kafka.verify_isr_history("events-2")?;
     kafka.stop_clients()?;
     update_behind_broken_pod(kafka)?;
-    without_settings_or_signer(kafka, &document(&example, "ConfigMap")?)?;
     single_replica(kafka)?;
-    kafka.restrict_permissions()?;
-    without_webhook(kafka)?;
 
     kafka.cluster.kubectl(&["cordon", MACHINE])?;
     never_blocked(kafka)?;
@@ -110,7 +111,8 @@ fn one_failed_call(kafka: &KafkaPods<'_>) -> Result<()> {
         replicas.push(Pid::from_raw(kafka.cluster.process_of(container)?.cast_signed()));
     }
     let signal = |signal: Signal| replicas.iter().try_for_each(|replica| kill(*replica, signal));
-    let (path, eviction) = dry_run_eviction(kafka, "events-1");
+    let path = format!("/api/v1/namespaces/{}/pods/events-1/eviction?dryRun=All", kafka.namespace);
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "events-1"}});
     let file = kafka.context.folder.join("eviction.json");
     fs::write(&file, eviction.to_string())?;
     let mut command = kafka.cluster.node.kubectl(&["create", "--raw", &path, "-f", &file.display().to_string()]);
@@ -166,7 +168,7 @@ fn without_settings_or_signer(kafka: &KafkaPods<'_>, config_map: &str) -> Result
 }
 
 fn single_replica(kafka: &KafkaPods<'_>) -> Result<()> {
-    run_tool(kafka, "kafka-topics.sh --create --topic single --replica-assignment 1")?;
+    kafka.run_tool("events-2", "topics", "--create --topic single --replica-assignment 1")?;
     let warning = "PartitionsNotReplicated: 1 partition (single-0)";
     kafka.context.eventually("the eviction of the only replica is admitted with a warning", || {
         let admitted = try_eviction(kafka, "events-1")?.require_success("the eviction")?;
@@ -343,14 +345,7 @@ fn count_unguarded_calls(kafka: &KafkaPods<'_>) -> Result<u64> {
 
 /// An eviction as a dry run.
 pub(super) fn try_eviction(kafka: &KafkaPods<'_>, pod: &str) -> Result<ProcessOutput> {
-    let (path, eviction) = dry_run_eviction(kafka, pod);
-    kafka.kubectl_with(&["create", "--raw", &path, "-f", "-"], &eviction.to_string())
-}
-
-/// The path and the body of the request.
-fn dry_run_eviction(kafka: &KafkaPods<'_>, pod: &str) -> (String, Value) {
-    let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction?dryRun=All", kafka.namespace);
-    (path, json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}))
+    kafka.evict(pod, "?dryRun=All")
 }
 
 /// The uids of events-0 and events-1, which must not be terminating.
@@ -369,31 +364,7 @@ fn set_throttle(kafka: &KafkaPods<'_>, is_throttled: bool) -> Result<()> {
     configure(kafka, &format!("--topic {TOPIC} {change}"))
 }
 
-fn configure(kafka: &KafkaPods<'_>, arguments: &str) -> Result<()> {
-    run_tool(kafka, &format!("kafka-configs.sh --alter {arguments}"))
-}
-
-fn run_tool(kafka: &KafkaPods<'_>, command: &str) -> Result<()> {
-    let server = format!("events-2.events.{}.svc.cluster.local:9092", kafka.namespace);
-    let connection = format!("--bootstrap-server {server} --command-config /run/kraftlet/client.properties");
-    run_in_kafka(kafka, &format!("/opt/kafka/bin/{command} {connection}")).map(drop)
-}
-
-/// The metadata log has every change of the in-sync replicas.
-fn verify_isr_history(kafka: &KafkaPods<'_>) -> Result<()> {
-    let java = "java -Xmx128m -XX:TieredStopAtLevel=1 -cp '/opt/kafka/libs/*:/opt/kafka/tools/*'";
-    let file = "/var/lib/kafka/data/log/__cluster_metadata-0/00000000000000000000.log";
-    let dump = format!("{java} org.apache.kafka.tools.DumpLogSegments --cluster-metadata-decoder --files {file}");
-    let records = run_in_kafka(kafka, &dump)?;
-    let pattern = Regex::new(r#""isr":\[[0-9,]*\]"#)?;
-    let sizes: Vec<usize> =
-        pattern.find_iter(&records).map(|isr| isr.as_str().matches(char::is_numeric).count()).collect();
-    kafka.context.note(format_args!("the metadata log has {} lists of in-sync replicas", sizes.len()));
-    let claim = "the smallest number of in-sync replicas was min.insync.replicas, 2";
-    kafka.context.verify_observed(claim, sizes.iter().min() == Some(&2), format_args!("{sizes:?}"))
-}
-
 /// In events-2, which no disruption affects meanwhile.
-fn run_in_kafka(kafka: &KafkaPods<'_>, script: &str) -> Result<String> {
-    kafka.kubectl(&["exec", "events-2", "-c", "kafka", "--", "bash", "-c", script])
+fn configure(kafka: &KafkaPods<'_>, arguments: &str) -> Result<()> {
+    kafka.run_tool("events-2", "configs", &format!("--alter {arguments}")).map(drop)
 }
