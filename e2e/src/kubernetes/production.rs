@@ -98,7 +98,9 @@ impl KafkaPods<'_> {
 /// The command of a program of `e2e/java`, from the image or from /tmp, in the application's container.
 pub fn java_command<'a>(class: &'a str, arguments: &[&'a str]) -> Vec<&'a str> {
     let mut command = vec!["java", "-Xmx160m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
-    command.extend(["-Dkeystore.pkcs12.keyPbeIterationCount=1", "-Dlog4j2.level=WARN"]);
+    command.push("-Dkeystore.pkcs12.keyPbeIterationCount=1");
+    // The log would go to standard output, which has the results.
+    command.push("-Dlog4j2.level=OFF");
     command.extend(["-cp", "/opt/kafka/libs/*:/opt/tests/clients.jar:/run/kraftlet-client/ssl-engine.jar:/tmp", class]);
     command.extend(arguments);
     command

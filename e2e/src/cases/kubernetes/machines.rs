@@ -35,11 +35,11 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     cut_off_leader(kafka)?;
     lose_machine(kafka)?;
 
-    verify_placement(kafka)?;
-    expect_no_findings(kafka)?;
     let acknowledged = kafka.end_load(true)?;
     verify_replicas(kafka, acknowledged)?;
-    kafka.verify_isr_history("events-controller-0")
+    kafka.verify_isr_history("events-controller-0")?;
+    verify_placement(kafka)?;
+    expect_no_findings(kafka)
 }
 
 fn running_workers(kafka: &KafkaPods<'_>) -> Vec<String> {
