@@ -17,6 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use kraftlet::base::network;
 use kraftlet::base::network::HttpResponse;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -34,6 +35,8 @@ pub(crate) type FakeAgentResponses = BTreeMap<&'static str, (u16, Value)>;
 pub(crate) struct FakeCluster {
     pub(crate) objects: FakeApiObjects,
     pub(crate) agents: Arc<Mutex<BTreeMap<String, FakeAgentResponses>>>,
+    /// The path and the options of each deletion, which removes its object at once.
+    pub(crate) deletions: Arc<Mutex<Vec<(String, Value)>>>,
     /// If set, a request creates this file and gets no response.
     pub(crate) silence_marker: Option<PathBuf>,
 }
@@ -87,6 +90,11 @@ impl FakeCluster {
             request.method() == Method::POST && path.ends_with("/eviction") && request.uri().query().is_none();
         let (head, body) = request.into_parts();
         let request = Request::from_parts(head, body.collect().await.unwrap().to_bytes());
+        if request.method() == Method::DELETE {
+            self.objects.remove(&path);
+            self.deletions.lock().unwrap().push((path, serde_json::from_slice(request.body()).unwrap()));
+            return network::response(StatusCode::OK, "application/json", "{}");
+        }
         let answer = fake_api_server::respond(self.objects.clone(), request).await;
         if is_eviction && answer.status().is_success() {
             // The StatefulSet replaces the pod at once.
