@@ -65,6 +65,7 @@ pub fn cases() -> Vec<TestCase> {
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
         case(USUAL, "recover-quorum", COMBINED_PODS, guides::recover_quorum),
+        case(USUAL, "replace-disk", COMBINED_PODS, guides::replace_disk),
         case(USUAL, "adopt", BITNAMI_PODS, adopt::bitnami),
         case(USUAL, "hand-made-to-tls", COMBINED_PODS, adopt::hand_made),
         case(USUAL, "attach", COMBINED_PODS, attach::run),
