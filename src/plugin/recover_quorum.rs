@@ -24,7 +24,8 @@ use crate::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, Rec
 
 For a quorum whose majority has lost its disks. The longest remaining metadata log, of a controller or a broker, \
 becomes the log of new voters. Other logs are moved aside, and none is deleted. The command refuses while a leader \
-exists or a majority could still start. After an interruption, run it again.
+exists or a majority could still start. After an interruption, run it again. Of two commands at once, the later one \
+continues.
 
 Required permissions: list pods; get and create pods/portforward; get pods/log, configmaps and statefulsets; with \
 --confirm also patch configmaps and delete pods.
@@ -65,7 +66,10 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRecoverQuorumArgs) -> Res
         check_health(&session, pods.cluster.agent.orders_port, &progress).await
     });
     let advice = "the same command continues this recovery; --without POD gives up a node that does not come back";
-    result.map_err(|error| if has_begun { error.with_notes(vec![advice.to_owned()]) } else { error })
+    result.map_err(|error| {
+        let is_taken_over = error.reason() == Reason::RecoveryUnfinished;
+        if has_begun && !is_taken_over { error.with_notes(vec![advice.to_owned()]) } else { error }
+    })
 }
 
 /// Prints the copies and the plan. If it is confirmed, stores the beginning of the recovery.
@@ -88,6 +92,9 @@ async fn plan(
                 && let Err(refusal) = recovery::plan_recovery(&record, &nodes, settings)
             {
                 progress.print(&format!("It is not replaced by a new one: {refusal} [{}]", refusal.reason()));
+            }
+            if is_confirmed {
+                recovery::take_over(pods, &record).await.map_err(reported)?;
             }
         }
         RecoveryAssessment::New(plan) => {

@@ -32,6 +32,8 @@ pub(crate) struct RecoveryPods<'a> {
     resource_version: String,
     /// The record that was last loaded or stored.
     latest: Option<RecoveryRecord>,
+    /// A record that was sent, and may be stored although the request has failed.
+    unconfirmed: Option<RecoveryRecord>,
     /// As last observed.
     pods: BTreeMap<NodeId, ClusterPod>,
 }
@@ -59,7 +61,7 @@ impl<'a> RecoveryPods<'a> {
         }
         let settings = SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_pod)?).await?;
         let SettingsConfigMap { name: config_map, cluster, .. } = settings;
-        Ok(Self { session, cluster, config_map, resource_version: String::new(), latest: None, pods: BTreeMap::new() })
+        Ok(Self { session, cluster, config_map, resource_version: String::new(), latest: None, unconfirmed: None, pods: BTreeMap::new() })
     }
 
     /// The node ids of pods, which need not exist.
@@ -109,6 +111,14 @@ impl RecoveryCluster for RecoveryPods<'_> {
             );
             return Err(ReportedError::new(Reason::RecoveryRecordMissing, message));
         }
+        let is_newer = self.latest.as_ref().is_some_and(|latest| latest.revision < record.revision);
+        if is_newer && self.unconfirmed.as_ref() != Some(&record) {
+            let message = format!(
+                "another recovery is running: a second `recover-quorum --confirm` has changed {place}; let that \
+                 command finish, and run this one again only if the other has ended with an error"
+            );
+            return Err(ReportedError::new(Reason::RecoveryUnfinished, message));
+        }
         self.latest = Some(record.clone());
         Ok(record)
     }
@@ -119,7 +129,15 @@ impl RecoveryCluster for RecoveryPods<'_> {
             json!({"metadata": {"resourceVersion": self.resource_version}, "data": {RECOVERY_KEY: record.encode()}});
         let store =
             async { api.patch(&ApiResource::CONFIG_MAPS.named(api.namespace(), &self.config_map)?, &patch).await };
-        store.await.map_err(|error| api_error("cannot store the record in the ConfigMap", &error))?;
+        if let Err(error) = store.await {
+            if error.is_conflict() {
+                // This fails if the cause is another recovery, and not a change of the settings.
+                self.load_record().await?;
+            } else {
+                self.unconfirmed = Some(record.clone());
+            }
+            return Err(api_error("cannot store the record in the ConfigMap", &error));
+        }
         self.latest = Some(record.clone());
         Ok(())
     }
@@ -145,8 +163,9 @@ impl RecoveryCluster for RecoveryPods<'_> {
     }
 
     async fn ask(&mut self, node_id: NodeId, request: RecoveryRequest) -> Result<RecoveryResponse, ReportedError> {
-        let target = self.orders_port(self.pod(node_id)?);
-        agent_api::ask_for_recovery(&target, &request, Instant::now() + RESPONSE_TIMEOUT).await
+        let pod = self.pod(node_id)?;
+        let response = ask_agent(&self.orders_port(pod), &request).await;
+        response.map_err(|error| error.context(pod.name()))
     }
 
     /// A PodDisruptionBudget would refuse an eviction. The uid protects a new pod of the same name.
@@ -197,8 +216,7 @@ async fn read_report(
     let cause = match pod.read_port() {
         Err(cause) if !pod.is_running(INIT_CONTAINER) => cause,
         Ok(_) | Err(_) => {
-            let deadline = Instant::now() + RESPONSE_TIMEOUT;
-            match agent_api::ask_for_recovery(&orders_port, &RecoveryRequest::Report, deadline).await {
+            match ask_agent(&orders_port, &RecoveryRequest::Report).await {
                 Ok(RecoveryResponse::Report(report)) => return Ok(Ok(*report)),
                 Ok(_) => "the agent has responded to another request".to_owned(),
                 Err(error) if error.reason() == Reason::AgentUnreachable => "the agent does not listen yet".to_owned(),
@@ -210,6 +228,18 @@ async fn read_report(
         }
     };
     Ok(read_init_report(api, pod, cause).await)
+}
+
+/// A pod that stops closes a forwarded port without a response. That does not mean that another program has the port.
+async fn ask_agent(target: &AgentTarget, request: &RecoveryRequest) -> Result<RecoveryResponse, ReportedError> {
+    match agent_api::ask_for_recovery(target, request, Instant::now() + RESPONSE_TIMEOUT).await {
+        Err(error) if error.reason() == Reason::AgentResponseInvalid && error.is_retryable() => {
+            tracing::debug!("{}", error_chain(&error));
+            let message = "its agent has not completed the response; the pod may be restarting";
+            Err(ReportedError::retryable(Reason::AgentNotResponding, message))
+        }
+        response => response,
+    }
 }
 
 /// `cause` is the error if no `init` has left a report.

@@ -17,6 +17,7 @@ use crate::recovery::steps::{RecoveryStep, next_step};
 /// What a recovery needs of its environment. After a retryable error, the step is derived again.
 #[expect(async_fn_in_trait, reason = "a recovery runs on one thread")]
 pub trait RecoveryCluster {
+    /// Must fail if another command has changed the record since this one last loaded or stored it.
     async fn load_record(&mut self) -> Result<RecoveryRecord, ReportedError>;
 
     /// Must fail if the record has changed since it was last loaded, so that two commands never both choose a seed.
@@ -55,12 +56,30 @@ pub async fn begin(cluster: &mut impl RecoveryCluster, record: &RecoveryRecord) 
     cluster.store_record(&record).await
 }
 
+/// Continues an unfinished recovery. Its command may have ended or still run, and no clock could tell. The new revision
+/// of the record ends a command that runs.
+pub async fn take_over(cluster: &mut impl RecoveryCluster, record: &RecoveryRecord) -> Result<(), ReportedError> {
+    cluster.store_record(&record.changed(|_| {})).await
+}
+
 /// Observes the cluster, and executes one step. An error needs a person.
 pub async fn advance(
     cluster: &mut impl RecoveryCluster,
     settings: &RecoverySettings,
 ) -> Result<RecoveryProgress, ReportedError> {
-    match try_advance(cluster, settings).await {
+    let is_rejected = |result: &Result<RecoveryProgress, ReportedError>| {
+        result.as_ref().is_err_and(|error| error.reason() == Reason::AgentRequestRejected && !error.is_retryable())
+    };
+    let mut result = try_advance(cluster, settings).await;
+    // The transfers of two commands to one controller spoil each other, and the agent reports that as a defect of its
+    // disk. In the second attempt, the earlier command ends with the changed record, and the later one is alone.
+    if is_rejected(&result) {
+        result = try_advance(cluster, settings).await;
+    }
+    if is_rejected(&result) {
+        result = cluster.load_record().await.and(result);
+    }
+    match result {
         Err(error) if error.is_retryable() => Ok(RecoveryProgress::Waiting(error_chain(&error))),
         result => result,
     }
@@ -132,7 +151,7 @@ async fn transfer_seed(
     pieces: &[SeedPiece],
     controller: NodeId,
 ) -> Result<(), ReportedError> {
-    cluster.ask(controller, RecoveryRequest::BeginSeed).await?;
+    write_seed(cluster, controller, RecoveryRequest::BeginSeed).await?;
     for piece in pieces {
         let mut copied = 0;
         while copied < piece.length {
@@ -143,11 +162,21 @@ async fn transfer_seed(
                 return Err(unexpected_response(source));
             };
             let write = RecoveryRequest::WriteSeed { file: piece.seed_file.clone(), start: copied, chunk };
-            cluster.ask(controller, write).await?;
+            write_seed(cluster, controller, write).await?;
             copied += length;
         }
     }
-    cluster.ask(controller, RecoveryRequest::InstallSeed).await.map(drop)
+    write_seed(cluster, controller, RecoveryRequest::InstallSeed).await
+}
+
+/// Loads the record first, so that at most one request follows after another command has taken over.
+async fn write_seed(
+    cluster: &mut impl RecoveryCluster,
+    controller: NodeId,
+    request: RecoveryRequest,
+) -> Result<(), ReportedError> {
+    cluster.load_record().await?;
+    cluster.ask(controller, request).await.map(drop)
 }
 
 /// `None` if brokers without data may start.

@@ -10,6 +10,7 @@
 //! 4. No node starts with a copy from before the recovery (`node_start.rs`).
 //! 5. No broker without data starts before its partitions have other leaders (`node_start.rs`, `elections.rs`).
 //! 6. A seed that is older than the data of a broker is refused (`plan.rs`).
+//! 7. One command executes a recovery at a time: the one that was confirmed last (`driver.rs`).
 //!
 //! The only stored state is the [`RecoveryRecord`], beside the settings. `init` reads it at every start, and waits
 //! while it has to. The command derives each step from the record and from the reports of the nodes.
@@ -26,7 +27,7 @@ mod copy;
 mod seed;
 
 pub use copy::io::{NodeDisks, read_copy, read_position};
-pub use driver::{RecoveryCluster, RecoveryProgress, advance, begin};
+pub use driver::{RecoveryCluster, RecoveryProgress, advance, begin, take_over};
 pub use elections::MAX_LEADERLESS;
 pub use messages::{
     BrokerPartitions, DiskReport, IntactCopy, LeaderElection, LeaderlessReplica, LogPosition, MAX_SEED_CHUNK_BYTES,

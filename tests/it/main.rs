@@ -34,6 +34,8 @@ mod storage;
 #[cfg(test)]
 mod recovery;
 #[cfg(test)]
+mod recover_quorum;
+#[cfg(test)]
 mod replace;
 #[cfg(test)]
 mod health;

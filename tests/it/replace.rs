@@ -9,7 +9,9 @@ const POD: &str = "/api/v1/namespaces/prod/pods/events-1";
 const CLAIM: &str = "/api/v1/namespaces/prod/persistentvolumeclaims/data-events-1";
 const MACHINE: &str = "/api/v1/nodes/worker-1";
 
-const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nformed: true\n\
+pub(crate) const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events";
+
+pub(crate) const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nformed: true\n\
     clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
     pools:\n- {statefulSet: events, roles: [broker, controller], replicas: 3}\n\
     certificates:\n  node:\n    source: {secret: {name: events-node-tls}}\n";
@@ -18,7 +20,7 @@ const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: e
 fn with_silent_machine() -> FakeCluster {
     let proxied = cluster();
     let objects = &proxied.objects;
-    objects.put("/api/v1/namespaces/prod/configmaps/events", json!({"data": {"cluster.yaml": SETTINGS}}));
+    objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
     let spec = json!({"replicas": 3, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
     objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", json!({"spec": spec}));
     objects

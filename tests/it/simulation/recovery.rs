@@ -82,6 +82,8 @@ struct World {
     crash_at: u64,
     /// The negative control: `init` ignores that a copy is outdated.
     keeps_old_copies: bool,
+    /// How many of the next installations of a seed are rejected, as after a request of a second command.
+    spoiled_transfers: u32,
     violation: Option<String>,
 }
 
@@ -166,6 +168,7 @@ impl World {
             next_directory_id: 100,
             crash_at: u64::MAX,
             keeps_old_copies: false,
+            spoiled_transfers: 0,
             tick: 0,
             calls: 0,
             leader: None,
@@ -409,6 +412,10 @@ impl World {
             (RecoveryRequest::WriteSeed { chunk, .. }, Pod::Waiting(_)) => {
                 self.nodes[index].disk.transferred.extend(chunk.0.iter())
             }
+            (RecoveryRequest::InstallSeed, _) if self.spoiled_transfers > 0 => {
+                self.spoiled_transfers -= 1;
+                return Err(ReportedError::new(Reason::AgentRequestRejected, "[RecoveryDiskFailed]"));
+            }
             (RecoveryRequest::InstallSeed, Pod::Waiting(record)) => {
                 let record: serde_json::Value = serde_json::from_str(&record.encode()).unwrap();
                 let epoch = record["preparing"]["seeding"]["epoch"].as_i64().unwrap().try_into().unwrap();
@@ -505,6 +512,13 @@ fn recovery_survives_a_crash_at_every_step() {
         println!("{recovered} recoveries, {crashes} crashes");
         assert!(recovered >= 20 && crashes >= 2000, "{recovered} recoveries, {crashes} crashes");
     }
+}
+
+#[test]
+fn disk_is_blamed_only_after_a_second_transfer() {
+    let fails = |world: &World, spoiled_transfers| World { spoiled_transfers, ..world.clone() }.run().is_err();
+    assert!(losses(4_400).all(|(_, world)| !fails(&world, 1)));
+    assert!(losses(4_400).any(|(_, world)| fails(&world, 2)));
 }
 
 #[test]
