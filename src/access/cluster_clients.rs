@@ -18,6 +18,10 @@ pub struct ClusterClients {
     pub clients: Vec<ObservedClient>,
     /// The latest first.
     pub failures: Vec<FailedHandshakes>,
+    /// The earliest time at which a node has written its list. Ages are measured from it, because the times in the lists
+    /// are by the nodes' clocks. So clocks that differ can only make a client seem more recent.
+    #[serde(skip)]
+    pub listed_at: Option<SystemTime>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -41,6 +45,7 @@ impl ClusterClients {
     /// Merges the responses of the agents, each with the name of its pod.
     pub fn merge(responses: Vec<(BoundedText, Result<NodeClients, CoverageGap>)>) -> Self {
         let lists = responses.iter().filter_map(|(_, response)| response.as_ref().ok());
+        let listed_at = lists.clone().filter_map(|list| list.listed_at).min();
         let node_subjects: BTreeSet<_> =
             lists.flat_map(|list| &list.node_certificates).map(|leaf| leaf.subject.clone()).collect();
         let mut nodes = Vec::new();
@@ -64,7 +69,7 @@ impl ClusterClients {
         }
         let mut failures: Vec<FailedHandshakes> = failures.into_values().collect();
         failures.sort_by_key(|failure| Reverse(failure.last_failed_at));
-        Self { nodes, clients: clients.into_values().collect(), failures }
+        Self { nodes, clients: clients.into_values().collect(), failures, listed_at }
     }
 
     /// Every client since this time is listed. `None` if a node has a gap, or if there is no node.
@@ -154,6 +159,13 @@ mod tests {
         assert_eq!((shop.pods.len(), shop.addresses.len()), (2, 1));
         assert_eq!(Vec::from_iter(merged.failures.iter().map(|one| one.count)), [2]);
         assert_eq!(merged.complete_since(), Some(at(4)));
+    }
+
+    #[test]
+    fn ages_are_measured_from_the_earliest_clock() {
+        let listed_at = |seconds: Option<u64>| Ok(NodeClients { listed_at: seconds.map(at), ..node(Vec::new()) });
+        let merged = cluster(vec![listed_at(Some(900)), listed_at(None), listed_at(Some(300))]);
+        assert_eq!(merged.listed_at, Some(at(300)));
     }
 
     #[test]

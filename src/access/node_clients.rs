@@ -17,6 +17,9 @@ use crate::pki::Fingerprint;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeClients {
+    /// When the list was written, by the node's clock. An agent of 0.2.0 does not pass it on.
+    #[serde(default, rename = "at", with = "json_format")]
+    pub listed_at: Option<SystemTime>,
     /// The start of Kafka, or a later time if the engine has dropped entries.
     #[serde(with = "json_format")]
     pub observing_since: SystemTime,

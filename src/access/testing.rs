@@ -62,6 +62,7 @@ pub(crate) fn failure(certificate: &PresentedCertificate) -> FailedHandshakes {
 
 pub(crate) fn node(clients: Vec<ObservedClient>) -> NodeClients {
     NodeClients {
+        listed_at: None,
         observing_since: at(0),
         omitted_connections: 0,
         node_certificates: Vec::new(),

@@ -44,7 +44,8 @@ pub(crate) async fn observe_clients(
     for namespace in policy.map(ClientPolicy::namespaces).unwrap_or_default() {
         applications.extend(query_namespace(session, namespace).await?);
     }
-    Ok(ClientEvidence { seen, pods: applications, policy: policy.cloned(), quiet_period, now: SystemTime::now() })
+    let now = seen.listed_at.unwrap_or_else(SystemTime::now);
+    Ok(ClientEvidence { seen, pods: applications, policy: policy.cloned(), quiet_period, now })
 }
 
 /// Makes the sidecar of the pod `<namespace>/<name>` query the signer now.

@@ -40,7 +40,7 @@ pub(crate) struct KubectlClientsArgs {
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlClientsArgs) -> Result<CommandOutput, CommandError> {
     with_cluster(cluster, CommandAccess::ReadOnly, async |session| {
         let mut found = collect_clients(&session, &session.pods, args.orders.port).await;
-        let now = SystemTime::now();
+        let now = found.listed_at.unwrap_or_else(SystemTime::now);
         let is_recent = |at: SystemTime| now.duration_since(at).unwrap_or_default() <= args.since;
         found.clients.retain(|client| client.connections > 0 || is_recent(client.last_seen_at));
         found.clients.retain(|client| args.nodes || !client.is_node);

@@ -61,7 +61,15 @@ impl<'a> RecoveryPods<'a> {
         }
         let settings = SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_pod)?).await?;
         let SettingsConfigMap { name: config_map, cluster, .. } = settings;
-        Ok(Self { session, cluster, config_map, resource_version: String::new(), latest: None, unconfirmed: None, pods: BTreeMap::new() })
+        Ok(Self {
+            session,
+            cluster,
+            config_map,
+            resource_version: String::new(),
+            latest: None,
+            unconfirmed: None,
+            pods: BTreeMap::new(),
+        })
     }
 
     /// The node ids of pods, which need not exist.
@@ -215,17 +223,15 @@ async fn read_report(
     }
     let cause = match pod.read_port() {
         Err(cause) if !pod.is_running(INIT_CONTAINER) => cause,
-        Ok(_) | Err(_) => {
-            match ask_agent(&orders_port, &RecoveryRequest::Report).await {
-                Ok(RecoveryResponse::Report(report)) => return Ok(Ok(*report)),
-                Ok(_) => "the agent has responded to another request".to_owned(),
-                Err(error) if error.reason() == Reason::AgentUnreachable => "the agent does not listen yet".to_owned(),
-                Err(error) if error.reason() == Reason::RecoveryUnsupported => {
-                    return Err(error.context(format!("update kraftlet in {} first", pod.name())));
-                }
-                Err(error) => error_chain(&error),
+        Ok(_) | Err(_) => match ask_agent(&orders_port, &RecoveryRequest::Report).await {
+            Ok(RecoveryResponse::Report(report)) => return Ok(Ok(*report)),
+            Ok(_) => "the agent has responded to another request".to_owned(),
+            Err(error) if error.reason() == Reason::AgentUnreachable => "the agent does not listen yet".to_owned(),
+            Err(error) if error.reason() == Reason::RecoveryUnsupported => {
+                return Err(error.context(format!("update kraftlet in {} first", pod.name())));
             }
-        }
+            Err(error) => error_chain(&error),
+        },
     };
     Ok(read_init_report(api, pod, cause).await)
 }

@@ -59,6 +59,7 @@ fn confirming_cluster() -> FakeCluster {
         pods: Vec::new(),
     };
     let clients = NodeClients {
+        listed_at: None,
         observing_since: now,
         omitted_connections: 0,
         node_certificates: Vec::new(),

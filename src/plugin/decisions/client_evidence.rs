@@ -18,6 +18,7 @@ pub(crate) struct ClientEvidence {
     pub policy: Option<ClientPolicy>,
     /// How long a client counts as present after its last connection.
     pub quiet_period: Duration,
+    /// By the clocks of the nodes.
     pub now: SystemTime,
 }
 

@@ -203,7 +203,9 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     add_spare_volume(kafka, "events-2")?;
     let confirmed = format!("replace events-2 --disk {} --confirm", disk_id(kafka, "events-2")?);
-    kafka.context.eventually("events-2 can stop", || kafka.expect_plugin_succeeds(&Vec::from_iter(confirmed.split(' ').take(4))))?;
+    kafka.context.eventually("events-2 can stop", || {
+        kafka.expect_plugin_succeeds(&Vec::from_iter(confirmed.split(' ').take(4)))
+    })?;
     check(&format!("{confirmed} --timeout 1s"), 1, "to continue: kubectl kraftlet replace")?;
     let twice = format!("kubectl kraftlet {confirmed} & kubectl kraftlet {confirmed}; wait $!\n");
     reader.run(&twice, "events-2 votes and is in sync\nevents-2 votes and is in sync")?;
