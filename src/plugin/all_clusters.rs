@@ -57,8 +57,10 @@ impl ClusterSummary {
             Some(Err(_)) => Cell::styled("expired", RED),
             left => Cell::optional(left.and_then(Result::ok).map(span)),
         };
-        let condition = nodes.iter().flat_map(|node| &node.conditions).min_by_key(|one| one.deadline);
-        let condition = condition.filter(|one| self.reason.is_none() || one.affects_service(now));
+        let conditions = nodes.iter().flat_map(|node| {
+            node.conditions.iter().filter(|condition| self.reason.is_none() || condition.affects_service(node.taken_at))
+        });
+        let condition = conditions.min_by_key(|condition| condition.deadline);
         let reason = condition.map(|one| one.reason.as_str()).or(self.reason.map(Reason::name));
         [
             Cell::plain(self.session.api.namespace()),
