@@ -1,6 +1,6 @@
 //! The two ways in which `kubectl kraftlet client` gets a certificate: from the signer, or with the key of a named CA.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
@@ -110,7 +110,7 @@ impl WantedCertificate<'_> {
             backdated_by: MAX_BACKDATED_BY,
         };
         let serial = random_serial().map_err(signing_failure)?;
-        let leaf = issuer.ca.sign(&request, serial, SystemTime::now()).map_err(signing_failure)?;
+        let leaf = issuer.ca.sign(&request, serial, session.now().await).map_err(signing_failure)?;
         let published = published_trust(session).await?;
         let (trust_pem, roots_pem) = published.unwrap_or_else(|| (issuer.anchors_pem(), issuer.roots_pem()));
         Ok(SignedCertificate {

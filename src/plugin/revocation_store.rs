@@ -1,7 +1,6 @@
 //! Reads and changes the list of revoked certificates in the ConfigMap of the settings, and records changes as Events.
 
 use std::collections::BTreeSet;
-use std::time::SystemTime;
 
 use serde_json::{Value, json};
 
@@ -98,10 +97,11 @@ async fn store(
     let name = config_map.metadata.name.clone();
     let failure = |error| session.access.api_failure(&format!("cannot change ConfigMap {name}"), &error);
     let path = ApiResource::CONFIG_MAPS.named(session.api.namespace(), &name).map_err(failure)?;
+    let now = session.now().await;
     let mut attempts = 1;
     loop {
         let mut list = list_of(&config_map)?;
-        let new = list.merge(changes, SystemTime::now()).map_err(|error| CommandError::from_reported(&error))?;
+        let new = list.merge(changes, now).map_err(|error| CommandError::from_reported(&error))?;
         if new.is_empty() {
             return Ok(new);
         }

@@ -22,9 +22,9 @@ struct ListedRevocation<'a> {
 }
 
 /// It is an error if an entry is not in force on every node.
-pub(crate) fn show(access: &ClusterAccess, format: OutputFormat) -> CommandOutput {
+pub(crate) fn show(access: &ClusterAccess, format: OutputFormat, now: SystemTime) -> CommandOutput {
     let known = access.known_entries();
-    let listed = Vec::from_iter(known.active(SystemTime::now()).map(|entry| listed(access, entry)));
+    let listed = Vec::from_iter(known.active(now).map(|entry| listed(access, entry)));
     let reports = access.nodes.iter().filter_map(|(_, response)| response.as_ref().ok());
     let crl_serials = reports.map(|report| report.crl_serials).max().unwrap_or_default();
     let all = RevocationList::from(Vec::from_iter(listed.iter().map(|one| one.entry.clone())));

@@ -96,7 +96,8 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRevokeArgs) -> Result<Com
         let store = RevocationStore::read(&session).await?;
         access.stored = store.entries()?;
         if args.list {
-            return Ok(revocation_table::show(&access, args.output.unwrap_or(OutputFormat::Table)));
+            let format = args.output.unwrap_or(OutputFormat::Table);
+            return Ok(revocation_table::show(&access, format, session.now().await));
         }
         let target = target(&session, args, file).await?;
         let changes = select(&session, args, &mut access, &target).await?;
@@ -180,8 +181,9 @@ async fn select(
     target: &RevocationTarget,
 ) -> Result<RevocationList, CommandError> {
     let user = user_name(session).await;
+    let now = session.now().await;
     if args.undo {
-        return access.select_undo(target, &user, SystemTime::now()).map_err(reported);
+        return access.select_undo(target, &user, now).map_err(reported);
     }
     if !matches!(target, RevocationTarget::Certificate(_) | RevocationTarget::Node(_)) {
         access.clients = collect_clients(session, &session.pods, args.orders.port).await;
@@ -189,7 +191,7 @@ async fn select(
             print_note(format_args!("note: certificates that only this node has seen may be missed: {gap}"));
         }
     }
-    access.select(target, &user, SystemTime::now()).map_err(reported)
+    access.select(target, &user, now).map_err(reported)
 }
 
 fn describe(entry: &Revocation, is_dry_run: bool) -> String {

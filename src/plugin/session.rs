@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use serde::Deserialize;
@@ -174,6 +174,12 @@ impl ClusterSession {
 
     pub(crate) async fn config_map(&self, name: &str) -> Result<ConfigMap, ApiError> {
         self.api.get(&ApiResource::CONFIG_MAPS.named(self.api.namespace(), name)?).await
+    }
+
+    /// The time of the API server, for dates that the nodes compare with their clocks. This machine's clock may be far
+    /// off, so it is only used if the API server does not tell its time.
+    pub(crate) async fn now(&self) -> SystemTime {
+        self.api.server_time().await.unwrap_or_else(|_| SystemTime::now())
     }
 
     /// The pod with this name, or the first one of this StatefulSet.
