@@ -13,7 +13,8 @@ use crate::replacement::observation::{
 /// What one run of the command may delete. It has uids, so it never includes an object that is created later.
 #[derive(Debug, Clone)]
 pub struct ReplacementPlan {
-    disks: BTreeSet<String>,
+    lost_disks: BTreeSet<String>,
+    named_disks: Vec<DiskId>,
     /// If this pod fails, it is created again, so that `init` runs again. Only `init` formats a disk that was emptied.
     first_pod: Option<String>,
 }
@@ -31,16 +32,23 @@ pub enum ReplacementStep {
 impl ReplacementPlan {
     /// The plan for the disks that are lost, and for those with these ids.
     pub fn new(observed: &ReplacementObservation, named: &[DiskId]) -> Self {
-        let disks = observed.disks.iter().filter(|disk| disk.is_lost() || named.contains(&disk.id()));
+        let lost_disks = observed.disks.iter().filter(|disk| disk.is_lost());
         Self {
-            disks: disks.map(|disk| disk.uid.clone()).collect(),
+            lost_disks: lost_disks.map(|disk| disk.uid.clone()).collect(),
+            named_disks: named.to_vec(),
             first_pod: observed.pod.as_ref().map(|pod| pod.uid.clone()),
         }
     }
 
-    /// The deletion of a claim cannot be undone, so one that has begun is a part of every plan.
+    /// A disk whose machine has returned is kept. The deletion of a claim cannot be undone, so one that has begun is a
+    /// part of every plan.
     pub fn deletes(&self, disk: &NodeDisk) -> bool {
-        self.disks.contains(&disk.uid) || disk.owner == DiskOwner::DeletedClaim
+        let is_lost = disk.is_lost() && self.lost_disks.contains(&disk.uid);
+        is_lost || self.named_disks.contains(&disk.id()) || disk.owner == DiskOwner::DeletedClaim
+    }
+
+    pub fn deletes_any(&self, disks: &[NodeDisk]) -> bool {
+        disks.iter().any(|disk| self.deletes(disk))
     }
 
     /// Why the pod must be deleted; `None` if it can stay.
@@ -51,7 +59,7 @@ impl ReplacementPlan {
         let Some(power) = pod.power() else {
             return observed.is_claim_missing.then_some(PodDeletion::LacksClaim);
         };
-        if observed.disks.iter().any(|disk| self.deletes(disk)) {
+        if self.deletes_any(&observed.disks) {
             Some(PodDeletion::HoldsDisk)
         } else if power == MachinePower::Off {
             Some(PodDeletion::OnLostMachine)
@@ -274,6 +282,11 @@ mod tests {
         assert!(describe(&plan, &observed).starts_with("refused: events-1 does not start"));
         observed.disks[0].place = DiskPlace::VolumeDeleted;
         assert!(describe(&plan, &observed).starts_with("refused: disk data-events-1 (0badc0de) was lost after"));
+    }
+
+    #[test]
+    fn disk_is_kept_if_its_machine_returns() {
+        assert_eq!(describe(&ReplacementPlan::new(&lost_machine(), &[]), &healthy()), "complete");
     }
 
     #[test]
