@@ -68,7 +68,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlReplaceArgs) -> Result<()
     // The notes of an error that interrupts a confirmed replacement.
     let mut notes = Vec::new();
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
-        let pod = ReplacedPod { session: &session, name: &args.pod };
+        let pod = ReplacedPod { session: &session, name: &args.pod, named_disks: &args.disk };
         let observed = pod.observe().await?;
         let operation = format!("cannot replace {}", args.pod);
         let progress = CommandProgress::new(operation, args.timeout, Reason::ReplacementTimedOut);
@@ -179,7 +179,7 @@ impl Replacement<'_> {
 
     /// Nothing shows from outside that a disk is broken. No id is suggested, because the disk may be the new one.
     fn disk_advice(&self, observed: &ReplacementObservation) -> Option<String> {
-        let keeps_all = !observed.disks.is_empty() && !observed.disks.iter().any(|disk| self.plan.deletes(disk));
+        let keeps_all = !observed.disks.is_empty() && !self.plan.deletes_any(&observed.disks);
         let advice = "If a disk is broken and its data must be deleted, add --disk with its ID.";
         (keeps_all && self.args.disk.is_empty()).then(|| advice.to_owned())
     }

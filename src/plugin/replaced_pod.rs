@@ -14,18 +14,20 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::{Cluster, ClusterNode, ClusterPod};
 use crate::kafka::NodeId;
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta};
+use crate::plugin::next_pod_check;
 use crate::plugin::session::{ClusterSession, CommandAccess, RESPONSE_TIMEOUT};
 use crate::plugin::settings::SettingsConfigMap;
 use crate::program::{CommandError, Exit};
 use crate::recovery::{RecoveryRequest, RecoveryResponse};
 use crate::replacement::{
-    CopyQuery, CopyReport, DiskOwner, DiskPlace, MachineObject, MachinePower, NodeDisk, NodePod, ReplacedNode,
-    ReplacementObservation, VolumeObject,
+    CopyQuery, CopyReport, DiskId, DiskOwner, DiskPlace, MachineObject, MachinePower, NodeDisk, NodePod, ReplacedNode,
+    ReplacementObservation, ReplacementPlan, VolumeObject,
 };
 
 pub(crate) struct ReplacedPod<'a> {
     pub session: &'a ClusterSession,
     pub name: &'a str,
+    pub named_disks: &'a [DiskId],
 }
 
 #[derive(Default, Deserialize)]
@@ -97,13 +99,17 @@ impl ReplacedPod<'_> {
         let leaving: BTreeSet<NodeId> = leaving.map(|other| other.node_id).collect();
         let query = CopyQuery { node_id: node.node_id, is_broker: node.pool.roles.is_broker(), leaving };
         let copies = self.read_copies(&query, &nodes, &pods, cluster.agent.orders_port).await?;
-        let stop_blocker = match own_pod {
-            Some(own_pod) if power == Some(MachinePower::On) => self.stop_blocker(own_pod).await,
-            Some(_) | None => Some("it has no pod on a machine that runs".to_owned()),
-        };
+        let stop_blocker = Some("its stop was not checked".to_owned());
         let is_claim_missing = own_claims.len() < claim_names.len();
         let node = ReplacedNode::new(&cluster, &node);
-        Ok(ReplacementObservation { node, pod, disks, is_claim_missing, copies, stop_blocker })
+        let mut observed = ReplacementObservation { node, pod, disks, is_claim_missing, copies, stop_blocker };
+        if let Some(own_pod) = own_pod
+            && power == Some(MachinePower::On)
+            && ReplacementPlan::new(&observed, self.named_disks).deletes_any(&observed.disks)
+        {
+            observed.stop_blocker = self.stop_blocker(own_pod).await;
+        }
+        Ok(observed)
     }
 
     /// The uid protects a new claim of the same name. Returns whether this request has deleted it.
@@ -224,7 +230,12 @@ impl ReplacedPod<'_> {
     async fn stop_blocker(&self, pod: &ClusterPod) -> Option<String> {
         let agent = self.session.status_port(pod).address;
         match agent_api::check_safe_to_stop(&agent, Instant::now() + RESPONSE_TIMEOUT).await {
-            Ok(verdict) => verdict.err().map(|blocker| blocker.to_string()),
+            Ok(Ok(())) => {}
+            Ok(Err(blocker)) => return Some(blocker.to_string()),
+            Err(error) => return Some(error_chain(&error)),
+        }
+        match next_pod_check::find_obstacle(&self.session.api, pod).await {
+            Ok(obstacle) => obstacle.map(|cause| format!("it would not be created again: {cause}")),
             Err(error) => Some(error_chain(&error)),
         }
     }

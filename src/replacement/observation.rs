@@ -17,9 +17,9 @@ pub struct ReplacementObservation {
     pub disks: Vec<NodeDisk>,
     /// Whether a claim of the StatefulSet's templates does not exist. It was read after the pod.
     pub is_claim_missing: bool,
-    /// Or why they are unknown. They were read last, so they include what the deletions of others have done.
+    /// Or why they are unknown. They were read after the claims, so they include what the deletions of others have done.
     pub copies: Result<CopyReport, String>,
-    /// Why the node's own agent does not report that it is safe to stop.
+    /// Why the pod must not be stopped: its own agent does not report that as safe, or it would not be created again.
     pub stop_blocker: Option<String>,
 }
 

@@ -38,6 +38,13 @@ fn with_silent_machine() -> FakeCluster {
     proxied
 }
 
+fn with_running_machine() -> FakeCluster {
+    let proxied = with_silent_machine();
+    proxied.objects.edit(MACHINE, |machine| machine["status"]["conditions"][0]["status"] = json!("True"));
+    set_copies(&proxied, 200, copies(true));
+    proxied
+}
+
 fn copies(is_alive: bool) -> Value {
     let none = json!({"first": [], "count": 0});
     let holders = if is_alive { json!([0, 1, 2]) } else { json!([0, 2]) };
@@ -122,10 +129,17 @@ fn disk_is_kept_while_no_agent_reports_the_copies() {
 }
 
 #[test]
+fn running_pod_that_would_not_start_again_keeps_its_disk() {
+    let proxied = with_running_machine();
+    proxied.objects.edit(POD, |pod| pod["metadata"]["ownerReferences"] = json!([]));
+    let printed = replace(&proxied, "events-1 --confirm --disk 3f2a91c2 --timeout 1s", 1);
+    assert!(printed.contains("it would not be created again: it has no owner [ReplacementBlocked]"), "{printed}");
+    assert_eq!(*proxied.deletions.lock().unwrap(), []);
+}
+
+#[test]
 fn pod_that_is_named_by_mistake_is_left_alone() {
-    let proxied = with_silent_machine();
-    proxied.objects.edit(MACHINE, |machine| machine["status"]["conditions"][0]["status"] = json!("True"));
-    set_copies(&proxied, 200, copies(true));
+    let proxied = with_running_machine();
     let printed = replace(&proxied, "events-1 --confirm", 0);
     assert!(printed.contains("Nothing has been changed: events-1 votes and is in sync."), "{printed}");
     assert!(replace(&proxied, "events-1 --confirm --disk 0badc0de", 0).contains("events-1 has no disk 0badc0de"));
