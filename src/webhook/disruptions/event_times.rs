@@ -1,8 +1,8 @@
 //! The times of events that another machine has dated, by the steady clock of this process.
 //!
 //! Clocks of two machines can differ, and each can step. So the time of an event is estimated once, when this process
-//! first reads it, and its age then grows with the steady clock. Kubernetes treats the Lease of a leader in the same way
-//! (`observedTime` in client-go's `leaderelection`).
+//! first reads it, and its age then grows with the steady clock. Kubernetes treats the Lease of a leader in the same
+//! way (`observedTime` in client-go's `leaderelection`).
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;

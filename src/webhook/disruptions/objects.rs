@@ -265,8 +265,8 @@ impl OwningStatefulSet {
         is_status_outdated || pod.metadata.labels.revision != self.status.update_revision
     }
 
-    /// Whether a pod that is deleted before its turn in a rolling update gets the new template. Without `rollingUpdate`,
-    /// it may get the old one (`newVersionedStatefulSetPod`).
+    /// Whether a pod that is deleted before its turn in a rolling update gets the new template. Without
+    /// `rollingUpdate`, it may get the old one (`newVersionedStatefulSetPod`).
     pub(crate) fn updates_when_deleted(&self, pod: &DisruptedPod) -> bool {
         let rolling_update = self.spec.update_strategy.rolling_update.as_ref();
         rolling_update.zip(self.index(pod)).is_some_and(|(update, index)| index >= update.partition)
