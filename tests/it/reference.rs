@@ -233,7 +233,8 @@ fn http_paths_are_in_the_reference() {
     let page = fs::read_to_string("docs/reference/http.md").unwrap().replace("<number>", "");
     let servers =
         ["src/access", "src/health", "src/agent_api", "src/base/network", "src/webhook/io.rs", "src/signer/server.rs"];
-    let paths = &literals(&servers, "/") | &literals(&["src/certificates/signer_api.rs"], "/");
+    let paths =
+        &literals(&servers, "/") | &literals(&["src/certificates/signer_api.rs", "src/webhook/review_paths.rs"], "/");
     let listed = page.split('`').filter_map(|part| part.strip_prefix("GET ").or(part.strip_prefix("POST ")));
     let paths: BTreeSet<&str> = paths.iter().map(String::as_str).filter(|path| !path.starts_with("/proc/")).collect();
     assert_eq!(listed.collect::<BTreeSet<_>>(), paths);
