@@ -165,6 +165,15 @@ fn crash_and_freeze_are_named_while_the_pod_is_ready() {
 }
 
 #[test]
+fn node_is_not_called_frozen_by_one_peer_that_is_cut_off() {
+    let proxied = three_nodes();
+    edit_status(&proxied, "events-0", |snapshot| snapshot.peers.clear());
+    fail_links(&proxied, &[(1, 0), (1, 2)], Reason::PeerNotResponding, None);
+    check_first(&proxied, "NodeCutOff events-1: network: it cannot reach events-0, events-2");
+    assert_eq!(findings(&proxied, 1).len(), 1);
+}
+
+#[test]
 fn pod_that_is_down_comes_before_one_that_waits_for_it() {
     let proxied = three_nodes();
     make_unready(&proxied, "events-0");

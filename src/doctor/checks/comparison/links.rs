@@ -99,13 +99,15 @@ pub fn compare_links(
 
 /// The finding if packets reach a node, and its Kafka responds to no peer. Removes the links to it from `failed`.
 fn take_failed_kafka<'a>(node: &LinkedNode<'_>, failed: &mut Vec<FailedLink<'a>>) -> Option<DoctorFinding> {
-    let has = |fault| failed.iter().any(|link| link.to.name() == node.name() && link.fault == fault);
+    let incoming: Vec<LinkFault> =
+        failed.iter().filter(|link| link.to.name() == node.name()).map(|link| link.fault).collect();
     let kafka = CheckedObject::of_pod(DoctorArea::Kafka, node.name(), "Kafka");
-    let found = if has(LinkFault::Silent) {
+    // A single peer that gets no response may be cut off itself.
+    let found = if incoming.len() > 1 && incoming.contains(&LinkFault::Silent) {
         let cause = "Kafka responds to none of its peers: the process hangs, or the network drops its packets";
         let found = kafka.critical(Reason::KafkaNotResponding, cause);
         found.with_evidence(FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
-    } else if has(LinkFault::Refused) {
+    } else if incoming.contains(&LinkFault::Refused) {
         let cause = "Kafka does not accept the connections of its peers: it has ended, or is starting";
         kafka.critical(Reason::KafkaNotRunning, cause).with_next(NextCommand::Describe)
     } else {
