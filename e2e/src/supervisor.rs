@@ -2,8 +2,8 @@
 //!
 //! The program runs twice: the first process is the supervisor, the second one executes the run. The supervisor is a
 //! subreaper (prctl(2), PR_SET_CHILD_SUBREAPER), so orphaned processes of the run become its children, and it kills
-//! them. Then it removes the run's mounts, network namespaces, cgroups and folder, and restores the kernel settings that
-//! a kubelet has changed.
+//! them. Then it removes the run's mounts, network namespaces, cgroups and folder, and restores the kernel settings
+//! that a kubelet has changed.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -225,7 +225,8 @@ impl KubernetesMachine {
 
     fn configure_containerd(&self) -> Result<()> {
         let folder = self.folder().display().to_string();
-        let ipam = json!({"type": "host-local", "dataDir": format!("{folder}/cni"), "ranges": [[{"subnet": self.pod_cidr()}]]});
+        let ranges = json!([[{"subnet": self.pod_cidr()}]]);
+        let ipam = json!({"type": "host-local", "dataDir": format!("{folder}/cni"), "ranges": ranges});
         let plugin = json!({
             "type": "bridge", "bridge": "cni0", "isGateway": true, "isDefaultGateway": true, "hairpinMode": true,
             "ipam": ipam,

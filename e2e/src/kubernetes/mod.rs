@@ -1,5 +1,5 @@
-//! A real Kubernetes with manifests/install, in network namespaces without outside access. It has one machine, to which a
-//! case can add workers.
+//! A real Kubernetes with manifests/install, in network namespaces without outside access. It has one machine, to
+//! which a case can add workers.
 
 pub mod network;
 pub mod certificates;

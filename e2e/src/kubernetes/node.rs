@@ -85,8 +85,8 @@ impl KubernetesNode {
 
     fn create_network(&self) -> Result<()> {
         self.host.create_network()?;
-        // CoreDNS listens on the Service address itself. kube-proxy redirects connections from the node to a Service, but
-        // the kernel needs a route first.
+        // CoreDNS listens on the Service address itself. kube-proxy redirects connections from the node to a Service,
+        // but the kernel needs a route first.
         self.host.run_script(&format!(
             "ip link add node0 type bridge; ip addr add {NODE_IP}/24 dev node0; ip link set node0 up; \
              ip addr add {DNS_IP}/32 dev node0; ip route add {SERVICE_CIDR} dev node0"

@@ -1,5 +1,5 @@
-//! Random faults ([`crate::faults`]) in three combined nodes on three machines. A stop is an eviction, so the API server,
-//! the webhook and the PodDisruptionBudget are in its path.
+//! Random faults ([`crate::faults`]) in three combined nodes on three machines. A stop is an eviction, so the API
+//! server, the webhook and the PodDisruptionBudget are in its path.
 //!
 //! Clock steps are left to the runs with processes: all pods share the kernel's wall clock, and no library can be
 //! preloaded into the static binary of a release.
