@@ -42,8 +42,9 @@ pub fn cases() -> Vec<TestCase> {
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {
-    let mut model = cargo(&["test", "--workspace", "--test", "it", "watching_200_000_partitions"]);
-    let output = output_within(model.args(["--", "--nocapture"]), BUILD_DEADLINE)?;
+    let mut model = cargo(&["test", "--workspace", "--test", "it", "--", "--nocapture"]);
+    model.args(["watching_200_000_partitions", "verdict_queries_every_peer"]).env("KRAFTLET_MODEL_NODES", "100");
+    let output = output_within(&mut model, BUILD_DEADLINE)?;
     let lines: Vec<&str> = output.lines().filter(|line| line.contains("model: ")).collect();
     context.verify_observed("the model has printed its figures", !lines.is_empty(), &output)?;
     context.report(&(lines.join("\n") + "\n"));

@@ -1,6 +1,7 @@
 //! How the agent of broker 0 reads its partitions from a model of a cluster: what that costs, and what it notices.
 
 mod model;
+mod peers;
 
 use std::net::TcpListener;
 use std::time::{Duration, SystemTime};
