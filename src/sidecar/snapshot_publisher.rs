@@ -56,6 +56,9 @@ impl SnapshotPublisher {
         }
         snapshot.observed_at = snapshot.observed_at.map(|at| step.apply(at));
         snapshot.stop = snapshot.stop.take().map(|stop| stop.after_step(step));
+        for certificate in &mut snapshot.certificates {
+            certificate.trust.since = step.apply(certificate.trust.since);
+        }
         let mut all = self.conditions.borrow_mut();
         for condition in all.values_mut().flatten() {
             condition.since = step.apply(condition.since);
@@ -134,6 +137,9 @@ mod tests {
             snapshot.taken_at = stepped_to;
             assert_eq!(health::safe_to_stop(&snapshot, stepped_to), want);
             assert_eq!(health::outdated_observation(&snapshot), None);
+            let stage_age =
+                |snapshot: &Snapshot| snapshot.taken_at.duration_since(snapshot.certificates[0].trust.since).ok();
+            assert_eq!(stage_age(&snapshot), stage_age(&full_snapshot()));
             assert!(snapshot.conditions[0].affects_service(stepped_to));
             assert_eq!(snapshot.conditions[1].deadline, at(9_000));
         }
