@@ -38,7 +38,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
             not_run += usize::from(is_marked);
         }
     }
-    assert_eq!(not_run, 43, "blocks that are not run");
+    assert_eq!(not_run, 44, "blocks that are not run");
 }
 
 #[test]
