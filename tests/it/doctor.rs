@@ -31,8 +31,15 @@ fn initialized() -> LocalCluster {
 
 /// The reasons of the findings that the first one explains.
 fn consequences(findings: &[Json]) -> Vec<&str> {
-    let evidence = findings[0]["evidence"].as_array().unwrap().iter();
-    evidence.filter_map(|line| Some(line.as_str()?.split_once(": ")?.0)).filter(|word| !word.contains(' ')).collect()
+    let mut reasons = Vec::new();
+    for line in findings[0]["evidence"].as_array().unwrap() {
+        match line.as_str().unwrap().split_once(": ") {
+            Some(("further consequences", others)) => reasons.extend(others.split(", ")),
+            Some((word, _)) if !word.contains(' ') => reasons.push(word),
+            Some(_) | None => {}
+        }
+    }
+    reasons
 }
 
 #[test]

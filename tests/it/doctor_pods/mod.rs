@@ -88,7 +88,8 @@ fn cluster_with_unready_pod() -> FakeCluster {
     let proxied = cluster();
     proxied.objects.edit(POD, |pod| pod["status"]["conditions"][0]["status"] = json!("False"));
     edit_status(&proxied, "events-1", |snapshot| snapshot.broker.as_mut().unwrap().status = BrokerStatus::Starting);
-    let now = SystemTime::now();
+    // A deadline counts as reached by the clock of the pod too.
+    let now = SystemTime::now().max(snapshot_of(&proxied, "events-0").taken_at);
     let degraded =
         HealthCondition::new(Reason::QuorumDegraded, "voter 1 is silent", now, now + Duration::from_secs(600));
     edit_status(&proxied, "events-0", |snapshot| snapshot.conditions.push(degraded));

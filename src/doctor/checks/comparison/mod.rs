@@ -4,9 +4,13 @@
 //! difference is. Each file compares one kind of value: `clocks` numbers with a tolerance, `links` a graph, and `traits`
 //! everything that is equal or not.
 
-pub(crate) mod clocks;
-pub(crate) mod links;
-pub(crate) mod traits;
+mod clocks;
+mod links;
+mod traits;
+
+pub use clocks::compare_clocks;
+pub use links::compare_links;
+pub use traits::{NodeDetails, add_differences, lacks_cause};
 
 /// The first names, and the number of the others. A cluster may have hundreds of pods.
 fn join_pods<'a>(pods: impl IntoIterator<Item = &'a str>) -> String {
