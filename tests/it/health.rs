@@ -518,7 +518,7 @@ fn status_exits_with_1_if_unhealthy_and_2_if_unknown() {
     let fixture = health::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
     let mut warned = healthy_snapshot("demo-0");
     warned.conditions = fixture.conditions;
-    warned.conditions[0].deadline = SystemTime::now() + Duration::from_secs(3600);
+    warned.conditions[0].deadline = warned.taken_at.max(SystemTime::now()) + Duration::from_secs(3600);
     let mut hurt = warned.clone();
     hurt.node.pod = BoundedText::new("demo-1");
     hurt.conditions[0].deadline = SystemTime::now();
