@@ -44,7 +44,9 @@ fn new_disk() -> TestCase {
         loaded.cluster.set_formed()?;
         expect_voters(context, &loaded.cluster, 3)?;
         replace_disk(context, &mut loaded.cluster)?;
-        loaded.stop_workload_allowing_interruptions(context).map(drop)
+        // Only the long cases limit the time without a leader, because it depends on the load of the machine.
+        let (summary, _) = loaded.workload.stop()?;
+        context.verify_that("no request of the clients failed, no record was lost or duplicated", summary.verify())
     })
 }
 
