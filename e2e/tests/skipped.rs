@@ -15,8 +15,8 @@ fn run_without_micromamba(variables: &[(&str, &str)]) -> Result<ProcessOutput> {
 
 #[test]
 fn skipped_case_fails_the_run_only_in_ci() {
-    let cases: [(&[(&str, &str)], i32, &str); 3] = [
-        (&[], 0, "0 passed, 0 failed, 1 skipped\n"),
+    let cases = [
+        (&[][..], 0, "0 passed, 0 failed, 1 skipped\n"),
         (&[("CI", "false")], 0, "0 passed, 0 failed, 1 skipped\n"),
         (&[("CI", "true")], 1, "0 passed, 1 failed, 0 skipped\n"),
     ];

@@ -423,9 +423,9 @@ impl World {
         }
         // A last copy on a disk that is gone has no remedy, so the node only leads alone while it runs on its disk.
         let may_lead_alone = self.fault == Fault::FailingDisk && self.deleted_claims == 0;
-        if !(1..3).any(|index| self.is_up[index] && self.is_in_sync[index])
-            && !(may_lead_alone && self.is_in_sync[NODE])
-        {
+        let has_other_leader = (1..3).any(|index| self.is_up[index] && self.is_in_sync[index]);
+        let leads_alone = may_lead_alone && self.is_in_sync[NODE];
+        if !has_other_leader && !leads_alone {
             (1..3).for_each(|index| self.is_up[index] |= self.is_in_sync[index]);
         }
         let has_leader = (0..3).any(|index| self.is_up[index] && self.is_in_sync[index]);
