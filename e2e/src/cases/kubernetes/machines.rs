@@ -87,7 +87,7 @@ fn upgrade_machines(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.context.verify("every pod was replaced", uids(kafka)?.is_disjoint(&before))
 }
 
-/// Kubernetes notices the fault last. Until then the PodDisruptionBudgets would admit evictions.
+/// The evictions begin when Kafka has noticed the fault. `faults/pods` asks for them in the seconds before.
 fn cut_off_leader(kafka: &KafkaPods<'_>) -> Result<()> {
     let before = uids(kafka)?;
     let machine = kafka.machine_of(&leader(kafka)?)?;
