@@ -82,7 +82,7 @@ impl EngineTest<'_> {
                 (format!("{pod}-{}", self.serial), format!("IP:{}", self.cluster.addresses.of_node(id)));
             self.pki.leaf(ca, &name, "demo-node", &address, TWENTY_DAYS)?;
             self.pki.mount(&name, &self.cluster.folder.join("mounted").join(pod), &[ca], trust)?;
-            self.cluster.init(pod)?;
+            self.cluster.with_hidden_lock(pod, |cluster| cluster.init(pod).map(drop))?;
         }
         Ok(())
     }

@@ -141,7 +141,7 @@ fn new_leaf(
 ) -> Result<()> {
     let before = kraftlet_client(cluster)?.leaf();
     fs::remove_file(cluster.node("demo-0")?.store_folder().join("keystore.pem"))?;
-    init(cluster)?;
+    cluster.with_hidden_lock("demo-0", init)?;
     context.verify("init has issued a new leaf", kraftlet_client(cluster)?.leaf() != before)
 }
 

@@ -202,6 +202,20 @@ impl TestCluster {
         finished.require_success(&format!("kraftlet init of {pod}"))
     }
 
+    /// Hides the lock of a running Kafka during `init`, for a case without a sidecar that has `init` install new stores.
+    pub fn with_hidden_lock(&mut self, pod: &str, init: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        let node = self.node(pod)?;
+        let lock = node.data_folder().join(".lock");
+        let hidden = node.folder.join("hidden.lock");
+        if !lock.exists() {
+            return init(self);
+        }
+        fs::rename(&lock, &hidden)?;
+        let result = init(self);
+        fs::rename(&hidden, &lock)?;
+        result
+    }
+
     pub fn init_all(&mut self) -> Result<()> {
         self.pods().iter().try_for_each(|pod| self.init(pod).map(drop))
     }
