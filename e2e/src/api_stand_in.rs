@@ -254,7 +254,11 @@ fn forward(mut from_client: impl Read, mut to_client: UnixStream, agent: Result<
     }
     let mut agent = match agent {
         Ok(agent) => agent,
-        Err(error) => return Ok(send_frame(&mut to_client, 1, error.to_string().as_bytes())?),
+        Err(error) => {
+            // A client that writes its request to a closed socket ends before it has read the error.
+            receive_frame(&mut from_client)?;
+            return Ok(send_frame(&mut to_client, 1, error.to_string().as_bytes())?);
+        }
     };
     let mut from_agent = agent.try_clone()?;
     thread::spawn(move || -> io::Result<()> {
