@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::faults::history::{Entry, Event, History, ReplicaSet};
+use crate::faults::history::{Entry, Event, History, QUORUM, ReplicaSet};
 use crate::faults::outages::{Outage, OutageSubject, SILENCE_UNKNOWN_FOR, outages};
 
 /// A broker that responds to the client may learn of a change later than the one that responds to an agent.
@@ -26,11 +26,14 @@ pub fn unsafe_stops(history: &History) -> Vec<(&Entry, String)> {
             descriptions.entry(set.name.clone()).or_default().push((entry, set));
         }
     }
+    let writes = history.observations().filter(|(_, observation)| !observation.acknowledged.is_empty());
+    let writes: Vec<Duration> = writes.map(|(entry, _)| entry.from).collect();
     let mut found = Vec::new();
     for entry in &history.entries {
         let (Event::StopPermitted(pod) | Event::Stopped(pod)) = &entry.event else { continue };
         let Some(node) = history.topology.id_of(pod) else { continue };
-        let permission = Permission { entry, node, outages: &outages };
+        let last_write_at = writes.iter().copied().rfind(|at| *at <= entry.from).unwrap_or_default();
+        let permission = Permission { entry, node, outages: &outages, last_write_at };
         let cost = descriptions.values().find_map(|all| permission.cost(all));
         found.extend(cost.map(|cost| (entry, format!("the stop of {pod} is permitted, but {cost}"))));
     }
@@ -41,6 +44,8 @@ struct Permission<'a> {
     entry: &'a Entry,
     node: i32,
     outages: &'a [Outage],
+    /// When records were last acknowledged before the permission.
+    last_write_at: Duration,
 }
 
 impl Permission<'_> {
@@ -75,14 +80,21 @@ impl Permission<'_> {
         let broken: Vec<_> =
             possible.filter(|outage| !outage.begins_with(self.entry)).map(|outage| outage.of).collect();
         let working = set.in_sync.iter().copied().filter(|id| !broken.contains(&OutageSubject::Node(*id)));
-        let working: BTreeSet<i32> = working.collect();
+        // After an outage of the quorum, Kafka still lists brokers as in sync that have restarted and do not serve yet.
+        let serves = |id: &i32| set.name == QUORUM || self.back_at(*id) <= self.last_write_at;
+        let working: BTreeSet<i32> = working.filter(serves).collect();
         working.contains(&self.node) && suffices(&working, set.minimum, &broken)
+    }
+
+    /// The end of the node's last outage before the permission.
+    fn back_at(&self, id: i32) -> Duration {
+        let own = self.outages.iter().filter(|outage| outage.of == OutageSubject::Node(id));
+        own.filter_map(|outage| outage.end_before(self.entry)).max().unwrap_or_default()
     }
 
     /// False only if Kafka has responded after the permission, and no response since the node's last outage lists it.
     fn may_be_in_sync(&self, id: i32, window: &[Description<'_>]) -> bool {
-        let own = self.outages.iter().filter(|outage| outage.of == OutageSubject::Node(id));
-        let back_at = own.filter_map(|outage| outage.end_before(self.entry)).max().unwrap_or_default();
+        let back_at = self.back_at(id);
         let has_later_response = window.last().is_some_and(|(entry, _)| entry.from >= self.entry.to);
         !has_later_response || window.iter().any(|(entry, set)| entry.to >= back_at && set.in_sync.contains(&id))
     }
@@ -99,6 +111,7 @@ fn suffices(nodes: &BTreeSet<i32>, minimum: usize, broken: &[OutageSubject]) -> 
 mod tests {
     use super::*;
     use crate::faults::history::Event::{KafkaEnded, KafkaStarted, Mended, StopPermitted, Stopped, Struck};
+    use crate::faults::history::Observation;
     use crate::faults::steps::{Container, Direction, Fault};
     use crate::faults::testing::{history, kill, observation, pod};
 
@@ -155,6 +168,18 @@ mod tests {
     #[test]
     fn stop_costs_nothing_that_is_lost_already() {
         check(3, &[], &[(10, Struck(kill(0))), (19, Struck(kill(2))), (20, Stopped(pod(1)))], None);
+    }
+
+    #[test]
+    fn restarted_broker_counts_once_records_are_written() {
+        let violations = |acknowledged: Vec<u64>| {
+            // The quorum has five voters, so that only the partition depends on the node.
+            let observed = Event::Observed(Observation { acknowledged, ..observation(5, &[0]) });
+            let events = [(1, KafkaEnded(pod(1))), (5, KafkaStarted(pod(1))), (15, StopPermitted(pod(1)))];
+            unsafe_stops(&history(5, (6..30).map(|at| (at, observed.clone())).chain(events))).len()
+        };
+        assert_eq!(violations(Vec::new()), 0);
+        assert_eq!(violations(vec![0]), 1);
     }
 
     #[test]
