@@ -14,7 +14,8 @@ pub fn timeline(history: &History, violations: &[Violation]) -> String {
     let mut lines: Vec<(Duration, String)> = Vec::new();
     let mut last_state = String::new();
     let mut last_not_ready = &Vec::new();
-    let mut last_failure = String::new();
+    // The failures of the present work that have a line already.
+    let mut failures = BTreeSet::new();
     // The line of each pod's present permission, and when it was last confirmed.
     let mut permissions: BTreeMap<&str, (usize, Duration)> = BTreeMap::new();
     for entry in &history.entries {
@@ -39,15 +40,17 @@ pub fn timeline(history: &History, violations: &[Violation]) -> String {
                 permissions.insert(pod, (lines.len(), entry.to));
                 text
             }
-            Event::WorkFailed(work, cause) if *cause != last_failure => {
-                last_failure.clone_from(cause);
+            Event::WorkFailed(work, cause) if failures.insert(cause) => {
                 format!("  {work:?} is repeated: {}", cause.lines().last().unwrap_or_default())
             }
             Event::Observed(_) | Event::NotReady(_) | Event::WorkFailed(..) | Event::Measured(_) => continue,
             Event::Struck(fault) => format!("FAULT: {fault}"),
             Event::Mended(fault) => format!("mended: {fault}"),
             Event::WorkBegan(work) => format!("{work:?} begins"),
-            Event::WorkEnded(work) => format!("{work:?} has ended"),
+            Event::WorkEnded(work) => {
+                failures.clear();
+                format!("{work:?} has ended")
+            }
             Event::HealingBegan => "no fault is left".to_owned(),
             Event::Stopped(pod) => format!("STOP: {pod}, with permission"),
             Event::KafkaEnded(pod) => format!("  Kafka of {pod} has ended"),
