@@ -66,6 +66,7 @@ pub fn cases() -> Vec<TestCase> {
         scripted("tls-after-clock-step", COMBINED, tls_after_clock_step),
         scripted("locked-directory", COMBINED, locked_directory),
         scripted("cut-off-broker", COMBINED, cut_off_broker),
+        scripted("vote-of-a-new-disk", COMBINED, vote_of_a_new_disk),
     ]
 }
 
@@ -177,6 +178,12 @@ fn cut_off_broker(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mu
         Ok(wait::holds(is_only_one, || format!("not ready: {pods:?}")))
     });
     context.verify_that(claim, observed)
+}
+
+/// The old disk loses its vote before the new one gets it. Meanwhile the quorum has two voters, and needs both.
+fn vote_of_a_new_disk(_: &CaseContext<'_>, _: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    let pod = follower(driver)?;
+    driver.execute([Strike(Fault::LostDisk { pod })])
 }
 
 fn kill(pod: &str) -> Fault {
