@@ -5,7 +5,7 @@
 //!
 //! Apart from that, a stop waits only for what can improve by waiting:
 //! * A voter waits until a majority is caught up without it. A quorum of one or two voters never reaches that, so
-//!   there is a note and no wait.
+//!   there is a note and no wait, unless the settings have more controllers that are about to get a vote.
 //! * A broker waits until its partitions can do without it ([`crate::quorum::partitions`]), and one that leaves the
 //!   cluster until it has none.
 //! * A peer counts for neither unless it can be reached by its name ([`crate::quorum::peer_links`]).
@@ -183,15 +183,29 @@ impl StopInputs<'_> {
         let caught_up = others.iter().filter(|voter| is_caught_up(voter.status)).map(|voter| voter.node_id).collect();
         let unavailable = self.links.unavailable(&caught_up, SpareRole::Voter);
         let count = caught_up.len() - unavailable.len();
-        if count >= majority || others.len() < majority {
+        if count >= majority || self.is_never_redundant() {
             return None;
         }
         let node_id = self.evaluator.config.node_id;
         let found = format!("without node {node_id} only {count} of {voters} voters are caught up");
         let lagging = describe_lagging_voters(&others);
         let cause = describe_unavailable(&unavailable).map(|cause| format!("; {cause}")).unwrap_or_default();
-        let message = format!("{found}, and {majority} are needed{lagging}{cause}");
+        let awaited: String = self.awaited_voters().map(|id| format!("; node {id} has no vote yet")).collect();
+        let message = format!("{found}, and {majority} are needed{lagging}{cause}{awaited}");
         Some(StopFinding::new(Reason::QuorumMajorityAtRisk, message))
+    }
+
+    /// Whether the other voters are no majority, and will not be one with the votes that the settings add.
+    fn is_never_redundant(&self) -> bool {
+        let voters = self.voters().len() + self.awaited_voters().count();
+        voters.saturating_sub(1) < majority(voters)
+    }
+
+    /// The controllers of the settings that have no vote: new ones, and one whose disk is being replaced.
+    fn awaited_voters(&self) -> impl Iterator<Item = &NodeId> {
+        let config = &self.evaluator.config;
+        let has_vote = |id: NodeId| self.voters().iter().any(|voter| voter.node_id == id);
+        config.controllers.iter().filter(move |id| config.quorum == QuorumKind::Dynamic && !has_vote(**id))
     }
 
     fn voters(&self) -> &[QuorumVoter] {
@@ -293,9 +307,9 @@ impl StopInputs<'_> {
     fn quorum_note(&self) -> Option<StopFinding> {
         let is_working = matches!(self.quorum_state(), QuorumState::Healthy | QuorumState::Degraded);
         let voter = self.own_voter().filter(|_| is_working)?;
-        let (node_id, voters) = (voter.node_id, self.voters().len());
-        if self.other_voters().len() < majority(voters) {
-            let voters = format_voter_count(voters);
+        let node_id = voter.node_id;
+        if self.is_never_redundant() {
+            let voters = format_voter_count(self.voters().len());
             let effect = format!("after the stop it has no leader until node {node_id} is back");
             return Some(StopFinding::new(
                 Reason::QuorumNotRedundant,

@@ -114,7 +114,10 @@ fn controller_stops_unless_a_working_quorum_needs_it() {
         // A controller that is no voter.
         (Degraded, 99, "lcs", 4, None, None),
     ] {
-        let evaluator = observed(node_config(id), &quorum(state, ago, letters));
+        let mut evaluator = observed(node_config(id), &quorum(state, ago, letters));
+        if state == Healthy {
+            evaluator.config.controllers = (1..).take(letters.len()).map(node).collect();
+        }
         let found = reasons(&stop_inputs(&evaluator));
         assert_eq!(
             found,
@@ -128,10 +131,25 @@ fn controller_stops_unless_a_working_quorum_needs_it() {
 }
 
 #[test]
+fn voter_waits_for_the_votes_that_make_the_quorum_redundant() {
+    let two = "without node 1 only 1 of 2 voters are caught up, and 2 are needed; node 3 has no vote yet";
+    let one = "without node 1 only 0 of 1 voters are caught up, and 1 are needed; node 2 has no vote yet; \
+               node 3 has no vote yet";
+    for (letters, controllers, want) in [("lc", 3, Some(two)), ("l", 3, Some(one)), ("l", 2, None), ("lcc", 5, None)] {
+        let config = NodeConfig { controllers: (1..=controllers).map(node).collect(), ..node_config(1) };
+        let evaluator = observed(config, &quorum(QuorumState::Healthy, 99, letters));
+        let stop = stop_inputs(&evaluator).evaluate();
+        let messages: Vec<&str> = stop.blockers.iter().map(|blocker| blocker.message.as_str()).collect();
+        assert_eq!(messages, Vec::from_iter(want), "{letters} {controllers}");
+    }
+}
+
+#[test]
 fn broker_stops_if_its_partitions_do_not_need_it() {
     use BrokerStatus::*;
     let healthy = quorum(QuorumState::Healthy, 99, "lcc");
-    let (all, some) = (in_sync(&[101, 102, 103]), in_sync(&[101, 102]));
+    let all = in_sync(&[101, 102, 103]);
+    let some = in_sync(&[101, 102]);
     let nothing = broker_partitions(NOW, partition(0, &[102], &[]));
     let states = |state| quorum(state, 99, "css");
     let (lost, forming, unknown) =
