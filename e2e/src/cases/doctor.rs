@@ -184,9 +184,9 @@ fn kafka_suspended(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
     cluster.node("demo-1")?.kafka.resume()
 }
 
-/// A throttle of 10 bytes a second keeps a new replica from catching up.
+/// The lowest throttle still lets 1 MiB pass in 11 s, so these 60 MB take ten minutes.
 fn reassignment_stalled(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
-    cluster.client()?.call(&["fill", "single", "0", "1", "1000", "10000"])?;
+    cluster.client()?.call(&["fill", "single", "0", "1", "6000", "10000"])?;
     let plan = cluster.folder.join("reassignment.json").display().to_string();
     fs::write(&plan, r#"{"version": 1, "partitions": [{"topic": "single", "partition": 0, "replicas": [1]}]}"#)?;
     let reassign = |flags: &[&str]| {
