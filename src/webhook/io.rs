@@ -346,7 +346,8 @@ impl Webhook {
 
     fn count_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
         let [per_caller, per_namespace] = &mut *lock(&self.read_limits);
-        let (from, now) = (from.to_string(), steady_now());
+        let from = from.to_string();
+        let now = steady_now();
         let key = format!("{from} {namespace}");
         // An API server calls for all namespaces: one that has reached its limit must not use up that of the caller.
         let counted = per_namespace.check(&key, now).and_then(|_| per_caller.acquire(&from, now));
@@ -360,7 +361,8 @@ impl Webhook {
     /// Counts the size of a ConfigMap or of settings that have been read, up to the limit.
     fn count_bytes(&self, namespace: &str, from: IpAddr, bytes: usize) {
         let [_, per_namespace] = &mut *lock(&self.read_limits);
-        let (key, now) = (format!("{from} {namespace}"), steady_now());
+        let key = format!("{from} {namespace}");
+        let now = steady_now();
         let _ = (0..bytes / BYTES_PER_READ).try_for_each(|_| per_namespace.acquire(&key, now));
     }
 

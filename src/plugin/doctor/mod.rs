@@ -94,7 +94,8 @@ impl CheckedCluster {
     }
 
     fn section(&self) -> String {
-        let (namespace, cluster) = (self.session.api.namespace(), &self.session.cluster);
+        let namespace = self.session.api.namespace();
+        let cluster = &self.session.cluster;
         format!("{BOLD}cluster {cluster} in namespace {namespace}{BOLD:#}\n{}", self.view().table())
     }
 
