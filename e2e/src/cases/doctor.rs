@@ -184,19 +184,22 @@ fn kafka_suspended(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
     cluster.node("demo-1")?.kafka.resume()
 }
 
-/// The lowest throttle still lets 1 MiB pass in 11 s, so these 60 MB take ten minutes.
+/// The lowest throttle still lets 1 MiB pass in 11 s, so these 60 MB take ten minutes. A partition with one replica would
+/// be below its minimum during the move.
 fn reassignment_stalled(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
-    cluster.client()?.call(&["fill", "single", "0", "1", "6000", "10000"])?;
+    run_tool(context, cluster, "TopicCommand", &["--create", "--topic", "moving", "--replica-assignment", "0:2"])?;
+    cluster.client()?.call(&["fill", "moving", "0", "1", "6000", "10000"])?;
     let plan = cluster.folder.join("reassignment.json").display().to_string();
-    fs::write(&plan, r#"{"version": 1, "partitions": [{"topic": "single", "partition": 0, "replicas": [1]}]}"#)?;
+    fs::write(&plan, r#"{"version": 1, "partitions": [{"topic": "moving", "partition": 0, "replicas": [0, 1]}]}"#)?;
     let reassign = |flags: &[&str]| {
         let flags = [&["--reassignment-json-file", plan.as_str()], flags].concat();
         run_tool(context, cluster, "reassign.ReassignPartitionsCommand", &flags)
     };
     reassign(&["--execute", "--throttle", "10"])?;
     let output = expect_first_from_outside(context, cluster, "warning  demo-1: condition  ReassignmentStalled")?;
-    context.verify_observed("the finding names the partition", output.contains("single-0"), output)?;
-    reassign(&["--cancel"])
+    context.verify_observed("the finding names the partition", output.contains("moving-0"), output)?;
+    reassign(&["--cancel"])?;
+    run_tool(context, cluster, "TopicCommand", &["--delete", "--topic", "moving"])
 }
 
 fn nodes_stopped(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
