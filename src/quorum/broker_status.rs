@@ -23,6 +23,8 @@ pub(crate) struct BrokerStatusEvaluator {
     applied_offset: Option<i64>,
     /// Whether the broker is frozen, but still fetches from the leader. It may only be slow, and lead its partitions.
     pub is_frozen_and_fetching: bool,
+    /// Since when it has fetched from the leader without serving.
+    joining_since: Option<TimelineMark>,
 }
 
 /// A status, since when it counts if it is new, and its message.
@@ -32,6 +34,12 @@ type NewBrokerStatus = (BrokerStatus, TimelineMark, String);
 /// timeout of 9 s. One that applies records slowly gets longer: a change of 100,000 partitions takes about 10 s. And
 /// 30 s is a quarter of the 120 s (`delivery.timeout.ms`) for which a producer retries.
 const STALE_AFTER: Duration = Duration::from_secs(30);
+
+/// A broker fetches twice a second, and the leader's report is up to a second old.
+const RECENT_FETCH: Duration = Duration::from_secs(2);
+
+/// A broker that has fetched for longer without serving may be stuck, and must be able to restart.
+const MAX_JOIN_TIME: Duration = Duration::from_secs(60);
 
 /// How many peer brokers must agree that this one is fenced. A single one may be isolated itself.
 const MIN_FENCING_PEERS: usize = 2;
@@ -72,8 +80,16 @@ impl BrokerStatusEvaluator {
         };
         self.is_frozen_and_fetching = status == BrokerStatus::Frozen
             && matches!(self.leader_contact(history, config), BrokerEvidence::Serving(_));
+        let is_outside = matches!(status, BrokerStatus::Starting | BrokerStatus::Fenced);
+        let is_fetching = last_fetch_ago(history, config).is_some_and(|ago| ago <= RECENT_FETCH);
+        self.joining_since = (is_outside && is_fetching).then(|| self.joining_since.unwrap_or(now));
         let since = update_since(&mut self.held, status, from);
         BrokerEvaluation { status, message, since: self.timeline.timestamp(since), metadata_lag: self.lag(history) }
+    }
+
+    /// Whether it may become an in-sync replica before the next observation shows that it serves.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.joining_since.is_some_and(|since| self.timeline.age(since) < MAX_JOIN_TIME)
     }
 
     fn status_by_peers(&mut self, listings: &[bool], history: &QuorumHistory, config: &NodeConfig) -> NewBrokerStatus {
@@ -149,9 +165,8 @@ impl BrokerStatusEvaluator {
             return BrokerEvidence::Nothing;
         };
         let leader = report.leader;
-        let row = report.own_observer.as_ref().or_else(|| report.voter(config.node_id));
         let timeout = config.session_timeout;
-        if let Some(ago) = row.and_then(|row| row.last_fetch_ago) {
+        if let Some(ago) = last_fetch_ago(history, config) {
             self.unlisted_since = None;
             let contact = format!("leader {leader} received its last fetch {} ago", format_seconds(ago));
             if ago <= timeout {
@@ -172,6 +187,12 @@ impl BrokerStatusEvaluator {
         let next = self.applied_offset?.saturating_add(1);
         Some(u64::try_from(high_watermark.saturating_sub(next)).unwrap_or_default())
     }
+}
+
+/// By the report of the present leader, which has this node as a voter or as an observer.
+fn last_fetch_ago(history: &QuorumHistory, config: &NodeConfig) -> Option<Duration> {
+    let report = history.current_report().filter(|_| history.leaderless_since.is_none())?;
+    report.own_observer.as_ref().or_else(|| report.voter(config.node_id))?.last_fetch_ago
 }
 
 /// Whether the controllers that this node does not reach can have a leader, for long enough that it has fenced this broker.
@@ -261,6 +282,22 @@ mod tests {
     }
 
     const FETCHES: LeaderRow = LeaderRow::Fetched(300);
+
+    #[test]
+    fn starting_broker_that_fetches_is_joining_for_a_minute() {
+        let mut simulation = BrokerSimulation::of(&[101, 102, 103]);
+        for (seconds, port, leader, want) in [
+            (3, 'c', LeaderRow::Fetched(14_000), false),
+            (1, 'c', FETCHES, true),
+            (50, 'a', FETCHES, true),
+            (20, 'a', FETCHES, false),
+            (1, 'c', LeaderRow::Fetched(3_000), false),
+            (1, 'c', FETCHES, true),
+        ] {
+            simulation.observe(seconds, port, "ff", leader);
+            assert_eq!(simulation.verdict.is_joining(), want, "{}", simulation.second);
+        }
+    }
 
     #[test]
     fn frozen_broker_may_serve_until_it_stops_fetching() {

@@ -105,6 +105,11 @@ impl QuorumEvaluator {
         self.config.roles.is_broker() && (by_status || self.broker_evaluator.is_frozen_and_fetching)
     }
 
+    /// Whether this node is a broker that is about to serve.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.broker_evaluator.is_joining()
+    }
+
     /// Why an attached agent cannot read the partitions. Its own broker is the only one that it queries.
     pub fn broker_obstacle(&self) -> Option<String> {
         let access = self.access.as_ref()?;

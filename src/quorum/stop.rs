@@ -15,7 +15,8 @@
 //!   expired). So nothing blocks a dedicated controller then. A serving broker waits: without a leader no other
 //!   broker can take over its partitions, and it could not register again after a restart. If there is evidence of a
 //!   working leader nevertheless, the state counts as unknown.
-//! * A broker that does not serve (fenced, listeners not open yet, or frozen and no longer fetching) does not wait.
+//! * A broker that does not serve (fenced, listeners not open yet, or frozen and no longer fetching) does not wait,
+//!   unless it has just begun to fetch from the leader. Then partitions may depend on it at any moment.
 //! * Of two nodes that want to stop, the one with the lower node id goes first, and a node that is stopping already
 //!   goes before all others. The other node waits until that one is back, which the quorum and the in-sync replicas
 //!   show. After its own announcement a node queries its peers once more, later than an announcement takes to arrive.
@@ -229,6 +230,10 @@ impl StopInputs<'_> {
     fn broker_blockers(&self) -> Vec<StopFinding> {
         let (config, id) = (&self.evaluator.config, self.evaluator.config.node_id);
         let is_alone = config.other_brokers() == 0 && !config.brokers.is_empty();
+        if self.evaluator.is_joining() && !is_alone {
+            let message = format!("broker {id} is about to serve, and it is not known yet which partitions need it");
+            return vec![StopFinding::new(Reason::IsrNotObserved, message)];
+        }
         if !self.evaluator.may_serve() || is_alone {
             return Vec::new();
         }
