@@ -56,6 +56,14 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 /// A stuck pod pauses for this time. After [`STOP_DELAY`], that leaves the others time for a retry.
 const KEPT_FOR: Duration = Duration::from_secs(40);
 
+/// An entry has at most 600 bytes, and the annotations of an object 256 KiB. So one namespace takes less than a tenth.
+const MAX_PER_NAMESPACE: usize = 40;
+
+/// Whether the namespace of a `new` stop may have it beside the `recent` ones.
+pub(crate) fn has_room_for(recent: &[AdmittedStop], new: &AdmittedStop) -> bool {
+    recent.iter().filter(|stop| stop.namespace == new.namespace && stop.pod != new.pod).count() < MAX_PER_NAMESPACE
+}
+
 impl AdmittedStop {
     pub(crate) fn may_be_stopping(&self, now: SystemTime) -> bool {
         self.age(now) < STOP_DELAY
@@ -144,6 +152,14 @@ mod tests {
             let pods: Vec<String> = lease.recent(&mut times, at(second)).into_iter().map(|stop| stop.pod).collect();
             assert_eq!(pods.join(" "), want, "{second}");
         }
+    }
+
+    #[test]
+    fn full_namespace_leaves_room_for_the_others() {
+        let recent = Vec::from_iter((0..MAX_PER_NAMESPACE).map(|number| stop(&format!("a-{number}"), 0)));
+        assert!(!has_room_for(&recent, &stop("b-0", 0)));
+        assert!(has_room_for(&recent, &stop("a-0", 0)));
+        assert!(has_room_for(&recent, &AdmittedStop { namespace: "other".to_owned(), ..stop("b-0", 0) }));
     }
 
     #[test]

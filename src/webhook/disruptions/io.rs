@@ -20,7 +20,7 @@ use crate::inject;
 use crate::inject::{InjectionConfig, InjectionPlan, InjectionRefusal, PlanResult, SettingsResult};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION};
 use crate::webhook::check_slots::CheckSlots;
-use crate::webhook::disruptions::admitted_stops::{AdmittedStopsLease, LEASE_NAME};
+use crate::webhook::disruptions::admitted_stops::{AdmittedStopsLease, LEASE_NAME, has_room_for};
 use crate::webhook::disruptions::decision::{
     DisruptionTarget, PossiblyLostPod, SiblingCheck, needs_installed_signer, unfinished_check,
 };
@@ -163,18 +163,21 @@ impl DisruptionChecks {
     /// The review of a deletion contains the pod, but any client can send a review.
     async fn read_pod(&self, disruption: &Disruption, from: IpAddr) -> Result<Option<DisruptedPod>, CheckFailure> {
         let Disruption { namespace, pod, .. } = disruption;
-        self.count_read(namespace, from).map_err(|_| CheckFailure::Busy)?;
+        self.count_read(disruption, from).map_err(|_| CheckFailure::Busy)?;
         let path = ApiResource::PODS.named(namespace, pod)?;
         Ok(timeout(POD_TIMEOUT, self.api.find(&path)).await.map_err(|_| CheckFailure::TimedOut)??)
     }
 
-    fn count_read(&self, namespace: &str, from: IpAddr) -> Result<(), Duration> {
+    /// Any tenant can have the API server send evictions without end. So the steps of rolling updates, and the evictions
+    /// of guarded namespaces, which both fail without a check, each have a rate of their own.
+    fn count_read(&self, disruption: &Disruption, from: IpAddr) -> Result<(), Duration> {
         let [per_caller, per_namespace] = &mut *lock(&self.read_limits);
-        let key = format!("{from} {namespace}");
+        let caller = format!("{from} {:?} {}", disruption.kind, disruption.is_guarded);
+        let key = format!("{caller} {}", disruption.namespace);
         let now = steady_now();
         // A namespace that is over its limit must not use up that of the caller.
         per_namespace.check(&key, now)?;
-        per_caller.acquire(&from.to_string(), now)?;
+        per_caller.acquire(&caller, now)?;
         per_namespace.acquire(&key, now)
     }
 
@@ -354,9 +357,13 @@ impl DisruptionChecks {
             let mut lease = stored.unwrap_or_else(|| AdmittedStopsLease::new(self.api.namespace()));
             let siblings = SiblingCheck { now: steady_now(), ..siblings };
             let mut stops = lease.recent(&mut lock(&self.stop_times), siblings.now);
+            let has_room = has_room_for(&stops, &siblings.own_stop(siblings.now));
             // The pods that have replaced these were checked in the list.
             stops.retain(|stop| !uids.get(&stop.pod).is_some_and(|uid| stop.is_before(uid)));
             siblings.check_admitted(&stops)?;
+            if !has_room {
+                return Err(CheckFailure::Busy);
+            }
             if siblings.target.disruption.is_dry_run {
                 return Ok(());
             }
@@ -419,5 +426,31 @@ fn review_unread_pod(disruption: &Disruption, failure: &CheckFailure) -> PlanRes
             Ok(InjectionPlan { operations: Vec::new(), warnings: vec![warning] })
         }
         DisruptionKind::Eviction | DisruptionKind::ControllerDeletion => Err(unfinished_check(disruption, &cause)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+    use std::path::Path;
+
+    use super::*;
+
+    fn disruption(namespace: &str, is_eviction: bool, is_guarded: bool) -> Disruption {
+        let mut request = json!({"uid": "1", "resource": {"resource": "pods"}, "namespace": namespace, "name": "a-0"});
+        request["userInfo"] = json!({"username": "system:kube-controller-manager"});
+        request["operation"] = json!(if is_eviction { "CREATE" } else { "DELETE" });
+        request["subResource"] = json!(if is_eviction { "eviction" } else { "" });
+        Disruption::of(&serde_json::from_value(request).unwrap(), is_guarded).unwrap()
+    }
+
+    #[tokio::test]
+    async fn evictions_do_not_use_up_the_rate_of_rolling_updates_or_guarded_namespaces() {
+        let checks = DisruptionChecks::new(ApiClient::new("127.0.0.1", "1", Path::new("/nowhere"), "system"));
+        lock(&checks.read_limits).iter_mut().for_each(RateLimiter::stop_refilling);
+        let is_read = |disruption| checks.count_read(&disruption, Ipv4Addr::LOCALHOST.into()).is_ok();
+        let reads = (0..8000).filter(|number| is_read(disruption(&format!("tenant-{}", number % 8), true, false)));
+        assert_eq!(reads.count(), 2048);
+        assert!(is_read(disruption("prod", false, false)) && is_read(disruption("prod", true, true)));
     }
 }
