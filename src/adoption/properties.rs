@@ -46,6 +46,9 @@ const REPLACED_KEYS: [&str; 20] = [
     "super.users",
 ];
 
+/// Kafka's authorizer reads these, and its definitions lack them.
+const AUTHORIZER_KEYS: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];
+
 /// Kafka's defaults where kraftlet has higher ones. Those would reject writes that succeed now.
 const KEPT_DEFAULTS: [(&str, &str); 2] = [("default.replication.factor", "1"), (kafka::MIN_INSYNC_REPLICAS, "1")];
 
@@ -88,13 +91,15 @@ pub(crate) fn may_be_secret(key: &str, value: &str, version: KafkaVersion) -> bo
     if key == "config.providers" || (key.starts_with("config.providers.") && key.ends_with(".class")) {
         return false;
     }
-    let is_of_kafka = !matches!(
-        kafka::config_line_effect(version, key, value),
-        ConfigLineEffect::Unknown | ConfigLineEffect::Misspelt(_)
-    );
-    let is_of_plug_in = ["rsm.config.", "rlmm.config."].iter().any(|prefix| key.starts_with(prefix));
+    let is_of_kafka = match kafka::config_line_effect(version, key, value) {
+        ConfigLineEffect::Removed { .. } | ConfigLineEffect::NeedsRelease(_) => true,
+        _ => {
+            kafka::config_key(version, key).is_some_and(|defined| defined.value_type != "password")
+                || AUTHORIZER_KEYS.contains(&key)
+        }
+    };
     let has_login_in_url = value.contains("://") && value.contains('@');
-    cluster::is_secret(key) || key.ends_with(".key") || !is_of_kafka || is_of_plug_in || has_login_in_url
+    cluster::is_secret(key) || key.ends_with(".key") || !is_of_kafka || has_login_in_url
 }
 
 /// Whether a key configures the keystore or the truststore of a listener.

@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::base::yaml::TextPosition;
 use crate::base::{Reason, decode_text};
+use crate::cluster::property_keys::is_secret;
 use crate::cluster::typography;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,7 +14,8 @@ pub struct SettingsFinding {
     pub message: String,
 }
 
-/// All findings in one settings file. Prints each with its line, its column and the text of the line.
+/// All findings in one settings file. Prints each with its line, its column and, unless that may have
+/// a password, the text of the line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct SettingsError {
     file: String,
@@ -96,7 +98,7 @@ impl fmt::Display for SettingsError {
             let TextPosition { line, column } = finding.position;
             write!(f, "{separator}{}:{line}:{column}: {}", self.file, finding.message)?;
             let source = self.text.lines().nth(line - 1).unwrap_or_default();
-            if column <= MAX_SNIPPET_CHARACTERS && !source.trim().is_empty() {
+            if column <= MAX_SNIPPET_CHARACTERS && !source.trim().is_empty() && !may_have_secret(&self.text, line) {
                 let shown: String = source.chars().take(MAX_SNIPPET_CHARACTERS).collect();
                 let shown = shown.replace(char::is_control, " ");
                 write!(f, "\n{line:>5} | {shown}\n      | {:>column$}", "^")?;
@@ -107,6 +109,25 @@ impl fmt::Display for SettingsError {
         }
         f.write_str(if self.findings.len() >= MAX_FINDINGS { "; the check stopped there" } else { "" })
     }
+}
+
+/// Whether this line may have a password: it is in `properties`, or it or a line above it in the tree names a secret.
+/// The output of `init` is a log, which more people read than the settings.
+fn may_have_secret(text: &str, number: usize) -> bool {
+    let lines = Vec::from_iter(text.lines().take(number));
+    let mut below = usize::MAX;
+    for line in lines.iter().rev().filter(|line| !line.trim().is_empty()) {
+        let indentation = line.len() - line.trim_start().len();
+        if indentation >= below || (below < usize::MAX && line.trim_start().starts_with('#')) {
+            continue;
+        }
+        below = indentation;
+        let mut words = line.split(|one: char| !one.is_alphanumeric() && one != '.');
+        if words.any(|word| word == "properties" || (word.contains('.') && is_secret(word)) || word == "password") {
+            return true;
+        }
+    }
+    false
 }
 
 fn hidden_cause(line: &str) -> Option<String> {

@@ -1,6 +1,7 @@
 //! The settings file of a Kafka cluster, and the configuration of each node that follows from it.
 
 mod typography;
+mod property_keys;
 mod finding;
 mod settings_tree;
 mod template;
@@ -13,7 +14,6 @@ mod pool;
 mod listener;
 mod certificate;
 mod client_policy;
-mod property_keys;
 mod model;
 mod certificate_names;
 mod property_line;

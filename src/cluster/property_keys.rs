@@ -74,6 +74,8 @@ pub fn is_secret(key: &str) -> bool {
     }
     ["password", "secret", "passphrase", "credential"].iter().any(|word| key.contains(word))
         || ["sasl.jaas.config", "master.key", "private.key", "token"].iter().any(|end| key.ends_with(end))
+        // Kafka ignores a misspelt key, but its value is a real password.
+        || key.split('.').any(|word| word.len() <= 10 && strsim::osa_distance(word, "password") <= 2)
 }
 
 /// The config provider of each variable `${<provider>:…}` in a value (ConfigTransformer).

@@ -70,6 +70,23 @@ fn settings_are_printed_and_secrets_only_written() {
 }
 
 #[test]
+fn value_of_a_property_that_kafka_does_not_define_is_not_printed() {
+    for key in [
+        "confluent.basic.auth.user.info",
+        "confluent.license",
+        "config.providers.vault.param.id",
+        "listener.name.client.oauth.client.key",
+        "ssl.keystore.pasword",
+        "vendor.api",
+    ] {
+        let root = cluster_folder(&bitnami_with_tls("keystore.jks").with(&format!("{key}=m4rked-s3cret\n")));
+        let (_, settings, report) = adopt(root.path(), "events-controller --folder new");
+        assert!(report.contains(key) || settings.contains("kind: KafkaCluster"), "{report}");
+        assert!(!format!("{settings}{report}").contains("m4rked-s3cret"), "{settings}{report}");
+    }
+}
+
+#[test]
 fn incomplete_adoption_writes_files_only_on_request() {
     let root = cluster_folder(&bitnami_with_tls("legacy.p12"));
     for (flag, is_written) in [("", false), (" --accept-incomplete", true)] {
