@@ -12,12 +12,14 @@ final class CertificateId {
     private static final int MAX_SERIAL_DIGITS = 128;
     private static final int MAX_NAME_LENGTH = 256;
 
+    final X509Certificate certificate;
     /** The fingerprint of the issuer's name. */
     final String issuer;
     /** In lower-case hex, without a sign and without leading zeros. */
     final String serial;
 
     CertificateId(X509Certificate certificate) {
+        this.certificate = certificate;
         issuer = ReportFormat.fingerprint(certificate.getIssuerX500Principal().getEncoded());
         String digits = new BigInteger(1, certificate.getSerialNumber().toByteArray()).toString(16);
         serial = digits.substring(0, Math.min(digits.length(), MAX_SERIAL_DIGITS));

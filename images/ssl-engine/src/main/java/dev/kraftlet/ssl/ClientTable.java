@@ -173,7 +173,7 @@ final class ClientTable {
 
     /** Two CAs with the same name can issue the same serial number. The hash of the encoding keeps these apart. */
     private static Object key(X509Certificate certificate) {
-        return certificate == null ? null : Arrays.asList(new CertificateId(certificate), certificate.hashCode());
+        return certificate == null ? null : Arrays.asList(new CertificateId(certificate).jsonFields(), certificate.hashCode());
     }
 
     private static String text(String text) {

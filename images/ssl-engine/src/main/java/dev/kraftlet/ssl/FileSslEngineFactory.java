@@ -22,7 +22,8 @@ import org.apache.kafka.common.security.auth.SslEngineFactory;
  * that are already loaded. If the new files cannot be loaded, the loaded stores stay in use. The loaded state is written
  * to a small file ({@link StatusFile}), which kraftlet reads.
  *
- * <p>In a node of kraftlet, the listeners also refuse revoked certificates and report their clients ({@link NodeAccess}).
+ * <p>In a node of kraftlet, the listeners also refuse revoked certificates, end the connections of a CA that is removed
+ * from the truststore, and report their clients ({@link NodeAccess}).
  */
 public final class FileSslEngineFactory implements SslEngineFactory {
     /**
@@ -74,7 +75,7 @@ public final class FileSslEngineFactory implements SslEngineFactory {
         LoadedStores loaded = currentStores();
         SSLEngine engine = loaded.engines.createServerSslEngine(peerHost, peerPort);
         // Without a host, Kafka makes a handshake with itself to verify its stores (SslFactory.SslEngineValidator).
-        return stores.access == null || "".equals(peerHost) ? engine : new GuardedEngine(engine, loaded, stores.access, listener);
+        return stores.access == null || "".equals(peerHost) ? engine : new GuardedEngine(engine, loaded, stores, listener);
     }
 
     /** True only if the configuration has changed. Changed files do not need a new factory. */

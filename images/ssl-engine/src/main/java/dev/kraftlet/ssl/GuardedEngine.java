@@ -1,9 +1,11 @@
 package dev.kraftlet.ssl;
 
 import java.nio.ByteBuffer;
+import java.security.cert.CertPathBuilderException;
 import java.security.cert.CertificateException;
 import java.security.cert.X509Certificate;
 import java.util.Arrays;
+import java.util.List;
 import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLEngineResult;
 import javax.net.ssl.SSLException;
@@ -28,7 +30,9 @@ final class GuardedEngine extends DelegatingEngine {
         DONE
     }
 
+    /** The stores with which the handshake is made, and the source of later ones. */
     private final LoadedStores stores;
+    private final ReloadableStores source;
     private final NodeAccess access;
     private final String listener;
 
@@ -39,10 +43,11 @@ final class GuardedEngine extends DelegatingEngine {
     private boolean hasReceived;
     private ClientTable.Client client;
 
-    GuardedEngine(SSLEngine inner, LoadedStores stores, NodeAccess access, String listener) {
+    GuardedEngine(SSLEngine inner, LoadedStores stores, ReloadableStores source, String listener) {
         super(inner);
         this.stores = stores;
-        this.access = access;
+        this.source = source;
+        this.access = source.access;
         this.listener = listener;
     }
 
@@ -141,6 +146,20 @@ final class GuardedEngine extends DelegatingEngine {
         }
     }
 
+    TrustAnchors presentAnchors() {
+        return source.loaded().trustAnchors;
+    }
+
+    /** Whether {@code present} has this connection's truststore, and no anchor of its chain is left there. */
+    boolean hasLostItsAnchor(List<CertificateId> chain, ReloadableStores present) {
+        LoadedStores loaded = present.loaded();
+        return present.hasTruststoreOf(source)
+            && !loaded.anchors.containsAll(stores.anchors)
+            && loaded.trustAnchors.of(chain).isEmpty()
+            // A provider's own trust manager may have accepted the chain without an anchor of the truststore.
+            && !stores.trustAnchors.of(chain).isEmpty();
+    }
+
     private void throwIfEnded() throws SSLException {
         if (isEnded) {
             throw new SSLException("the connection was closed, or its certificate is no longer accepted");
@@ -152,9 +171,14 @@ final class GuardedEngine extends DelegatingEngine {
         X509Certificate[] chain = chainOf(session);
         X509Certificate leaf = chain.length == 0 ? null : chain[0];
         offered = leaf;
+        List<CertificateId> ids = NodeAccess.idsOf(chain);
         try {
             stores.checkAgainIfExpired(chain);
-            access.admit(this, NodeAccess.idsOf(chain));
+            access.admit(this, ids);
+            // After the admission: a truststore that is loaded later finds this connection among the open ones.
+            if (hasLostItsAnchor(ids, source)) {
+                throw new CertificateException(new CertPathBuilderException("its CA was removed during the handshake"));
+            }
         } catch (CertificateException refused) {
             FailureCause cause = FailureCause.of(refused);
             fail(cause, refused.getMessage());
@@ -163,7 +187,7 @@ final class GuardedEngine extends DelegatingEngine {
             }
             return;
         }
-        client = access.clients.connect(listener, getPeerHost(), session.getProtocol(), leaf, () -> stores.anchorsOf(chain));
+        client = access.clients.connect(listener, getPeerHost(), session.getProtocol(), leaf, () -> stores.anchorsOf(ids));
         phase = Phase.OPEN;
     }
 

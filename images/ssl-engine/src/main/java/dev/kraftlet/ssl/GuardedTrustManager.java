@@ -12,10 +12,12 @@ import javax.net.ssl.X509ExtendedTrustManager;
  */
 final class GuardedTrustManager extends X509ExtendedTrustManager {
     private final X509ExtendedTrustManager inner;
+    private final TrustAnchors anchors;
     private final NodeAccess access;
 
-    GuardedTrustManager(X509ExtendedTrustManager inner, NodeAccess access) {
+    GuardedTrustManager(X509ExtendedTrustManager inner, TrustAnchors anchors, NodeAccess access) {
         this.inner = inner;
+        this.anchors = anchors;
         this.access = access;
     }
 
@@ -62,6 +64,6 @@ final class GuardedTrustManager extends X509ExtendedTrustManager {
     }
 
     private void checkNotRevoked(X509Certificate[] chain) throws CertificateException {
-        access.checkNotRevoked(NodeAccess.idsOf(chain));
+        access.checkNotRevoked(NodeAccess.idsOf(chain), anchors);
     }
 }

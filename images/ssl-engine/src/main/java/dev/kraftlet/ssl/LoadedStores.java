@@ -1,6 +1,9 @@
 package dev.kraftlet.ssl;
 
+import java.io.IOException;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Paths;
 import java.security.GeneralSecurityException;
 import java.security.Key;
 import java.security.KeyManagementException;
@@ -14,6 +17,7 @@ import java.security.cert.X509Certificate;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.SortedSet;
@@ -27,6 +31,7 @@ import javax.net.ssl.X509TrustManager;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.config.SslConfigs;
 import org.apache.kafka.common.config.types.Password;
+import org.apache.kafka.common.errors.InvalidConfigurationException;
 import org.apache.kafka.common.security.ssl.DefaultSslEngineFactory;
 import org.slf4j.LoggerFactory;
 
@@ -40,6 +45,7 @@ final class LoadedStores {
     final DefaultSslEngineFactory engines;
     /** The leaf's fingerprint; null without a key. */
     final String leaf;
+    final TrustAnchors trustAnchors;
     /** The fingerprints of all trust anchors. */
     final SortedSet<String> anchors;
     /** SHA-256 of the sorted and concatenated fingerprints of the anchors; null if the JVM's default trust is used. */
@@ -52,7 +58,8 @@ final class LoadedStores {
         this.verifier = verifier;
         try {
             leaf = leaf(engines.keystore(), configs);
-            anchors = anchors(engines.truststore());
+            trustAnchors = new TrustAnchors(engines.truststore());
+            anchors = new TreeSet<>(fingerprints(trustAnchors.certificates));
             trust = engines.truststore() == null ? null : combined(anchors);
         } catch (GeneralSecurityException invalid) {
             throw new ConfigException("the stores cannot be used: " + invalid.getMessage());
@@ -108,36 +115,36 @@ final class LoadedStores {
         }
     }
 
-    /** The fingerprints of the trust anchors that have signed a certificate of the chain, or are one of them. */
-    List<String> anchorsOf(X509Certificate[] chain) {
-        List<String> found = new ArrayList<>();
-        for (X509Certificate anchor : verifier == null ? new X509Certificate[0] : verifier.getAcceptedIssuers()) {
-            for (X509Certificate certificate : chain) {
-                try {
-                    if (certificate.equals(anchor) || hasSigned(anchor, certificate)) {
-                        found.add(ReportFormat.fingerprint(anchor.getEncoded()));
-                        break;
-                    }
-                } catch (GeneralSecurityException otherKey) {
-                    // Another CA with the same name has signed it.
-                }
-            }
-        }
-        return found;
-    }
-
-    private static boolean hasSigned(X509Certificate anchor, X509Certificate certificate) throws GeneralSecurityException {
-        if (!certificate.getIssuerX500Principal().equals(anchor.getSubjectX500Principal())) {
-            return false;
-        }
-        certificate.verify(anchor.getPublicKey());
-        return true;
+    /** The fingerprints of the trust anchors on which the chain depends. */
+    List<String> anchorsOf(List<CertificateId> chain) {
+        return fingerprints(trustAnchors.of(chain));
     }
 
     private static DefaultSslEngineFactory defaultFactory(Map<String, Object> configs) {
         DefaultSslEngineFactory engines = new DefaultSslEngineFactory();
-        engines.configure(configs);
+        try {
+            engines.configure(configs);
+        } catch (InvalidConfigurationException refused) {
+            // Before 3.3, Kafka takes a PEM key without a password only from the configuration itself (KAFKA-12703).
+            if (!String.valueOf(refused.getMessage()).contains("key password is not specified")) {
+                throw refused;
+            }
+            engines.configure(withInlineKeystore(configs));
+        }
         return engines;
+    }
+
+    private static Map<String, Object> withInlineKeystore(Map<String, Object> configs) {
+        Map<String, Object> inline = new HashMap<>(configs);
+        String file = inline.remove(SslConfigs.SSL_KEYSTORE_LOCATION_CONFIG).toString();
+        try {
+            Password pem = new Password(new String(Files.readAllBytes(Paths.get(file)), StandardCharsets.US_ASCII));
+            inline.put(SslConfigs.SSL_KEYSTORE_KEY_CONFIG, pem);
+            inline.put(SslConfigs.SSL_KEYSTORE_CERTIFICATE_CHAIN_CONFIG, pem);
+            return inline;
+        } catch (IOException unreadable) {
+            throw new InvalidConfigurationException("cannot read the keystore " + file, unreadable);
+        }
     }
 
     /**
@@ -161,8 +168,8 @@ final class LoadedStores {
         }
         X509ExtendedTrustManager verifier = (X509ExtendedTrustManager) managers[0];
         String random = (String) configs.get(SslConfigs.SSL_SECURE_RANDOM_IMPLEMENTATION_CONFIG);
-        engines.sslContext().init(keys.getKeyManagers(), new TrustManager[] {new GuardedTrustManager(verifier, access)},
-            random == null ? null : SecureRandom.getInstance(random));
+        TrustManager[] guarded = {new GuardedTrustManager(verifier, new TrustAnchors(engines.truststore()), access)};
+        engines.sslContext().init(keys.getKeyManagers(), guarded, random == null ? null : SecureRandom.getInstance(random));
         return verifier;
     }
 
@@ -228,18 +235,16 @@ final class LoadedStores {
         }
     }
 
-    /** The fingerprints of the certificates that Java trusts: the first certificate of each entry. */
-    private static SortedSet<String> anchors(KeyStore truststore) throws GeneralSecurityException {
-        SortedSet<String> anchors = new TreeSet<>();
-        if (truststore != null) {
-            for (String alias : Collections.list(truststore.aliases())) {
-                Certificate anchor = truststore.getCertificate(alias);
-                if (anchor != null) {
-                    anchors.add(ReportFormat.fingerprint(anchor.getEncoded()));
-                }
+    private static List<String> fingerprints(Iterable<X509Certificate> certificates) {
+        List<String> fingerprints = new ArrayList<>();
+        try {
+            for (X509Certificate certificate : certificates) {
+                fingerprints.add(ReportFormat.fingerprint(certificate.getEncoded()));
             }
+        } catch (CertificateException notEncoded) {
+            throw new ConfigException("the stores cannot be used: " + notEncoded.getMessage());
         }
-        return anchors;
+        return fingerprints;
     }
 
     private static String combined(SortedSet<String> anchors) {

@@ -67,8 +67,8 @@ final class NodeAccess {
         return ids;
     }
 
-    void checkNotRevoked(List<CertificateId> chain) throws FailureCause.RevokedException {
-        CertificateId found = firstRevoked(chain);
+    void checkNotRevoked(List<CertificateId> chain, TrustAnchors anchors) throws FailureCause.RevokedException {
+        CertificateId found = firstRevoked(chain, anchors);
         if (found != null) {
             throw new FailureCause.RevokedException(found);
         }
@@ -76,8 +76,21 @@ final class NodeAccess {
 
     /** Adds a connection, unless it has a revoked certificate. No change of the list comes between the two steps. */
     synchronized void admit(GuardedEngine connection, List<CertificateId> chain) throws FailureCause.RevokedException {
-        checkNotRevoked(chain);
+        checkNotRevoked(chain, connection.presentAnchors());
         open.put(connection, chain);
+    }
+
+    /** Ends the connections that depend on an anchor which these stores no longer have. */
+    void endUntrusted(ReloadableStores stores) {
+        Map<GuardedEngine, List<CertificateId>> connections;
+        synchronized (this) {
+            connections = new HashMap<>(open);
+        }
+        connections.forEach((connection, chain) -> {
+            if (connection.hasLostItsAnchor(chain, stores)) {
+                connection.end();
+            }
+        });
     }
 
     synchronized void remove(GuardedEngine connection) {
@@ -138,7 +151,7 @@ final class NodeAccess {
         synchronized (this) {
             revoked = next;
             open.forEach((connection, chain) -> {
-                CertificateId id = firstRevoked(chain);
+                CertificateId id = firstRevoked(chain, connection.presentAnchors());
                 if (id != null) {
                     toEnd.put(connection, id);
                 }
@@ -159,14 +172,14 @@ final class NodeAccess {
         }
     }
 
-    private CertificateId firstRevoked(List<CertificateId> chain) {
+    private CertificateId firstRevoked(List<CertificateId> chain, TrustAnchors anchors) {
         RevocationList list = revoked;
         for (CertificateId id : chain) {
             if (list.contains(id)) {
                 return id;
             }
         }
-        return null;
+        return anchors.revokedAbove(chain, list);
     }
 
     private void countEnded(CertificateId id) {
@@ -177,7 +190,10 @@ final class NodeAccess {
 
     private String listReport() {
         StringJoiner ended = new StringJoiner(",\n", "[", "]");
-        endedConnections.forEach((id, count) -> ended.add("{" + id.jsonFields() + ",\"connections\":" + count + "}"));
+        endedConnections.forEach((id, count) -> {
+            String group = revoked.hasSerial(id) ? "" : ",\"group\":" + ReportFormat.quoted(revoked.groupOf(id), 128);
+            ended.add("{" + id.jsonFields() + ",\"connections\":" + count + group + "}");
+        });
         return "{\"formatVersion\":1,\"list\":" + ReportFormat.quoted(revoked.fingerprint, 64)
             + ",\"error\":" + ReportFormat.quoted(listError, 300) + ",\"ended\":" + ended + "}\n";
     }

@@ -9,6 +9,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 import org.apache.kafka.common.config.SslConfigs;
 
@@ -29,6 +30,8 @@ final class ReloadableStores {
     private final Map<String, Object> configs;
     private final List<Path> files = new ArrayList<>();
     private volatile State state;
+    /** Whether the open connections have not been checked since the stores were loaded. */
+    private volatile boolean hasUncheckedConnections;
 
     /** Loads the files. Throws the exceptions of Kafka's default factory, or the reason why the key cannot be used. */
     ReloadableStores(Map<String, Object> configs, NodeAccess access) {
@@ -49,22 +52,43 @@ final class ReloadableStores {
         return configs.equals(others);
     }
 
-    /** Whether the files have changed since the last attempt to load them, or that attempt failed 5 s ago or earlier. */
+    boolean hasTruststoreOf(ReloadableStores other) {
+        String key = SslConfigs.SSL_TRUSTSTORE_LOCATION_CONFIG;
+        return other == this || configs.get(key) != null && Objects.equals(configs.get(key), other.configs.get(key));
+    }
+
     boolean needsReload() {
+        return hasUncheckedConnections || needsLoad();
+    }
+
+    /**
+     * Loads the files if this is needed, and ends the connections of removed CAs. The report is written afterwards, so it
+     * proves both. If the files cannot be loaded, the loaded stores stay in use and the error is recorded.
+     */
+    void reload() {
+        if (needsLoad()) {
+            load();
+        }
+        if (hasUncheckedConnections) {
+            access.endUntrusted(this);
+            hasUncheckedConnections = false;
+        }
+    }
+
+    /** Whether the files have changed since the last attempt to load them, or that attempt failed 5 s ago or earlier. */
+    private boolean needsLoad() {
         State last = state;
         return !metadataOf(files).equals(last.metadata)
             || last.error != null && System.nanoTime() - last.atNanos >= RETRY_NANOS;
     }
 
-    /** Loads the files if this is needed. If it fails, the loaded stores stay in use and the error is recorded. */
-    void reload() {
-        if (!needsReload()) {
-            return;
-        }
+    private void load() {
         // The metadata is read before the files: a file that is replaced in between is then loaded again.
         List<Object> metadata = metadataOf(files);
         try {
-            state = new State(LoadedStores.load(configs, access), metadata, null);
+            LoadedStores next = LoadedStores.load(configs, access);
+            hasUncheckedConnections |= access != null && !next.anchors.containsAll(state.loaded.anchors);
+            state = new State(next, metadata, null);
         } catch (Exception | LinkageError | OutOfMemoryError invalid) {
             state = new State(state.loaded, metadata, message(invalid));
         }

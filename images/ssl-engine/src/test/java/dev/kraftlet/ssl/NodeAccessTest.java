@@ -17,6 +17,7 @@ import java.security.cert.CertificateException;
 import java.security.cert.X509Certificate;
 import java.util.AbstractList;
 import java.util.Arrays;
+import java.util.Base64;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
@@ -102,6 +103,48 @@ class NodeAccessTest {
     }
 
     @Test
+    void removalOfACaEndsOnlyItsConnections() throws Exception {
+        node.trust(ca, forged);
+        FileSslEngineFactory listener = listener();
+        Connection ofRemovedCa = new Connection(client(stolen, ca, "TLSv1.3"), listener).handshake();
+        Connection early = new Connection(client(other, ca, "TLSv1.3"), listener);
+        Connection ofKeptCa = new Connection(client(forged, ca, "TLSv1.3"), listener).handshake();
+        assertTrue(ofRemovedCa.request() && ofKeptCa.request());
+        TestNode.await("the report has both CAs", () -> report("status.jsonl").contains(ca.fingerprint()));
+        String before = listener.stores().loaded().trust;
+        node.trust(forged);
+        TestNode.await("the report has the new truststore", () -> !report("status.jsonl").contains(before));
+        assertFalse(ofRemovedCa.request());
+        assertFalse(early.connects());
+        assertTrue(ofKeptCa.request() && ofKeptCa.response());
+    }
+
+    @Test
+    void certificateThatIsOnlyAddedToAChainIsNoAnchorOfIt() throws Exception {
+        node.trust(ca, forged);
+        List<CertificateId> chain = NodeAccess.idsOf(new X509Certificate[] {stolen.leaf, forged.leaf});
+        assertEquals(Collections.singletonList(ca.fingerprint()), listener().stores().loaded().anchorsOf(chain));
+    }
+
+    @Test
+    void groupHasTheCertificatesOfItsSubjectUntilItsTime() throws Exception {
+        CertificateId id = new CertificateId(stolen.leaf);
+        long issuedAt = stolen.leaf.getNotBefore().getTime();
+        String subject = Base64.getEncoder().encodeToString("CN=shop".getBytes(StandardCharsets.UTF_8));
+        String group = "subject 7 " + issuedAt + " " + id.issuer + " " + subject + "\n";
+        assertEquals("7", read(group).groupOf(id));
+        assertNull(read(group + id.serial + "\n").groupOf(id));
+        assertNull(read(group).groupOf(new CertificateId(expired.leaf)));
+        assertNull(read(group.replace(id.issuer, "0a")).groupOf(id));
+        assertNull(read(group.replace(Long.toString(issuedAt), Long.toString(issuedAt - 1))).groupOf(id));
+    }
+
+    private RevocationList read(String sections) throws Exception {
+        writeList("revoked 2\n" + sections + "end\n");
+        return RevocationList.read(folder.resolve("revoked.txt"));
+    }
+
+    @Test
     void revocationIsRepeatedAfterAnError() throws Exception {
         FileSslEngineFactory listener = listener();
         Connection thief = new Connection(client(stolen, ca, "TLSv1.3"), listener).handshake();
@@ -176,7 +219,7 @@ class NodeAccessTest {
     @Test
     void damagedOrMissingListKeepsThePreviousOne() throws Exception {
         FileSslEngineFactory listener = listener();
-        for (String text : Arrays.asList("", "revoked 1\nissuer *\n", "revoked 2\nend\n", "revoked 1\n1f\nend\n", null)) {
+        for (String text : Arrays.asList("", "revoked 1\nissuer *\n", "revoked 3\nend\n", "revoked 1\n1f\nend\n", null)) {
             revoke(stolen);
             if (text == null) {
                 Files.delete(folder.resolve("revoked.txt"));
@@ -225,7 +268,7 @@ class NodeAccessTest {
         ReloadableStores stores = listener().stores();
         SSLEngine inner = stores.loaded().engines.createServerSslEngine("10.0.0.7", 40000);
         // Without stores, recording a failure throws.
-        GuardedEngine engine = new GuardedEngine(inner, null, stores.access, "client");
+        GuardedEngine engine = new GuardedEngine(inner, null, stores, "client");
         engine.unwrap(ByteBuffer.wrap(new byte[] {22}), ByteBuffer.allocate(1 << 16));
         stores.access.admit(engine, Collections.singletonList(new CertificateId(stolen.leaf)));
         assertThrows(NullPointerException.class, engine::closeOutbound);
