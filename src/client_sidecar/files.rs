@@ -37,8 +37,7 @@ impl ClientFiles<'_> {
     pub(crate) fn steps(&self) -> Result<Vec<DiskStep>, ReportedError> {
         let ca_folder = self.folder.join(CA_FOLDER);
         let mut steps = vec![DiskStep::CreateDir { path: ca_folder.clone(), mode: FOLDER_MODE }];
-        let roots = pki::parse_optional_pem(self.access.roots.as_bytes())?;
-        for (name, ca) in pki::hashed_names(&pki::with_roots(self.bundle.anchors(), &roots))? {
+        for (name, ca) in pki::hashed_names(self.bundle.anchors())? {
             steps.push(DiskStep::replace(ca_folder.join(name), pki::certificate_pem(ca), FILE_MODE));
         }
         steps.push(self.file(PASSWORD_FILE, self.password.expose()));

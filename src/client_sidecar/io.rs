@@ -107,6 +107,9 @@ impl ClientFolder {
         access: &ClientAccess,
         earlier: ClientRecord,
     ) -> Result<InstalledClient, ReportedError> {
+        // OpenSSL follows a chain to its root, also if it trusts the intermediate CA.
+        let roots = pki::parse_optional_pem(access.roots.as_bytes())?;
+        let bundle = bundle.with_anchors(pki::with_roots(bundle.anchors(), &roots));
         let password = self.password()?;
         let files = ClientFiles {
             folder: &self.path,

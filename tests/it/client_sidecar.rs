@@ -305,7 +305,7 @@ fn sidecar_follows_the_stages_of_a_ca_rotation() {
 }
 
 #[test]
-fn root_of_an_intermediate_ca_is_only_in_the_ca_folder() {
+fn root_of_an_intermediate_ca_is_only_for_clients() {
     let (root, issuer) = root_and_issuer();
     for (chain, roots) in [(issuer.pem() + &root.pem(), None), (issuer.pem(), Some(root.pem()))] {
         let application = Application::new(ALLOWED, &[]);
@@ -320,7 +320,10 @@ fn root_of_an_intermediate_ca_is_only_in_the_ca_folder() {
         application.bench.objects.put(SECRET, secret);
         application.run_init();
         assert_eq!(application.subjects_in_ca_folder(), ["CN=issuer", "CN=root"]);
-        assert_eq!(application.text("truststore.pem"), issuer.pem());
+        let mut trusted =
+            Vec::from_iter(application.certificates("truststore.pem").iter().map(|ca| ca.subject().to_owned()));
+        trusted.sort();
+        assert_eq!(trusted, ["CN=issuer", "CN=root"]);
         let published = application.bench.objects.get(TRUST).unwrap();
         assert_eq!(published["data"]["events.crt"], issuer.pem());
         assert_eq!(published["data"]["events.roots.pem"], root.pem());
