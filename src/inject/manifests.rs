@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::base::Reason;
+use crate::base::reporting::quoted;
 use crate::cluster;
 use crate::cluster::{Cluster, ImageProfile};
 use crate::inject::admission::SettingsResult;
@@ -20,7 +21,7 @@ use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::{admission, client_sidecar, injection_request, plan, pod_patch, reinjection, removal};
-use crate::kubernetes::{INJECT_ANNOTATION, INJECTED_ANNOTATION, annotation, object_name, text};
+use crate::kubernetes::{INJECTED_ANNOTATION, annotation, object_name, text};
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -113,7 +114,7 @@ fn plan_files<T>(files: &[&str], inputs: &ManifestInputs, plan: DocumentPlan<T>)
                 Ok(of_text) => warnings.extend(of_text),
                 Err(refusal) => refused.push(refusal),
             }
-            warnings.extend(document.objects().iter().filter_map(ManifestObject::unsupported_kind_warning));
+            warnings.extend(document.objects().iter().flat_map(ManifestObject::unsupported_template_warnings));
             for result in plan(document, &context, &mut warnings) {
                 match result {
                     Ok(one) => planned.push(one),
@@ -215,13 +216,25 @@ impl ManifestObject<'_> {
         Some((template, self.value.pointer(template)?))
     }
 
-    /// A warning if an object of another kind than StatefulSet or Pod requests kraftlet, such as a Deployment.
-    fn unsupported_kind_warning(&self) -> Option<String> {
-        let is_supported = matches!(text(self.value, "kind"), Some("StatefulSet" | "Pod"));
-        let requests = |at| self.value.pointer(at).and_then(|template| annotation(template, INJECT_ANNOTATION));
-        let mut values = ["/spec/template", "/spec/jobTemplate/spec/template"].into_iter().filter_map(requests);
-        let message = "its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed";
-        (!is_supported && values.any(|value| value != "false")).then(|| self.about(message))
+    /// A warning for each template that requests kraftlet and is not changed, as in a Deployment or a custom resource.
+    fn unsupported_template_warnings(&self) -> Vec<String> {
+        let handled = client_sidecar::requesting_pod(self.value).or(self.pod());
+        let handled = handled.map(|(template, _)| format!("{template}/metadata/annotations"));
+        let has_template = self.value.pointer("/spec/template").is_some();
+        let is_passed_over = |place: &String| {
+            let is_checked = place == "/metadata/annotations" || (has_template && annotations::is_checked_place(place));
+            Some(place) != handled.as_ref() && !is_checked
+        };
+        let warning = |place: String| match place.strip_suffix("/metadata/annotations") {
+            Some("/spec/template" | "/spec/jobTemplate/spec/template") => self.about(
+                "its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed",
+            ),
+            _ => self.about(format_args!(
+                "{} requests kraftlet, but inject does not know this kind of template; its pods need the webhook",
+                quoted(&place.trim_start_matches('/').replace('/', "."))
+            )),
+        };
+        annotations::requesting_places(self.value).into_iter().filter(is_passed_over).map(warning).collect()
     }
 
     fn report_line(&self, context: &ManifestContext<'_>) -> Option<String> {

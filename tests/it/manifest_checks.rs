@@ -260,3 +260,29 @@ fn settings_under_another_name_are_named() {
 fn replicas_in_quotes_are_reported() {
     check_inject(&changed(&[("\n  replicas: 3", "\n  replicas: '3'")]), &["has 1 replicas", "spec.replicas is \"3\""]);
 }
+
+#[test]
+fn crl_that_cannot_follow_its_source_is_reported() {
+    let manifest = |mount: &str| {
+        let mounts = format!("{MOUNT}        - {{name: crl, {mount}}}\n");
+        let volume = "      volumes: [{name: crl, configMap: {name: crl}}]";
+        with(&[(POD_SPEC, volume)])
+            .replace(MOUNT, &mounts)
+            .replace("      node:\n", "      node:\n        crls: [/crl/ca.crl]\n")
+    };
+    check(&manifest("mountPath: /crl"), &[]);
+    check(&manifest("mountPath: /crl/ca.crl, subPath: ca.crl"), &["/crl/ca.crl never changes in a running pod"]);
+}
+
+#[test]
+fn template_that_inject_does_not_know_is_reported() {
+    for annotation in ["kraftlet.dev/client: events", "kraftlet.dev/inject: 'true'"] {
+        for spec in [
+            format!("{{podTemplate: {{metadata: {{annotations: {{{annotation}}}}}}}}}"),
+            format!("{{workers: [{{podAnnotations: {{{annotation}}}}}]}}"),
+        ] {
+            let manifest = format!("{{apiVersion: example.com/v1, kind: Job2, metadata: {{name: x}}, spec: {spec}}}");
+            check_inject(&manifest, &["inject does not know this kind of template"]);
+        }
+    }
+}

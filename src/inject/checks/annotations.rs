@@ -6,7 +6,9 @@ use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster::nearest_name;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::{ACCEPT_ANNOTATION, CLUSTER_ANNOTATION, POD_ANNOTATIONS, annotation};
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, CLIENT_ANNOTATION, CLUSTER_ANNOTATION, INJECT_ANNOTATION, POD_ANNOTATIONS, annotation,
+};
 
 /// The places in an object with a pod template where annotations end up by mistake, each with its description.
 const WRONG_PLACES: [(&str, &str); 7] = [
@@ -43,6 +45,29 @@ pub(crate) fn warnings(object: &Value) -> Vec<String> {
     let names = annotations_of(template).map(|(name, _)| name).take(MAX_COMPARED_NAMES);
     warnings.extend(names.filter_map(|name| other_domain_warning(name)));
     warnings
+}
+
+/// The paths of the values anywhere in an object that have an annotation which requests kraftlet, as JSON pointers.
+pub(crate) fn requesting_places(value: &Value) -> Vec<String> {
+    let requests = |name: &&str| value.get(name).is_some_and(|found| found != "false" && !found.is_object());
+    let mut places = Vec::from_iter([INJECT_ANNOTATION, CLIENT_ANNOTATION].iter().any(requests).then(String::new));
+    let of_object = value.as_object().into_iter().flatten().map(|(key, inner)| (key.clone(), inner));
+    let of_list = value.as_array().into_iter().flatten().enumerate().map(|(index, inner)| (index.to_string(), inner));
+    // The injection sets a label with the name of the annotation, which selectors repeat.
+    for (key, inner) in of_object.chain(of_list).filter(|(key, _)| !is_about_labels(key)) {
+        places.extend(requesting_places(inner).into_iter().map(|place| format!("/{key}{place}")));
+    }
+    places
+}
+
+fn is_about_labels(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    key.ends_with("labels") || key.ends_with("selector")
+}
+
+/// Whether [`warnings`] looks at this place of an object with a pod template.
+pub(crate) fn is_checked_place(pointer: &str) -> bool {
+    WRONG_PLACES.iter().any(|(checked, _)| *checked == pointer)
 }
 
 /// Refuses an annotation that YAML reads as a boolean or a number. The API server would refuse it too.

@@ -28,6 +28,7 @@ pub(crate) fn warnings(
             .push(format!("spec.replicas is {replicas}, which the API server refuses; want a number without quotes"));
     }
     warnings.extend(volumes::warnings(set, &kafka, pool, cluster));
+    warnings.extend(volumes::fixed_file_warnings(&kafka, cluster));
     warnings.extend(properties::override_warnings(&kafka));
     warnings.extend(properties::config_map_warnings(&kafka, pool, cluster, config_maps));
     Ok(warnings)

@@ -1,4 +1,4 @@
-//! Whether each node can keep its log directories on the volumes of Kafka's container.
+//! Whether the volumes of Kafka's container can keep each node's log directories, and bring it changed files.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,7 +6,8 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::base::reporting::quoted;
-use crate::cluster::{Cluster, Pool, Template};
+use crate::cluster::{Cluster, ConfiguredSource, Pool, Template};
+use crate::inject::fixed_mounts::fixed_mounts;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::kubernetes::{list, object_name, text};
 
@@ -39,6 +40,26 @@ pub(crate) fn warnings(set: &Value, kafka: &KafkaContainer<'_>, pool: &Pool, clu
             }
         };
         warnings.extend(problem.map(|problem| format!("the volume {} with Kafka's logs {problem}", quoted(name))));
+    }
+    warnings
+}
+
+/// A warning for each file that the agent must follow, on a mount that keeps the content from the start of the pod.
+pub(crate) fn fixed_file_warnings(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Vec<String> {
+    let fixed = fixed_mounts(kafka);
+    let mut warnings = Vec::new();
+    for certificate in cluster.certificates.values() {
+        let mut files = Vec::from_iter(certificate.crl_files.iter().chain(&certificate.trust_anchor_files).cloned());
+        if let ConfiguredSource::Mounted(folder) = &certificate.source {
+            files.push(Path::new(&folder.to_string()).join("tls.crt"));
+        }
+        for file in files.iter().filter(|file| fixed.iter().any(|mount| file.starts_with(mount))) {
+            warnings.push(format!(
+                "{} never changes in a running pod, because its mount has a subPath or is a copy; want the whole \
+                 Secret or ConfigMap mounted as a folder",
+                file.display()
+            ));
+        }
     }
     warnings
 }
