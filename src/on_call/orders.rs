@@ -1,8 +1,7 @@
-//! `kraftlet renew` and `kraftlet forget-old-trust`: send an order to agents, one after the other, and wait until each
-//! is done.
+//! `kraftlet renew` and `kraftlet forget-old-trust`: send an order to agents, and wait until each is done.
 //!
-//! If a renewal fails, only one node should be affected. So the next agent gets the order when the previous one has
-//! reported success.
+//! If a renewal fails, only one node should be affected. So the other agents get the order when the first one has
+//! reported success. They get it at once, so that the time does not grow with the number of nodes.
 
 use std::io::Write;
 use std::time::Duration;
@@ -27,8 +26,7 @@ use crate::{agent_api, program};
   kraftlet renew --all                      # all nodes, if they run on this machine
   kraftlet renew --address 127.0.0.1:9641   # through kubectl port-forward
 
-With --all, nodes renew one after the other: the next one starts when the previous one is verified. \
-After a failure, the remaining nodes are skipped.
+With --all, one node renews first. When it is verified, all others renew at once. If it fails, they are skipped.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; \
 64 wrong settings or usage.")]
 pub struct RenewArgs {
@@ -82,8 +80,12 @@ impl OldTrustArgs {
 /// Agents respond from memory. This time is for the network and a busy machine.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Short enough for a person, and no load for an agent.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Most orders take a fraction of a second. The pause between two queries doubles up to the maximum.
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(25);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Each is a connection through the API server and a kubelet.
+const MAX_CONCURRENT_ORDERS: usize = 64;
 
 pub fn renew(args: &RenewArgs) -> Result<(), CommandError> {
     let agents = agents::select_orders_ports(&args.agents)?;
@@ -97,8 +99,8 @@ pub fn forget_old_trust(args: &ForgetOldTrustArgs) -> Result<(), CommandError> {
     program::block_on(Exit::Retryable, send_to_each(&agents, &args.trust.order(), Some(args.trust.timeout), false))?
 }
 
-/// Sends the order to each agent in turn, and waits at most `timeout` until it is done; `None`: only until it is
-/// accepted. After a failure, the remaining agents are skipped, unless `keep_going` is set.
+/// Sends the order to the first agent and then to all others, and waits at most `timeout` until it is done; `None`: only
+/// until it is accepted. If the first one fails, the others are skipped. With `keep_going`, all get the order at once.
 pub async fn send_to_each(
     agents: &[SelectedAgent],
     order: &OrderKind,
@@ -106,40 +108,49 @@ pub async fn send_to_each(
     keep_going: bool,
 ) -> Result<(), CommandError> {
     let bar = progress_bar(agents.len());
-    let mut failures = Vec::new();
-    for (index, agent) in agents.iter().enumerate() {
-        if let Err(failure) = send_to_one(agent, order, timeout, &bar).await {
-            failures.push(failure);
-            if !keep_going {
-                let skipped: Vec<&str> = agents.iter().skip(index + 1).map(|one| one.name.as_str()).collect();
-                if !skipped.is_empty() {
-                    print_line(&bar, &format!("skipped: {}", skipped.join(", ")));
-                }
-                break;
-            }
-        }
-        bar.inc(1);
+    let (first, others) = agents.split_at(agents.len().min(usize::from(!keep_going)));
+    let mut result = send_to_all(first, order, timeout, &bar).await;
+    if result.is_ok() {
+        result = send_to_all(others, order, timeout, &bar).await;
+    } else if !others.is_empty() {
+        let skipped = Vec::from_iter(others.iter().map(|one| one.name.as_str()));
+        print_line(&bar, &format!("skipped: {}", skipped.join(", ")));
     }
     bar.finish_and_clear();
-    failures.into_iter().reduce(CommandError::combine).map_or(Ok(()), Err)
+    result
 }
 
-async fn send_to_one(
-    agent: &SelectedAgent,
+async fn send_to_all(
+    agents: &[SelectedAgent],
     order: &OrderKind,
     timeout: Option<Duration>,
     bar: &ProgressBar,
 ) -> Result<(), CommandError> {
+    let orders = agents.iter().map(|agent| send_to_one(agent.clone(), order.clone(), timeout, bar.clone()));
+    let mut failures = Vec::new();
+    for result in program::run_concurrently(MAX_CONCURRENT_ORDERS, Vec::from_iter(orders)).await {
+        match result {
+            Ok(line) => print_line(bar, &line),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    failures.into_iter().reduce(CommandError::combine).map_or(Ok(()), Err)
+}
+
+/// Returns a line with the result.
+async fn send_to_one(
+    agent: SelectedAgent,
+    order: OrderKind,
+    timeout: Option<Duration>,
+    bar: ProgressBar,
+) -> Result<String, CommandError> {
     let name = &agent.name;
     bar.set_message(name.clone());
-    let number = send(agent, order).await?;
-    let Some(timeout) = timeout else {
-        print_line(bar, &format!("{name}: accepted as order {number}"));
-        return Ok(());
-    };
-    let OrderStatus { reason, message, .. } = wait_until_done(agent, number, timeout, bar).await?;
-    print_line(bar, &format!("{name}: {reason}: {message}"));
-    Ok(())
+    let number = send(&agent, &order).await?;
+    let Some(timeout) = timeout else { return Ok(format!("{name}: accepted as order {number}")) };
+    let OrderStatus { reason, message, .. } = wait_until_done(&agent, number, timeout, &bar).await?;
+    bar.inc(1);
+    Ok(format!("{name}: {reason}: {message}"))
 }
 
 /// Returns the number of the order.
@@ -156,10 +167,11 @@ pub async fn wait_until_done(
     bar: &ProgressBar,
 ) -> Result<OrderStatus, CommandError> {
     let deadline = Instant::now() + timeout;
+    let mut pause = FIRST_POLL_INTERVAL;
     loop {
         // The last request gets its full time too, because the state of the order explains a timeout.
         let status = agent_api::fetch_order_status(address, number, Instant::now() + RESPONSE_TIMEOUT).await;
-        let is_last = Instant::now() + POLL_INTERVAL >= deadline;
+        let is_last = Instant::now() + pause >= deadline;
         match status {
             Ok(status) => {
                 let OrderStatus { state, reason, message, .. } = &status;
@@ -182,7 +194,8 @@ pub async fn wait_until_done(
             Err(error) => bar.set_message(format!("{name}: {}", error.reason())),
         }
         bar.tick();
-        sleep(POLL_INTERVAL).await;
+        sleep(pause).await;
+        pause = (2 * pause).min(MAX_POLL_INTERVAL);
     }
 }
 

@@ -1,4 +1,4 @@
-//! `kubectl kraftlet renew`: orders the agents of a cluster to renew their certificates, one after the other.
+//! `kubectl kraftlet renew`: orders the agents of a cluster to renew their certificates.
 
 use std::time::Duration;
 
@@ -19,8 +19,7 @@ use crate::program::CommandError;
   kubectl kraftlet renew --namespace prod events-1 --wait
   kubectl kraftlet renew --namespace prod -l role=broker
 
-Pods renew one after the other: the next one starts when the previous one is verified. After a failure, \
-the remaining pods are skipped, unless --keep-going is set.
+One pod renews first. When it is verified, all others renew at once. If it fails, they are skipped.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 #[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod_flag"]))]
@@ -39,7 +38,7 @@ pub(crate) struct KubectlRenewArgs {
     /// How long to wait for each pod
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_timeout)]
     timeout: Duration,
-    /// Continue with the next pod after a failure
+    /// Renew all pods at once, so that no failure skips one
     #[arg(long)]
     keep_going: bool,
     #[command(flatten)]

@@ -552,12 +552,14 @@ fn status_exits_with_1_if_unhealthy_and_2_if_unknown() {
 }
 
 #[test]
-fn renew_all_is_sequential_and_stops_at_a_failure() {
+fn renew_all_goes_to_one_node_first_and_stops_if_that_fails() {
     let nodes = || ["demo-0", "demo-1", "demo-2"].map(healthy_snapshot).to_vec();
     let fleet = TestFleet::new(3, nodes(), |_| OrderState::Done);
     let all = fleet.run(&["renew", "--all"]);
     assert_exit(&all, 0, &[]);
-    assert_eq!(fleet.received_orders(), ["demo-0 renew", "demo-1 renew", "demo-2 renew"]);
+    let mut orders = fleet.received_orders();
+    orders[1..].sort();
+    assert_eq!(orders, ["demo-0 renew", "demo-1 renew", "demo-2 renew"]);
     let want = "demo-2: LeafRenewed: leaf 9f91161f is served by every listener\n";
     assert!(text(&all.stdout).ends_with(want), "{}", text(&all.stdout));
     assert_exit(&fleet.run(&["renew", "--wait", "--certificate", "node"]), 0, &[]);
@@ -569,12 +571,12 @@ fn renew_all_is_sequential_and_stops_at_a_failure() {
         &["node demo-0 has no certificate moon [CertificateUnknown]"],
     );
 
-    let script = |pod: &str| if pod == "demo-1" { OrderState::Failed } else { OrderState::Done };
+    let script = |pod: &str| if pod == "demo-0" { OrderState::Failed } else { OrderState::Done };
     let fleet = TestFleet::new(4, nodes(), script);
     let failed = fleet.run(&["renew", "--all"]);
-    assert_exit(&failed, 1, &["demo-1: the source does not answer (SignerUnreachable) [OrderFailed]"]);
-    assert!(text(&failed.stdout).ends_with("skipped: demo-2\n"), "{}", text(&failed.stdout));
-    assert_eq!(fleet.received_orders(), ["demo-0 renew", "demo-1 renew"]);
+    assert_exit(&failed, 1, &["demo-0: the source does not answer (SignerUnreachable) [OrderFailed]"]);
+    assert!(text(&failed.stdout).ends_with("skipped: demo-1, demo-2\n"), "{}", text(&failed.stdout));
+    assert_eq!(fleet.received_orders(), ["demo-0 renew"]);
 }
 
 #[test]

@@ -81,6 +81,11 @@ impl RenewalState {
         !self.has_pending_leaf() && self.installed.is_some()
     }
 
+    /// Whether Kafka was seen to use the installed truststore.
+    pub fn has_verified_truststore(&self) -> bool {
+        self.unverified_truststore == UnverifiedTruststore::Nothing
+    }
+
     /// Whether a fetched leaf waits to be installed. Otherwise the caller can drop the bundle.
     pub fn has_fetched_leaf(&self) -> bool {
         self.fetched.is_some()
@@ -173,7 +178,7 @@ impl RenewalState {
     }
 
     /// Why the last renewal has failed, or what the current one waits for.
-    fn open_error(&self) -> Option<&RenewalError> {
+    pub fn open_error(&self) -> Option<&RenewalError> {
         match &self.last_renewal.as_ref()?.result {
             RenewalResult::Failed(error) | RenewalResult::Waiting(error) => Some(error),
             RenewalResult::Renewed | RenewalResult::Verified => None,

@@ -6,6 +6,7 @@ use crate::base::Reason;
 use crate::certificates::{
     AnchorFingerprints, LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult, RenewalState,
 };
+use crate::cluster::ReloadSetting;
 use crate::health::{OrderKind, OrderState};
 use crate::sidecar::orders::{CertificateOrder, OrderProgress};
 use crate::sidecar::tls::publish_renewal;
@@ -74,18 +75,28 @@ impl OpenOrders {
         }
         match &*executor.forgotten_anchors.borrow() {
             Some(remaining) => self.has_found_old_ca |= !remaining.is_empty(),
-            None => self.end_anchor_removals(),
+            None => self.end_anchor_removals(executor, state),
         }
     }
 
-    fn end_anchor_removals(&mut self) {
-        let (reason, message) = if std::mem::take(&mut self.has_found_old_ca) {
-            (Reason::OldCaRemoved, "the old CA is no longer trusted")
-        } else {
+    /// The truststore has none of the CAs any more. The orders end when Kafka has loaded it, or is not running.
+    fn end_anchor_removals(&mut self, executor: &RenewalExecutor, state: &RenewalState) {
+        let (reason, message) = if !self.has_found_old_ca {
             let message = "no CA was removed, because the source names all of them; if it has changed in the last \
                            ten minutes, renew the certificate and try again";
             (Reason::TrustAnchorsCurrent, message)
+        } else if state.has_verified_truststore() {
+            let message = match executor.context.reload {
+                ReloadSetting::Engine => "the old CA is no longer trusted, and its connections are ended",
+                ReloadSetting::AdminApi => "the old CA is no longer trusted; its connections last until Kafka restarts",
+            };
+            (Reason::OldCaRemoved, message)
+        } else if state.open_error().is_some_and(|error| error.reason == Reason::ListenerUnreachable) {
+            (Reason::OldCaRemoved, "the old CA is no longer in the truststore, which Kafka loads when it starts")
+        } else {
+            return;
         };
+        self.has_found_old_ca = false;
         self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Done, reason, message));
     }
 }

@@ -100,6 +100,9 @@ pub(crate) async fn run(
         event = tokio::select! {
             (number, result) = &mut working => {
                 working = Box::pin(pending());
+                if result == TaskResult::Verified {
+                    trust.plan_now();
+                }
                 RenewalEvent::TaskEnded(number, result)
             }
             () = sleep(wait) => RenewalEvent::Tick,

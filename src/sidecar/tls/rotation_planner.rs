@@ -47,7 +47,7 @@ impl RotationPlanner {
         Self { next_at: Instant::now(), leaf_request_at: Instant::now() }
     }
 
-    /// Plans at once, because the source has changed.
+    /// Plans at once, because the source or the installed stores have changed.
     pub(crate) fn plan_now(&mut self) {
         self.next_at = Instant::now();
     }
@@ -56,6 +56,7 @@ impl RotationPlanner {
     pub(crate) async fn next_event(&mut self, executor: &RenewalExecutor) -> RenewalEvent {
         loop {
             sleep_until(self.next_at).await;
+            let had_order = executor.has_removal_order();
             let planned = executor.plan_rotation_step().await;
             self.next_at = Instant::now() + ACTIVE_INTERVAL.max(min_observe_interval(&executor.context));
             match planned {
@@ -70,11 +71,18 @@ impl RotationPlanner {
                 // An error of the source is reported by the fetch.
                 Ok(CaRotationStep::FetchLeaf | CaRotationStep::InstallLeaf | CaRotationStep::Wait(_)) | Err(_) => {}
             }
+            if had_order && !executor.has_removal_order() {
+                return RenewalEvent::Tick;
+            }
         }
     }
 }
 
 impl RenewalExecutor {
+    fn has_removal_order(&self) -> bool {
+        self.forgotten_anchors.borrow().is_some()
+    }
+
     /// Plans the next step, publishes it, and stores the trust anchors that it needs.
     pub(crate) async fn plan_rotation_step(&self) -> Result<CaRotationStep, RenewalError> {
         let Some(task) = self.stores.fetch_anchors_task()? else { return Ok(CaRotationStep::Settled) };
