@@ -49,6 +49,7 @@
 //! | [`membership`] | the changes that make voters and brokers match the settings |
 //! | [`replacement`] | the replacement of a lost machine or disk: the copies of a node's data, the checks and the steps |
 //! | [`recovery`] | the recovery of a lost quorum: its record, plan and steps, and the copies of the metadata log |
+//! | [`state`] | where the revocations and the record of a recovery are stored |
 //! | [`health`] | the snapshot of a node, and its probes, metrics, status and orders |
 //! | [`agent_api`] | the agent's HTTP routes, server, client and page |
 //! | [`inject`] | the changes to pods and manifests |
@@ -155,6 +156,7 @@ pub mod quorum;
 pub mod membership;
 pub mod replacement;
 pub mod recovery;
+pub mod state;
 pub mod health;
 pub mod agent_api;
 pub mod inject;

@@ -37,6 +37,7 @@ const DOES_IO: &[&str] = &[
     "src/signer/mod.rs",
     "src/signer/pod_certificates.rs",
     "src/signer/server.rs",
+    "src/webhook/state_keeper.rs",
     "src/signer/trust_publisher.rs",
     "src/webhook/mod.rs",
     "src/webhook/removal_checks.rs",

@@ -1,7 +1,7 @@
 //! A stand-in for `kubectl proxy`, the API server and the kubelet, so that the real `kubectl kraftlet` can work with a
 //! cluster of processes.
 //!
-//! It lists the pods, forwards ports to their real agents, and keeps the ConfigMap in the folder of the cluster. Unlike a
+//! It lists the pods, forwards ports to their real agents, and keeps the ConfigMaps in the folder of the cluster. Unlike a
 //! kubelet, it changes the files at once, and only if the case asks for it.
 
 use std::collections::BTreeMap;
@@ -17,6 +17,7 @@ use anyhow::{Context, Result, bail};
 use aws_lc_rs::digest;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kraftlet::kubernetes::SIDECAR_CONTAINER;
+use kraftlet::state::STATE_CONFIG_MAP;
 use serde_json::{Value, json};
 
 use crate::cluster::TestCluster;
@@ -52,6 +53,8 @@ struct FixedPod {
 #[derive(Debug)]
 struct ApiObjects {
     config_map: BTreeMap<String, String>,
+    /// The data of `kraftlet-state`, once it is created.
+    state: Option<BTreeMap<String, String>>,
     events: Vec<Value>,
 }
 
@@ -79,7 +82,7 @@ impl ApiStandIn {
     /// For a cluster whose processes belong to `pods`.
     pub fn with_pods(cluster: &TestCluster, pods: Arc<dyn PodSource>) -> Result<Self> {
         let config_map = BTreeMap::from([(SETTINGS_KEY.to_owned(), fs::read_to_string(cluster.settings_file())?)]);
-        let objects = Arc::new(Mutex::new(ApiObjects { config_map, events: Vec::new() }));
+        let objects = Arc::new(Mutex::new(ApiObjects { config_map, state: None, events: Vec::new() }));
         // The path of a socket has at most 108 bytes, so it is not in the folder of the case.
         let socket_folder = tempfile::tempdir_in("/tmp")?;
         let listener = UnixListener::bind(socket_folder.path().join("api"))?;
@@ -108,10 +111,14 @@ impl ApiStandIn {
         run_command(&mut command)
     }
 
-    /// Writes the keys of the ConfigMap to the files that `init` and the agents read.
+    /// Writes the keys of the ConfigMaps to the files that `init` and the agents read.
     pub fn update_mounts(&self) -> Result<()> {
-        for (key, text) in &lock(&self.objects).config_map {
-            let file = self.cluster_folder.join(key);
+        let objects = lock(&self.objects);
+        fs::create_dir_all(self.cluster_folder.join(STATE_CONFIG_MAP))?;
+        let in_folder = |(key, text): (&String, _)| (key.replace("demo.", &format!("{STATE_CONFIG_MAP}/")), text);
+        let settings = objects.config_map.iter().map(|(key, text)| (key.clone(), text));
+        for (path, text) in objects.state.iter().flatten().map(in_folder).chain(settings) {
+            let file = self.cluster_folder.join(path);
             if !fs::read_to_string(&file).is_ok_and(|present| present == *text) {
                 replace_file(&file, text)?;
             }
@@ -240,6 +247,17 @@ impl ApiRequest<'_> {
                 let mut objects = lock(objects);
                 objects.config_map.extend(changes.into_iter().flatten());
                 json!({"metadata": {"name": "demo"}, "data": objects.config_map})
+            }
+            ("POST", [.., "configmaps"]) => {
+                lock(objects).state = serde_json::from_value(self.body["data"].clone())?;
+                self.body
+            }
+            (_, [.., "configmaps", STATE_CONFIG_MAP]) => {
+                let changes: Option<BTreeMap<String, String>> = serde_json::from_value(self.body["data"].clone())?;
+                let mut objects = lock(objects);
+                let state = objects.state.as_mut().context("nothing has created the state")?;
+                state.extend(changes.into_iter().flatten());
+                json!({"metadata": {"name": STATE_CONFIG_MAP}, "data": state})
             }
             _ => bail!("the stand-in does not have {}", self.path),
         };

@@ -5,14 +5,15 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::base::reporting::json_format::impl_serde_as_string;
 use crate::base::reporting::{BoundedText, json_format};
-use crate::pki::{Certificate, Fingerprint};
+use crate::pki;
+use crate::pki::{Certificate, Fingerprint, MAX_BACKDATED_BY, read_stamp};
 
 /// A certificate as a peer presents it, without its key and its extensions.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,6 +38,9 @@ pub struct SerialNumber(Box<str>);
 /// RFC 5280 allows 40 digits. The engine cuts longer numbers at the same length.
 const MAX_SERIAL_DIGITS: usize = 128;
 
+/// Too many for the number of a certificate to be equal by chance.
+const SUBJECT_DIGITS: usize = 24;
+
 /// The engine cuts names at the same length.
 const MAX_NAME_CHARS: usize = 256;
 
@@ -52,6 +56,13 @@ impl PresentedCertificate {
             not_after: certificate.not_after(),
         }
     }
+
+    /// The time in a serial number of the signer, or else the start of the validity, which is not later.
+    pub fn issued_at(&self) -> SystemTime {
+        let plausible = self.not_before..=self.not_before + MAX_BACKDATED_BY + Duration::from_secs(1);
+        let stamped = read_stamp(self.serial.as_str()).map(|(_, at)| at);
+        stamped.filter(|at| plausible.contains(at)).unwrap_or(self.not_before)
+    }
 }
 
 impl SerialNumber {
@@ -59,6 +70,22 @@ impl SerialNumber {
     pub(crate) fn from_der_content(bytes: &[u8]) -> Self {
         let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
         Self::from_digits(&String::from_iter(nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16))))
+    }
+
+    /// The number by which the list has the certificates of the pod `<namespace>/<name>`. Theirs begin with it.
+    pub fn of_pod(pod: &str) -> Self {
+        Self::from_digits(&pki::holder_digits(pod))
+    }
+
+    /// The number by which the list has the certificates of a subject.
+    pub(crate) fn of_subject(subject: &BoundedText) -> Self {
+        let hash = Fingerprint::of(subject.as_str().as_bytes()).to_string();
+        Self::from_digits(&String::from_iter(hash.chars().take(SUBJECT_DIGITS)))
+    }
+
+    /// The number of the pod to which the signer has issued this one.
+    pub fn pod(&self) -> Option<Self> {
+        read_stamp(&self.0).map(|(holder, _)| Self::from_digits(holder))
     }
 
     fn from_digits(digits: &str) -> Self {

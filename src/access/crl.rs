@@ -5,23 +5,23 @@
 use std::fmt;
 use std::time::SystemTime;
 
-use rustls_pki_types::pem::{PemObject, SectionKind};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
 use x509_parser::extensions::ParsedExtension;
-use x509_parser::oid_registry::OID_X509_EXT_DELTA_CRL_INDICATOR;
-use x509_parser::prelude::{CertificateRevocationList, FromDer};
+use x509_parser::oid_registry::{OID_X509_EXT_DELTA_CRL_INDICATOR, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT};
+use x509_parser::prelude::{CertificateRevocationList, FromDer, ReasonCode, RevokedCertificate};
 
 use crate::access::certificate_id::{SerialNumber, parsed, short_name};
 use crate::base::reporting::{BoundedText, json_format};
 use crate::base::{Reason, ReportedError, check_size};
-use crate::pki::{Certificate, Fingerprint};
+use crate::pki::{Certificate, CrlBundle, CrlSigner, Fingerprint, find_crl_signer};
 
 /// The content of a file in the setting `crls`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CrlFile {
     pub verified: Vec<Crl>,
-    /// The issuers of the other CRLs. No trusted CA has their name.
-    pub unknown_issuers: Vec<BoundedText>,
+    /// For each of the other CRLs, why its CA is not trusted.
+    pub ignored: Vec<BoundedText>,
 }
 
 /// A CRL whose signature is verified.
@@ -31,8 +31,14 @@ pub struct Crl {
     pub issuer: BoundedText,
     /// SHA-256 of the issuer's name in DER.
     pub issuer_id: Fingerprint,
+    /// That DER in base64, as the CA's certificate has it. A leaf may spell it otherwise. 0.2.0 has not saved it.
+    #[serde(default)]
+    pub encoded_issuer: Option<String>,
     /// SHA-256 of its public key. A new CA can have the name of the old one.
     pub key_id: Fingerprint,
+    /// SHA-256 of its issuing distribution point. A CA can divide its certificates among several CRLs.
+    #[serde(default)]
+    pub partition: Option<Fingerprint>,
     #[serde(with = "json_format")]
     pub this_update: SystemTime,
     #[serde(with = "json_format")]
@@ -43,111 +49,75 @@ pub struct Crl {
 /// As much as a ConfigMap or a Secret holds: about 15,000 serial numbers in PEM.
 const MAX_FILE_BYTES: usize = 1024 * 1024;
 
-/// Of CRLs and certificates in one file. Each may have to be verified with each of the others.
-const MAX_BLOCKS: usize = 16;
-
-/// The first byte of DER, and no character that a PEM file begins with.
-const SEQUENCE_TAG: u8 = 0x30;
-
-const HYPHENS: &str = "-----";
-
 impl CrlFile {
-    /// Parses one CRL in DER, or several in PEM. PEM may also have the certificates of intermediate CAs, which count if
-    /// they lead to one of `trusted`.
+    /// The file may also have the certificates of intermediate CAs, which count if they lead to one of `trusted`.
     pub fn parse(bytes: &[u8], trusted: &[Certificate]) -> Result<Self, ReportedError> {
         check_size("a file", bytes, MAX_FILE_BYTES, Reason::CrlInvalid)?;
-        let is_der = bytes.first() == Some(&SEQUENCE_TAG);
-        let blocks = if is_der { vec![(SectionKind::Crl, bytes.to_vec())] } else { pem_blocks(bytes)? };
-        let mut intermediates = Vec::new();
-        let mut lists = Vec::new();
-        for (kind, der) in &blocks {
-            match kind {
-                SectionKind::Crl => lists.push(der),
-                SectionKind::Certificate => intermediates.push(Certificate::from_der(der).map_err(invalid)?),
-                _ => return Err(invalid("a PEM block is neither a CRL nor a certificate")),
+        let bundle = CrlBundle::parse(bytes)?;
+        let issuers = bundle.issuers(trusted);
+        let mut file = Self::default();
+        let mut mismatches = Vec::new();
+        for der in &bundle.crls {
+            let crl = parse_crl(der)?;
+            match find_crl_signer(der, &crl, &issuers)? {
+                CrlSigner::Trusted(signer) => file.verified.push(Crl::new(&crl, signer)?),
+                CrlSigner::NotTrusted(cause) => file.ignored.push(BoundedText::new(cause)),
+                CrlSigner::Mismatch(ca) => mismatches.push(short_name(ca.subject())),
             }
         }
-        if lists.is_empty() {
-            return Err(invalid("it has no CRL"));
+        // Beside a CRL of the trusted key, one without a key identifier is that of a former key.
+        for name in mismatches {
+            if file.verified.iter().all(|crl| crl.issuer != name) {
+                return Err(invalid(format!("the CRL is not signed by the trusted CA {name}")));
+            }
+            file.ignored.push(BoundedText::new(format!("a second CRL of {name} is not signed by a trusted key")));
         }
-        let issuers = with_intermediates(trusted, intermediates);
-        let mut file = Self::default();
-        for der in lists {
-            file.add(der, &issuers)?;
-        }
+        let all = file.verified.clone();
+        file.verified.retain(|crl| !all.iter().any(|other| other.replaces(crl)));
         Ok(file)
-    }
-
-    fn add(&mut self, der: &[u8], issuers: &[Certificate]) -> Result<(), ReportedError> {
-        let (rest, crl) =
-            CertificateRevocationList::from_der(der).map_err(|error| invalid(format!("not a CRL: {error}")))?;
-        if !rest.is_empty() {
-            return Err(invalid(format!("{} bytes follow the CRL", rest.len())));
-        }
-        let name = short_name(&crl.issuer().to_string());
-        let named = Vec::from_iter(issuers.iter().filter(|ca| parsed(ca).subject().as_raw() == crl.issuer().as_raw()));
-        if named.is_empty() {
-            self.unknown_issuers.push(name);
-            return Ok(());
-        }
-        let signer = named.into_iter().find(|ca| has_signed(ca, &crl));
-        let signer = signer.ok_or_else(|| invalid(format!("the CRL is not signed by the trusted CA {name}")))?;
-        if !is_complete_and_direct(&crl) {
-            return Err(invalid(format!("the CRL of {name} is a delta CRL or an indirect one; want a complete CRL")));
-        }
-        let entries = crl.iter_revoked_certificates();
-        self.verified.push(Crl {
-            issuer: short_name(signer.subject()),
-            issuer_id: Fingerprint::of(crl.issuer().as_raw()),
-            key_id: Fingerprint::of(signer.public_key()),
-            this_update: crl.last_update().to_datetime().into(),
-            next_update: crl.next_update().map(|time| time.to_datetime().into()),
-            serials: entries.map(|entry| SerialNumber::from_der_content(entry.raw_serial())).collect(),
-        });
-        Ok(())
     }
 }
 
 impl Crl {
+    fn new(crl: &CertificateRevocationList<'_>, signer: &Certificate) -> Result<Self, ReportedError> {
+        let issuer = short_name(signer.subject());
+        if !is_complete_and_direct(crl) {
+            return Err(invalid(format!("the CRL of {issuer} is a delta CRL or an indirect one; want a complete CRL")));
+        }
+        let ca = parsed(signer);
+        let point = crl.extensions().iter().find(|extension| extension.oid == OID_X509_EXT_ISSUER_DISTRIBUTION_POINT);
+        let is_revoked = |entry: &&RevokedCertificate<'_>| {
+            entry.reason_code().is_none_or(|(_, code)| code != ReasonCode::RemoveFromCRL)
+        };
+        let entries = crl.iter_revoked_certificates().filter(is_revoked);
+        Ok(Self {
+            issuer,
+            issuer_id: Fingerprint::of(ca.subject().as_raw()),
+            encoded_issuer: Some(BASE64_STANDARD.encode(ca.subject().as_raw())),
+            key_id: Fingerprint::of(signer.public_key()),
+            partition: point.map(|extension| Fingerprint::of(extension.value)),
+            this_update: crl.last_update().to_datetime().into(),
+            next_update: crl.next_update().map(|time| time.to_datetime().into()),
+            serials: entries.map(|entry| SerialNumber::from_der_content(entry.raw_serial())).collect(),
+        })
+    }
+
     pub(crate) fn has_same_signer(&self, other: &Self) -> bool {
         (self.issuer_id, self.key_id) == (other.issuer_id, other.key_id)
     }
+
+    fn replaces(&self, other: &Self) -> bool {
+        self.has_same_signer(other) && self.partition == other.partition && self.this_update > other.this_update
+    }
 }
 
-/// The parser skips blocks that it does not recognise, such as one with a damaged boundary. So the boundaries are
-/// counted.
-fn pem_blocks(bytes: &[u8]) -> Result<Vec<(SectionKind, Vec<u8>)>, ReportedError> {
-    let blocks: Result<Vec<(SectionKind, Vec<u8>)>, _> = PemObject::pem_slice_iter(bytes).collect();
-    let damaged = || invalid("a PEM block is incomplete, damaged, or of another type");
-    let blocks = blocks.map_err(|_| damaged())?;
-    let text = String::from_utf8_lossy(bytes);
-    let after_last = text.rsplit(HYPHENS).next().unwrap_or_default();
-    if text.matches(HYPHENS).count() != 4 * blocks.len() || (!blocks.is_empty() && !after_last.trim().is_empty()) {
-        return Err(damaged());
+fn parse_crl(der: &[u8]) -> Result<CertificateRevocationList<'_>, ReportedError> {
+    let (rest, crl) =
+        CertificateRevocationList::from_der(der).map_err(|error| invalid(format!("not a CRL: {error}")))?;
+    if !rest.is_empty() {
+        return Err(invalid(format!("{} bytes follow the CRL", rest.len())));
     }
-    if blocks.len() > MAX_BLOCKS {
-        return Err(invalid(format!("it has {} PEM blocks; want at most {MAX_BLOCKS}", blocks.len())));
-    }
-    Ok(blocks)
-}
-
-fn with_intermediates(trusted: &[Certificate], mut candidates: Vec<Certificate>) -> Vec<Certificate> {
-    let mut issuers = trusted.to_vec();
-    let is_issued_by = |candidate: &Certificate, ca: &Certificate| {
-        candidate.is_ca()
-            && candidate.names_as_issuer(ca)
-            && parsed(candidate).verify_signature(Some(parsed(ca).public_key())).is_ok()
-    };
-    while let Some(index) = candidates.iter().position(|one| issuers.iter().any(|ca| is_issued_by(one, ca))) {
-        issuers.push(candidates.swap_remove(index));
-    }
-    issuers
-}
-
-fn has_signed(ca: &Certificate, crl: &CertificateRevocationList<'_>) -> bool {
-    let ca = parsed(ca);
-    let may_sign = ca.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.crl_sign()));
-    may_sign && crl.verify_signature(ca.public_key()).is_ok()
+    Ok(crl)
 }
 
 /// A delta CRL has only changes, and an indirect one has serial numbers of other issuers.
@@ -181,7 +151,8 @@ mod tests {
         let both = format!("text\n{}{}", crl.pem().unwrap(), signed_crl(&second, "second", &[], 0).pem().unwrap());
         assert_eq!(CrlFile::parse(both.as_bytes(), &trusted).unwrap().verified.len(), 2);
         let partly = CrlFile::parse(both.as_bytes(), &trusted[..1]).unwrap();
-        assert_eq!((partly.verified, partly.unknown_issuers), (of_der.verified, vec![BoundedText::new("CN=second")]));
+        assert_eq!(partly.verified, of_der.verified);
+        assert!(partly.ignored[0].as_str().starts_with("no trusted CA has the name CN=second;"), "{partly:?}");
     }
 
     #[test]
@@ -191,8 +162,19 @@ mod tests {
             let issuer = parent.sign(ca_params("issuer"));
             let text = signed_crl(&issuer, "issuer", &[1], 0).pem().unwrap() + &certificate_pem(&issuer.certificate);
             let file = CrlFile::parse(text.as_bytes(), std::slice::from_ref(&trusted.certificate)).unwrap();
-            assert_eq!((file.verified.len(), file.unknown_issuers.len()), (want, 1 - want));
+            assert_eq!((file.verified.len(), file.ignored.len()), (want, 1 - want));
         }
+    }
+
+    #[test]
+    fn only_the_newest_crl_of_the_trusted_key_counts() {
+        let ca = root("ca");
+        let crls =
+            [signed_crl(&root("ca"), "ca", &[1], 9), signed_crl(&ca, "ca", &[2], 1), signed_crl(&ca, "ca", &[3], 0)];
+        let text = crls.map(|crl| crl.pem().unwrap()).concat();
+        let file = CrlFile::parse(text.as_bytes(), std::slice::from_ref(&ca.certificate)).unwrap();
+        assert_eq!(Vec::from_iter(file.verified.iter().flat_map(|crl| &crl.serials).map(SerialNumber::as_str)), ["2"]);
+        assert_eq!(file.ignored, [BoundedText::new("the CRL of CN=ca is of a key of that CA that is not trusted")]);
     }
 
     #[test]
@@ -204,7 +186,9 @@ mod tests {
         };
         let crl = signed_crl(&ca, "ca", &[1], 0);
         let pem = crl.pem().unwrap();
-        check(signed_crl(&root("ca"), "ca", &[1], 0).der(), "not signed by the trusted CA CN=ca");
+        let mut forged = crl.der().to_vec();
+        *forged.last_mut().unwrap() ^= 1;
+        check(&forged, "not signed by the trusted CA CN=ca");
         check(b"", "no CRL");
         check(certificate_pem(&ca.certificate).as_bytes(), "no CRL");
         check(&[crl.der(), &b"x"[..]].concat(), "1 bytes follow");

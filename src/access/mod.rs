@@ -3,7 +3,7 @@
 //! The SSL engine in Kafka sees each connection and enforces a list. This module has the decisions around it:
 //!
 //! ```text
-//!  kubectl kraftlet revoke --> ConfigMap --> init, agent --> revoked.txt --> engine
+//!  kubectl kraftlet revoke -> ConfigMaps --> init, agent --> revoked.txt --> engine
 //!            |                                 ^    ^  ^                       |
 //!            +--------- direct order ----------+  CRLs +---- revoked.json -----+
 //!                                                             clients.json
@@ -15,6 +15,7 @@ mod cluster_clients;
 mod client_summary;
 mod revocation_list;
 mod crl;
+mod engine_list;
 mod node_revocations;
 mod revocation_report;
 mod selection;
@@ -29,8 +30,8 @@ pub use node_clients::{
     CLIENTS_PATH, ClientAddress, FailedHandshakes, FailureCause, MAX_CLIENTS_BYTES, NodeClients, ObservedClient,
 };
 pub use node_revocations::{NodeRevocations, RevocationSources, SourceProblem};
-pub use revocation_list::{REVOCATIONS_KEY, Revocation, RevocationList};
+pub use revocation_list::{REVOCATIONS_KEY, Revocation, RevocationList, RevokedGroup};
 pub use revocation_report::{
     EngineRevocations, NodeCertificate, REVOCATIONS_PATH, REVOKE_PATH, ReportedRevocation, RevocationReport,
 };
-pub use selection::{ClusterAccess, RevocationTarget};
+pub use selection::{ApplicationTarget, ClusterAccess, GROUP_MARGIN, RevocationTarget, SignerCa};

@@ -2,17 +2,17 @@
 //!
 //! The agent keeps them in the run folder, so that they outlast a restart of the agent while a source is damaged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::certificate_id::{PresentedCertificate, SerialNumber};
+use crate::access::certificate_id::PresentedCertificate;
 use crate::access::crl::{Crl, CrlFile};
-use crate::access::revocation_list::{REVOCATIONS_KEY, Revocation, RevocationList};
+use crate::access::engine_list::EngineList;
+use crate::access::revocation_list::{Revocation, RevocationList};
 use crate::base::reporting::{BoundedText, rfc3339};
 use crate::base::{Reason, ReportedError, error_chain};
-use crate::pki::Fingerprint;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -21,13 +21,16 @@ pub struct NodeRevocations {
     pub list: RevocationList,
     /// By the path of their file.
     pub crls: BTreeMap<String, Vec<Crl>>,
+    /// The entries that this agent has read from a mount. If the mounts lack one of them, it is lost and not late.
+    #[serde(skip)]
+    once_mounted: RevocationList,
 }
 
 /// What the mounted files have now.
 #[derive(Debug)]
 pub struct RevocationSources {
-    /// Empty if the ConfigMap has no list.
-    pub list: Result<RevocationList, ReportedError>,
+    /// By their names in the mount. A list that does not exist is empty.
+    pub lists: BTreeMap<String, Result<RevocationList, ReportedError>>,
     pub crls: BTreeMap<String, Result<CrlFile, ReportedError>>,
 }
 
@@ -46,14 +49,6 @@ pub struct SourceProblem {
     pub has_fallback: bool,
 }
 
-/// The certificates that the engine has to refuse. An issuer of `None` stands for all.
-#[derive(Debug)]
-pub struct EngineList<'a> {
-    by_issuer: BTreeMap<Option<Fingerprint>, BTreeSet<&'a SerialNumber>>,
-    /// The node's own certificates that are revoked, and that the list leaves out.
-    pub spared: Vec<PresentedCertificate>,
-}
-
 const FORMAT_VERSION: u32 = 1;
 
 /// In all CRLs of a node. Their two files then take 5 MB of the 16 MiB of the run folder.
@@ -64,7 +59,12 @@ const MAX_MOUNT_DELAY: Duration = Duration::from_mins(5);
 
 impl Default for NodeRevocations {
     fn default() -> Self {
-        Self { format_version: FORMAT_VERSION, list: RevocationList::default(), crls: BTreeMap::new() }
+        Self {
+            format_version: FORMAT_VERSION,
+            list: RevocationList::default(),
+            crls: BTreeMap::new(),
+            once_mounted: RevocationList::default(),
+        }
     }
 }
 
@@ -73,12 +73,22 @@ impl NodeRevocations {
     pub fn update(&mut self, sources: RevocationSources, now: SystemTime) -> RevocationUpdate {
         let mut update = RevocationUpdate::default();
         let has_list = self.list.entries().next().is_some();
-        match sources.list.and_then(|mounted| Ok((self.list.merge(&mounted, now)?, mounted))) {
-            Ok((changes, mounted)) => {
-                update.changes = changes;
-                update.problems.extend(self.not_stored(&mounted, now));
+        let mut mounted = Vec::new();
+        for (name, list) in sources.lists {
+            match list.and_then(|list| Ok((self.list.merge(&list, now)?, list))) {
+                Ok((changes, list)) => {
+                    update.changes.extend(changes);
+                    mounted.extend(Vec::from(list));
+                }
+                Err(error) => update.problems.push(SourceProblem::of(&name, &error, has_list)),
             }
-            Err(error) => update.problems.push(SourceProblem::of(REVOCATIONS_KEY, &error, has_list)),
+        }
+        if update.problems.is_empty() {
+            let mounted = RevocationList::from(mounted);
+            update.changes.extend(self.end_unstored_undoings(&mounted, now));
+            update.problems.extend(self.not_stored(&mounted, now));
+            // The list of the node has had room for these entries.
+            let _ = self.once_mounted.merge(&mounted, now);
         }
         self.crls.retain(|path, _| sources.crls.contains_key(path));
         for (path, file) in sources.crls {
@@ -95,30 +105,13 @@ impl NodeRevocations {
     /// `own` are the node's present certificates with their issuers. Kafka would not start if its engine refused them,
     /// and with a certificate that all nodes share, no node could reach another.
     pub fn engine_list(&self, own: &[PresentedCertificate], now: SystemTime) -> EngineList<'_> {
-        let mut by_issuer: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for entry in self.list.active(now) {
-            by_issuer.entry(entry.issuer_id).or_default().insert(&entry.serial);
-        }
-        for crl in self.crls.values().flatten() {
-            by_issuer.entry(Some(crl.issuer_id)).or_default().extend(&crl.serials);
-        }
-        let mut spared = Vec::new();
-        for certificate in own {
-            for issuer in [None, Some(certificate.issuer_id)] {
-                if by_issuer.get_mut(&issuer).is_some_and(|serials| serials.remove(&certificate.serial)) {
-                    spared.push(certificate.clone());
-                }
-            }
-        }
-        EngineList { by_issuer, spared }
+        let mut for_engine = EngineList::new(&self.list, self.crls.values().flatten(), now);
+        own.iter().for_each(|certificate| for_engine.spare(certificate));
+        for_engine
     }
 
     /// An error means that at least one CRL of the file was not taken.
-    fn take_crls(
-        &mut self,
-        path: &str,
-        CrlFile { mut verified, unknown_issuers }: CrlFile,
-    ) -> Result<(), ReportedError> {
+    fn take_crls(&mut self, path: &str, CrlFile { mut verified, ignored }: CrlFile) -> Result<(), ReportedError> {
         let previous = self.crls.get(path).map_or(&[][..], Vec::as_slice);
         for old in previous {
             let latest = verified.iter().filter(|new| new.has_same_signer(old)).map(|new| new.this_update).max();
@@ -128,7 +121,7 @@ impl NodeRevocations {
                 return Err(ReportedError::new(Reason::CrlIgnored, message));
             }
         }
-        if !unknown_issuers.is_empty() {
+        if !ignored.is_empty() {
             let is_replaced = |old: &&Crl| verified.iter().any(|new| new.has_same_signer(old));
             let kept = Vec::from_iter(previous.iter().filter(|old| !is_replaced(old)).cloned());
             verified.extend(kept);
@@ -142,20 +135,32 @@ impl NodeRevocations {
         if !verified.is_empty() {
             self.crls.insert(path.to_owned(), verified);
         }
-        let Some(issuer) = unknown_issuers.first() else { return Ok(()) };
-        let message = format!("no trusted CA has the name {issuer}; want the certificate of that CA in the same file");
-        Err(ReportedError::new(Reason::CrlIgnored, message))
+        ignored.first().map_or(Ok(()), |cause| Err(ReportedError::new(Reason::CrlIgnored, cause)))
+    }
+
+    /// The command stores an undoing before it sends it. One that no mount confirms has come from someone who may only
+    /// forward the port. Returns the revocations that are in force again.
+    fn end_unstored_undoings(&mut self, mounted: &RevocationList, now: SystemTime) -> Vec<Revocation> {
+        let is_overruled =
+            |entry: &&Revocation| self.list.get(entry).is_some_and(|own| own.is_undone && is_overdue(own, now));
+        let revocations = Vec::from_iter(mounted.active(now).filter(is_overruled).cloned());
+        revocations.iter().for_each(|entry| self.list.overrule(entry));
+        revocations
     }
 
     fn not_stored(&self, mounted: &RevocationList, now: SystemTime) -> Option<SourceProblem> {
-        let is_overdue = |entry: &&Revocation| {
-            !entry.is_undone && now.duration_since(entry.changed_at).is_ok_and(|age| age > MAX_MOUNT_DELAY)
+        let is_lost = |entry: &&Revocation| {
+            !entry.is_undone && (is_overdue(entry, now) || self.once_mounted.get(entry) == Some(entry))
         };
-        let count = mounted.lacks(&self.list, now).filter(is_overdue).count();
-        let message =
-            format!("the mounted {REVOCATIONS_KEY} lacks {count} of the revocations; a new pod would not have them");
+        let count = mounted.lacks(&self.list, now).filter(is_lost).count();
+        let message = format!("no ConfigMap has {count} of this node's revocations, so a new pod would not have them");
         (count > 0).then_some(SourceProblem { reason: Reason::RevocationsNotStored, message, has_fallback: true })
     }
+}
+
+/// Whether the mounts would have this change by now if it were stored.
+fn is_overdue(change: &Revocation, now: SystemTime) -> bool {
+    now.duration_since(change.changed_at).is_ok_and(|age| age > MAX_MOUNT_DELAY)
 }
 
 impl SourceProblem {
@@ -171,28 +176,6 @@ impl SourceProblem {
     }
 }
 
-impl EngineList<'_> {
-    /// In the format of `RevocationList.java`.
-    pub fn render(&self) -> String {
-        let mut text = "revoked 1\n".to_owned();
-        for (issuer, serials) in &self.by_issuer {
-            text.push_str(&issuer.map_or_else(|| "issuer *\n".to_owned(), |id| format!("issuer {id}\n")));
-            text.extend(serials.iter().flat_map(|serial| [serial.as_str(), "\n"]));
-        }
-        text + "end\n"
-    }
-
-    pub fn certificate_count(&self) -> usize {
-        self.by_issuer.values().map(BTreeSet::len).sum()
-    }
-
-    /// Whether the certificate of this entry is refused, for whatever reason.
-    pub fn refuses(&self, entry: &Revocation) -> bool {
-        let has_serial = |issuer| self.by_issuer.get(&issuer).is_some_and(|serials| serials.contains(&entry.serial));
-        has_serial(None) || has_serial(entry.issuer_id)
-    }
-}
-
 fn stale(path: &str, crl: &Crl, now: SystemTime) -> Option<SourceProblem> {
     let due_at = rfc3339(crl.next_update.filter(|due_at| *due_at < now)?);
     let message = format!("{path}: the next CRL of {} was due at {due_at}; this one stays in force", crl.issuer);
@@ -203,12 +186,19 @@ fn stale(path: &str, crl: &Crl, now: SystemTime) -> Option<SourceProblem> {
 mod tests {
     use super::*;
     use crate::access::testing::{DAY, at, certificate, revocation};
+    use crate::pki::Fingerprint;
+
+    fn lists(list: Result<RevocationList, ReportedError>) -> BTreeMap<String, Result<RevocationList, ReportedError>> {
+        BTreeMap::from([("list".to_owned(), list), ("state/list".to_owned(), Ok(RevocationList::default()))])
+    }
 
     fn crl(issuer: &str, serials: &[&str], day: u64) -> Crl {
         Crl {
-            issuer: BoundedText::new(issuer),
+            issuer: BoundedText::new(format!("CN={issuer}")),
             issuer_id: Fingerprint::of(issuer.as_bytes()),
+            encoded_issuer: None,
             key_id: Fingerprint::of(b"key"),
+            partition: None,
             this_update: at(day * DAY),
             next_update: Some(at((day + 7) * DAY)),
             serials: serials.iter().map(|serial| serial.parse().unwrap()).collect(),
@@ -216,7 +206,7 @@ mod tests {
     }
 
     fn file(verified: Vec<Crl>, unknown: &[&str]) -> Result<CrlFile, ReportedError> {
-        Ok(CrlFile { verified, unknown_issuers: unknown.iter().map(BoundedText::new).collect() })
+        Ok(CrlFile { verified, ignored: unknown.iter().map(BoundedText::new).collect() })
     }
 
     fn serials(node: &NodeRevocations, own: &[PresentedCertificate]) -> String {
@@ -240,11 +230,12 @@ mod tests {
             (file(vec![crl("a", &["4"], 3)], &[]), 11, "4", Some((Reason::CrlStale, true))),
         ] {
             let crls = BTreeMap::from([("ca.crl".to_owned(), content)]);
-            let update = node.update(RevocationSources { list: Ok(RevocationList::default()), crls }, at(day * DAY));
+            let update =
+                node.update(RevocationSources { lists: lists(Ok(RevocationList::default())), crls }, at(day * DAY));
             let problems = Vec::from_iter(update.problems.iter().map(|one| (one.reason, one.has_fallback)));
             assert_eq!((serials(&node, &[]).as_str(), problems), (want, Vec::from_iter(want_problem)));
         }
-        node.update(RevocationSources { list: Ok(RevocationList::default()), crls: BTreeMap::new() }, at(0));
+        node.update(RevocationSources { lists: lists(Ok(RevocationList::default())), crls: BTreeMap::new() }, at(0));
         assert_eq!(serials(&node, &[]), "");
     }
 
@@ -253,12 +244,23 @@ mod tests {
         let mut node = NodeRevocations::default();
         for (list, seconds, want) in [
             (Ok(RevocationList::from(vec![revocation("1", 0)])), 0, None),
-            (Ok(RevocationList::default()), 300, None),
-            (Ok(RevocationList::default()), 301, Some(Reason::RevocationsNotStored)),
+            (Ok(RevocationList::default()), 1, Some(Reason::RevocationsNotStored)),
             (RevocationList::parse(b"{"), 302, Some(Reason::RevocationListInvalid)),
         ] {
-            let update = node.update(RevocationSources { list, crls: BTreeMap::new() }, at(seconds));
+            let update = node.update(RevocationSources { lists: lists(list), crls: BTreeMap::new() }, at(seconds));
             assert_eq!((serials(&node, &[]).as_str(), update.problems.first().map(|one| one.reason)), ("1", want));
+        }
+    }
+
+    #[test]
+    fn order_that_no_mount_confirms_is_reported_or_ends() {
+        let undone = Revocation { is_undone: true, ..revocation("1", 10) };
+        let mut node = NodeRevocations { list: vec![undone, revocation("2", 10)].into(), ..NodeRevocations::default() };
+        for (seconds, want, want_problem) in [(310, "2", None), (311, "1 2", Some(Reason::RevocationsNotStored))] {
+            let sources =
+                RevocationSources { lists: lists(Ok(vec![revocation("1", 0)].into())), crls: BTreeMap::new() };
+            let problem = node.update(sources, at(seconds)).problems.first().map(|one| one.reason);
+            assert_eq!((serials(&node, &[]).as_str(), problem), (want, want_problem));
         }
     }
 

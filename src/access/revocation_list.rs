@@ -1,11 +1,11 @@
 //! The certificates that people have revoked.
 //!
-//! The list is a key in the ConfigMap of the settings. Every pod has that mounted, whatever the source of its
-//! certificates, so a new pod has the list before Kafka starts, and no agent needs a permission. The kubelet takes up to
-//! two minutes to update a mount, so each change is also sent to the agents directly.
+//! The list is in kraftlet's state, and a copy is beside the settings ([`crate::state`]). Every pod has both mounted,
+//! whatever the source of its certificates, so a new pod has the list before Kafka starts, and no agent needs a
+//! permission. The kubelet takes up to two minutes to update a mount, so each change is also sent to the agents directly.
 //!
-//! The two ways can deliver changes in any order. So lists are merged: for each certificate the latest change counts, and
-//! a revocation that was undone stays in the list. An outdated or deleted ConfigMap therefore undoes nothing.
+//! These ways can deliver changes in any order. So lists are merged: for each certificate the latest change counts, and
+//! a revocation that was undone stays in the list. An outdated or deleted copy therefore undoes nothing.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,6 +26,7 @@ pub struct RevocationList(BTreeMap<(SerialNumber, Option<Fingerprint>), Revocati
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Revocation {
+    /// For a group, a number that no certificate has. So the entry is harmless to 0.2.0, which knows no groups.
     pub serial: SerialNumber,
     /// This and the two names are `None` if only the serial number is known. It then applies to every issuer.
     pub issuer_id: Option<Fingerprint>,
@@ -38,6 +39,18 @@ pub struct Revocation {
     pub changed_at: SystemTime,
     /// The user name at the API server, as the plugin has reported it.
     pub changed_by: BoundedText,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<RevokedGroup>,
+}
+
+/// All certificates that the signer has issued to a pod, or with the entry's subject and issuer, until some time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RevokedGroup {
+    /// `<namespace>/<name>`.
+    pub pod: Option<BoundedText>,
+    #[serde(with = "json_format")]
+    pub issued_until: SystemTime,
 }
 
 #[derive(Deserialize)]
@@ -85,8 +98,15 @@ impl RevocationList {
         format!("{{\"formatVersion\": {FORMAT_VERSION}, \"entries\": [\n{lines}\n]}}\n")
     }
 
-    /// The value for the ConfigMap, if it has room.
-    pub fn render_for_storage(&self) -> Result<String, ReportedError> {
+    /// The text of a `stored` list with these entries; `None` if it has them already.
+    pub fn added_to(&self, stored: Option<&str>, now: SystemTime) -> Result<Option<String>, ReportedError> {
+        let mut list = stored.map(|text| Self::parse_for_change(text.as_bytes())).transpose()?.unwrap_or_default();
+        let has_changed = !list.merge(self, now)?.is_empty();
+        has_changed.then(|| list.render_for_storage()).transpose()
+    }
+
+    /// The value for a ConfigMap, if it has room.
+    fn render_for_storage(&self) -> Result<String, ReportedError> {
         let text = self.render();
         if self.0.len() > MAX_STORED_ENTRIES || text.len() > MAX_STORED_BYTES {
             return Err(list_full(self.0.len(), MAX_STORED_ENTRIES));
@@ -118,6 +138,38 @@ impl RevocationList {
         }
         self.0.extend(changes.iter().map(|entry| (entry.key(), entry.clone())));
         Ok(changes)
+    }
+
+    /// The changes of an order, without an undoing that is dated ahead. It would outrank later revocations.
+    pub fn as_of(&self, now: SystemTime) -> Self {
+        let mut list = self.clone();
+        for entry in list.0.values_mut().filter(|entry| entry.is_undone) {
+            entry.changed_at = entry.changed_at.min(now);
+        }
+        list
+    }
+
+    /// Sets an entry, also in place of a later one.
+    pub(crate) fn overrule(&mut self, entry: &Revocation) {
+        self.0.insert(entry.key(), entry.clone());
+    }
+
+    /// Whether an entry revokes the certificate, and no later change accepts it again.
+    pub fn revokes(&self, certificate: &PresentedCertificate, now: SystemTime) -> bool {
+        let is_in_force = |entry: &Revocation| self.exceptions(entry).all(|serial| *serial != certificate.serial);
+        self.active(now).any(|entry| entry.covers(certificate) && is_in_force(entry))
+    }
+
+    /// The certificates that may be in this group, and were accepted again after it was revoked.
+    pub(crate) fn exceptions<'a>(&'a self, group: &'a Revocation) -> impl Iterator<Item = &'a SerialNumber> {
+        let is_later = move |entry: &&Revocation| entry.is_undone && entry.changed_at > group.changed_at;
+        let may_be_member = move |entry: &&Revocation| {
+            let has_subject = entry.subject.is_none() || entry.subject == group.subject;
+            group.group.is_some()
+                && entry.group.is_none()
+                && (has_subject || entry.serial.pod().as_ref() == Some(&group.serial))
+        };
+        self.entries().filter(is_later).filter(may_be_member).map(|entry| &entry.serial)
     }
 
     /// The entries of `other` that this list does not have, or has in an earlier state.
@@ -169,7 +221,23 @@ impl Revocation {
             is_undone: false,
             changed_at,
             changed_by: changed_by.clone(),
+            group: None,
         }
+    }
+
+    /// Whether the entry is about this certificate, alone or in a group.
+    pub fn covers(&self, certificate: &PresentedCertificate) -> bool {
+        let Some(group) = &self.group else { return self.applies_to(certificate.issuer_id, &certificate.serial) };
+        let is_member = if group.pod.is_some() {
+            certificate.serial.pod().as_ref() == Some(&self.serial)
+        } else {
+            self.subject.as_ref() == Some(&certificate.subject) && self.issuer_id == Some(certificate.issuer_id)
+        };
+        is_member && certificate.issued_at() <= group.issued_until
+    }
+
+    pub fn issued_until(&self) -> Option<SystemTime> {
+        self.group.as_ref().map(|group| group.issued_until)
     }
 
     pub fn applies_to(&self, issuer_id: Fingerprint, serial: &SerialNumber) -> bool {
@@ -193,16 +261,17 @@ impl Revocation {
         (self.serial.clone(), self.issuer_id)
     }
 
-    /// At the same time, a revocation takes precedence over its undoing.
-    fn precedence(&self) -> (SystemTime, bool) {
-        (self.changed_at, !self.is_undone)
+    /// At the same time, a revocation takes precedence over its undoing, and a group over a copy that 0.2.0 has written.
+    fn precedence(&self) -> (SystemTime, bool, Option<SystemTime>) {
+        (self.changed_at, !self.is_undone, self.issued_until())
     }
 }
 
 /// Without the subject, because logs and Events have more readers than the list of clients.
 impl fmt::Display for Revocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "serial {} of {}", self.serial, self.issuer.as_ref().map_or("any issuer", BoundedText::as_str))
+        let kind = if self.group.is_some() { "group" } else { "serial" };
+        write!(f, "{kind} {} of {}", self.serial, self.issuer.as_ref().map_or("any issuer", BoundedText::as_str))
     }
 }
 
@@ -229,7 +298,7 @@ fn list_full(count: usize, limit: usize) -> ReportedError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::testing::{DAY, at, revocation};
+    use crate::access::testing::{DAY, at, certificate, pod_group, revocation, stamped, subject_group};
 
     fn undone(serial: &str, seconds: u64) -> Revocation {
         Revocation { is_undone: true, ..revocation(serial, seconds) }
@@ -253,6 +322,44 @@ mod tests {
                 assert_eq!(list, order.into());
             }
         }
+    }
+
+    #[test]
+    fn undoing_in_an_order_outranks_no_later_revocation() {
+        let mut list = RevocationList::from(vec![revocation("1", 0)]);
+        list.merge(&RevocationList::from(vec![undone("1", 300 * DAY)]).as_of(at(5)), at(5)).unwrap();
+        assert_eq!(list.active(at(5)).count(), 0);
+        list.merge(&vec![revocation("1", 6)].into(), at(6)).unwrap();
+        assert_eq!(list.active(at(6)).count(), 1);
+    }
+
+    #[test]
+    fn group_has_the_certificates_of_its_pod_or_subject_until_its_time() {
+        let leaves = [
+            stamped("CN=shop", "apps/web-0", 100),
+            stamped("CN=shop", "apps/web-0", 101),
+            stamped("CN=shop", "apps/web-1", 100),
+            stamped("CN=other", "apps/other", 100),
+            certificate("CN=shop", "1"),
+            PresentedCertificate { issuer_id: Fingerprint::of(b"other"), ..certificate("CN=shop", "2") },
+        ];
+        for (entries, want) in [
+            (vec![pod_group("apps/web-0", 100)], [true, false, false, false, false, false]),
+            (vec![subject_group(100)], [true, false, true, false, true, false]),
+            (vec![subject_group(100), undone("1", 101)], [true, false, true, false, false, false]),
+            (vec![subject_group(100), undone("1", 99)], [true, false, true, false, true, false]),
+        ] {
+            let list = RevocationList::parse(RevocationList::from(entries).render().as_bytes()).unwrap();
+            assert_eq!(leaves.each_ref().map(|leaf| list.revokes(leaf, at(200))), want, "{list:?}");
+        }
+    }
+
+    #[test]
+    fn copy_without_the_group_does_not_replace_it() {
+        let mut list = RevocationList::from(vec![Revocation { group: None, ..subject_group(0) }]);
+        list.merge(&vec![subject_group(0)].into(), at(0)).unwrap();
+        list.merge(&vec![Revocation { group: None, ..subject_group(0) }].into(), at(0)).unwrap();
+        assert_eq!(Vec::from(list), [subject_group(0)]);
     }
 
     #[test]

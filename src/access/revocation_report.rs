@@ -14,6 +14,7 @@ use crate::access::revocation_list::{Revocation, RevocationList};
 use crate::base::reporting::{BoundedText, json_format};
 use crate::base::{Reason, ReportedError, error_chain};
 use crate::certificates::CertificateBundle;
+use crate::pki;
 use crate::pki::{Certificate, Fingerprint};
 
 /// The response to [`REVOCATIONS_PATH`] and [`REVOKE_PATH`].
@@ -35,7 +36,7 @@ pub struct NodeCertificate {
     /// Its name in the settings.
     pub name: BoundedText,
     pub leaf: PresentedCertificate,
-    /// The rest of its chain.
+    /// The CAs above it in its chain and in its truststore, without the roots of the truststore.
     pub issuers: Vec<PresentedCertificate>,
     /// When the last CA of its truststore expires.
     #[serde(with = "json_format")]
@@ -67,6 +68,9 @@ struct EndedConnections {
     issuer_id: Fingerprint,
     serial: SerialNumber,
     connections: u32,
+    /// The number of the group for which they were ended, if the certificate has no entry of its own.
+    #[serde(default)]
+    group: Option<SerialNumber>,
 }
 
 /// Both are at the orders port. The body for the second is a [`RevocationList`] with changes.
@@ -85,7 +89,8 @@ impl RevocationReport {
         let for_engine = node.engine_list(&NodeCertificate::all_in_chains(&node_certificates), now);
         let ended = engine.as_ref().map_or(&[][..], |engine| &engine.ended);
         let report = |entry: &Revocation| {
-            let of_entry = ended.iter().filter(|one| entry.applies_to(one.issuer_id, &one.serial));
+            let of_entry =
+                ended.iter().filter(|one| entry.applies_to(one.issuer_id, one.group.as_ref().unwrap_or(&one.serial)));
             let ended_connections = of_entry.map(|one| u64::from(one.connections)).sum();
             ReportedRevocation { revocation: entry.clone(), is_refused: for_engine.refuses(entry), ended_connections }
         };
@@ -112,10 +117,15 @@ impl RevocationReport {
             one.revocation.serial == change.serial && one.revocation.issuer_id == change.issuer_id
         };
         let Some(found) = self.entries.iter().find(is_same) else {
-            return contradicted("the agent does not have the entry; compare the clocks of this machine and the pod");
+            return contradicted("the agent does not have the entry, or it has ended by the pod's clock");
         };
         if found.revocation.is_undone != change.is_undone {
-            return contradicted("the agent has a later change of this entry");
+            return contradicted("the agent has a later change of this entry, or the pod's clock is behind");
+        }
+        if !change.is_undone && found.revocation.issued_until() < change.issued_until() {
+            return contradicted(
+                "an agent before 0.3.0 refuses only certificates that a node has seen; restart the pod",
+            );
         }
         match (change.is_undone, found.is_refused) {
             (true, true) => contradicted("a CRL or another entry still revokes it"),
@@ -128,10 +138,14 @@ impl RevocationReport {
 
 impl NodeCertificate {
     pub fn new(name: &str, bundle: &CertificateBundle) -> Self {
+        // The engine looks for no root in its list unless a peer sends it.
+        let anchors = bundle.anchors().iter().filter(|anchor| !anchor.is_self_issued());
+        let chain = Vec::from_iter(std::iter::once(bundle.leaf()).chain(bundle.intermediates()).cloned());
+        let with_anchors = pki::with_roots(&chain, &Vec::from_iter(anchors.cloned()));
         Self {
             name: BoundedText::new(name),
             leaf: PresentedCertificate::of(bundle.leaf()),
-            issuers: bundle.intermediates().iter().map(PresentedCertificate::of).collect(),
+            issuers: with_anchors.iter().skip(1).map(PresentedCertificate::of).collect(),
             trusted_until: bundle.anchors().iter().map(Certificate::not_after).max(),
         }
     }
@@ -165,7 +179,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::access::testing::{at, node_certificate, revocation};
+    use crate::access::testing::{at, node_certificate, revocation, subject_group};
+
+    #[test]
+    fn agent_without_groups_does_not_confirm_one() {
+        for (known, want) in [(subject_group(0), true), (Revocation { group: None, ..subject_group(0) }, false)] {
+            let entries = vec![ReportedRevocation { revocation: known, is_refused: true, ended_connections: 0 }];
+            let report = RevocationReport { entries, ..RevocationReport::default() };
+            assert_eq!(report.confirm(&vec![subject_group(0)].into()).is_ok(), want);
+        }
+    }
 
     #[test]
     fn only_the_report_of_the_engine_confirms() {

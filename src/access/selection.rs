@@ -3,18 +3,21 @@
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
-use crate::access::certificate_id::{PresentedCertificate, SerialNumber};
+use crate::access::certificate_id::{PresentedCertificate, SerialNumber, parsed, short_name};
 use crate::access::cluster_clients::{ClusterClients, CoverageGap};
 use crate::access::node_clients::{ClientAddress, ObservedClient};
-use crate::access::revocation_list::{Revocation, RevocationList};
+use crate::access::revocation_list::{Revocation, RevocationList, RevokedGroup};
 use crate::access::revocation_report::{NodeCertificate, RevocationReport};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError};
+use crate::pki::{Certificate, Fingerprint};
 
-/// What the ConfigMap and the agents of a cluster have.
+/// What the stored lists and the agents of a cluster have.
 #[derive(Debug, Default)]
 pub struct ClusterAccess {
     pub stored: RevocationList,
+    /// The CAs with which the signer issues or has issued for this cluster; empty with other sources.
+    pub signer_cas: Vec<SignerCa>,
     pub clients: ClusterClients,
     /// With the name of each pod.
     pub nodes: Vec<(BoundedText, Result<RevocationReport, CoverageGap>)>,
@@ -24,23 +27,59 @@ pub struct ClusterAccess {
 pub enum RevocationTarget {
     Serials(Vec<SerialNumber>),
     Certificate(PresentedCertificate),
-    /// The certificates that the nodes have seen with this subject.
+    /// The certificates with this subject: all that the signer has issued, and those of other CAs that the nodes have seen.
     Subject(BoundedText),
     /// The installed certificates of this pod of the cluster.
     Node(BoundedText),
-    /// The certificates that have come from the addresses of a pod since it was created.
-    Application {
-        addresses: Vec<IpAddr>,
-        created_at: SystemTime,
-    },
+    Application(ApplicationTarget),
 }
+
+/// The certificates that the signer has issued to a pod, and those that have come from its addresses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ApplicationTarget {
+    /// `<namespace>/<name>`.
+    pub pod: BoundedText,
+    pub has_sidecar: bool,
+    /// The present certificate and the serial numbers of the latest ones, as its sidecar reports them.
+    pub leaf: Option<PresentedCertificate>,
+    pub serials: Vec<SerialNumber>,
+    /// Empty if other pods may use them.
+    pub addresses: Vec<IpAddr>,
+    pub created_at: SystemTime,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SignerCa {
+    /// SHA-256 of its name in DER.
+    pub id: Fingerprint,
+    pub name: BoundedText,
+    pub not_after: SystemTime,
+}
+
+/// The API server tells its time in whole seconds. So a group ends this long after that time, and its command waits.
+pub const GROUP_MARGIN: Duration = Duration::from_secs(1);
+
+/// The resolution of the times in the list and in serial numbers.
+const TICK: Duration = Duration::from_millis(1);
+
+/// A rotation of the CA gives a pod three leaves.
+const MAX_REPORTED_SERIALS: usize = 4;
 
 /// A serial number without an issuer must be random, or it would also revoke certificates of other CAs. Public CAs must
 /// use 64 random bits, whose first digits can be zeros.
 const MIN_RANDOM_SERIAL_DIGITS: usize = 14;
 
 impl ClusterAccess {
-    /// The entries that revoke `target`. Those that the ConfigMap already has are unchanged.
+    /// `anchors` are those that the signer has published. With a CA of one's own, the issuer is below them.
+    pub fn set_signer_cas(&mut self, anchors: &[Certificate]) {
+        let of_signer = self.node_certificates().filter(|(_, one)| one.leaf.serial.pod().is_some());
+        let issuers = of_signer.filter_map(|(_, NodeCertificate { leaf, trusted_until, .. })| {
+            Some(SignerCa { id: leaf.issuer_id, name: leaf.issuer.clone(), not_after: (*trusted_until)? })
+        });
+        self.signer_cas = anchors.iter().map(SignerCa::of).chain(issuers).collect();
+    }
+
+    /// The entries that revoke `target`. Those that are stored already are unchanged.
     pub fn select(
         &self,
         target: &RevocationTarget,
@@ -61,20 +100,59 @@ impl ClusterAccess {
                 return Err(refusal(format!("{subject} is the subject of the nodes; want one of them with --pod")));
             }
             RevocationTarget::Subject(subject) => {
-                of_clients(&|client| client.certificate.as_ref().is_some_and(|one| one.subject == *subject))
+                let mut entries =
+                    of_clients(&|client| client.certificate.as_ref().is_some_and(|one| one.subject == *subject));
+                entries.extend(self.subject_groups(subject, user, now));
+                entries
             }
             RevocationTarget::Node(name) => {
                 self.node_certificates().filter(|(pod, _)| *pod == name).map(|(_, one)| entry(&one.leaf)).collect()
             }
-            RevocationTarget::Application { addresses, created_at } => {
-                of_clients(&|client| client.addresses.iter().any(|one| is_from(one, addresses, *created_at)))
+            RevocationTarget::Application(pod) => {
+                let mut entries = of_clients(&|client| pod.has_used(client));
+                // The sidecar is in the hands of whoever controls the pod, so it cannot name another pod's certificate.
+                entries.extend(pod.leaf.iter().filter(|leaf| pod.has_received(leaf)).map(entry));
+                let unseen = pod.unstamped_serials().filter(|serial| !self.has_seen(serial));
+                entries.extend(unseen.filter_map(|serial| self.entry_of_serial(serial, user, now).ok()));
+                let mut known = self.seen_certificates().filter(|one| pod.has_received(one));
+                if pod.has_sidecar || known.clone().next().is_some() {
+                    entries.extend(self.pod_group(&pod.pod, until_now(&mut known, now), user, now));
+                }
+                entries
             }
         };
         if entries.is_empty() {
-            let message = "no node reports such a certificate; want its serial number or its file";
+            let message = match target {
+                RevocationTarget::Subject(name) if !name.as_str().contains('=') => {
+                    format!("no node reports such a certificate; want a principal such as User:CN={name}")
+                }
+                _ => "no node reports such a certificate; want its serial number or its file".to_owned(),
+            };
             return Err(ReportedError::new(Reason::CertificateNotSeen, message));
         }
         Ok(Vec::from_iter(entries.into_iter().map(|entry| self.after_stored(entry))).into())
+    }
+
+    /// The certificates that the signer has issued to a node before its present ones. `None` with another source.
+    pub fn select_earlier_of_node(
+        &self,
+        namespace: &str,
+        name: &str,
+        user: &BoundedText,
+        now: SystemTime,
+    ) -> Option<Revocation> {
+        let pod = BoundedText::new(format!("{namespace}/{name}"));
+        let number = SerialNumber::of_pod(pod.as_str());
+        let leaves = self.node_certificates().map(|(_, one)| &one.leaf);
+        let first_at =
+            leaves.filter(|leaf| leaf.serial.pod().as_ref() == Some(&number)).map(|leaf| leaf.issued_at()).min();
+        self.pod_group(&pod, first_at? - TICK, user, now).map(|entry| self.after_stored(entry))
+    }
+
+    /// What is stored, with the revocations that only agents have. An undoing counts only if it is stored.
+    pub fn restorable_entries(&self) -> RevocationList {
+        let reported = self.reported_entries().filter(|entry| !entry.is_undone);
+        Vec::from_iter(self.stored.entries().chain(reported).cloned()).into()
     }
 
     /// The entries that undo the revocations of `target`.
@@ -88,7 +166,7 @@ impl ClusterAccess {
             RevocationTarget::Serials(serials) => serials.contains(&entry.serial),
             RevocationTarget::Certificate(certificate) => entry.applies_to(certificate.issuer_id, &certificate.serial),
             RevocationTarget::Subject(subject) => entry.subject.as_ref() == Some(subject),
-            RevocationTarget::Node(_) | RevocationTarget::Application { .. } => false,
+            RevocationTarget::Node(_) | RevocationTarget::Application(_) => false,
         };
         let undo = |entry: &Revocation| {
             self.after_stored(Revocation {
@@ -107,10 +185,9 @@ impl ClusterAccess {
         Ok(entries.into())
     }
 
-    /// The entries of the ConfigMap, and those that only agents have.
+    /// The stored entries, and those that only agents have.
     pub fn known_entries(&self) -> RevocationList {
-        let reported = self.reports().flat_map(|(_, report)| &report.entries).map(|one| &one.revocation);
-        let not_stored = reported.filter(|entry| self.stored.get(entry).is_none());
+        let not_stored = self.reported_entries().filter(|entry| self.stored.get(entry).is_none());
         Vec::from_iter(self.stored.entries().chain(not_stored).cloned()).into()
     }
 
@@ -132,8 +209,7 @@ impl ClusterAccess {
         entries: &RevocationList,
         accepts_unknown: bool,
     ) -> Result<Vec<(BoundedText, BoundedText)>, ReportedError> {
-        let is_revoked =
-            |one: &PresentedCertificate| entries.entries().any(|entry| entry.applies_to(one.issuer_id, &one.serial));
+        let is_revoked = |one: &PresentedCertificate| entries.entries().any(|entry| entry.covers(one));
         if let Some(ca) = self.node_certificates().flat_map(|(_, one)| &one.issuers).find(|ca| is_revoked(ca)) {
             return Err(refusal(format!("{} is a CA of the nodes; want a leaf, or a rotation of the CA", ca.subject)));
         }
@@ -161,7 +237,7 @@ impl ClusterAccess {
         now: SystemTime,
     ) -> Result<Revocation, ReportedError> {
         let of_nodes = self.node_certificates().flat_map(|(_, one)| std::iter::once(&one.leaf).chain(&one.issuers));
-        let seen = self.clients.clients.iter().filter_map(|client| client.certificate.as_ref()).chain(of_nodes);
+        let seen = self.seen_certificates().chain(of_nodes);
         let mut found =
             Vec::from_iter(seen.filter(|one| one.serial == *serial).map(|one| Revocation::of(one, now, user)));
         if found.is_empty() {
@@ -191,23 +267,84 @@ impl ClusterAccess {
                     is_undone: false,
                     changed_at: now,
                     changed_by: user.clone(),
+                    group: None,
                 })
             }
             _ => Err(unknown("several CAs have issued it")),
         }
     }
 
-    /// The stored entry if it has the same effect. Otherwise a change that is later, even if this clock is behind.
-    fn after_stored(&self, change: Revocation) -> Revocation {
-        let Some(stored) = self.stored.get(&change) else { return change };
-        // The ConfigMap may have been restored from a backup.
-        let mut reported = self.reports().flat_map(|(_, report)| &report.entries).map(|one| &one.revocation);
-        let is_outdated =
-            reported.any(|entry| self.stored.get(entry) == Some(stored) && entry.changed_at > stored.changed_at);
-        if stored.is_undone == change.is_undone && !stored.has_ended(change.changed_at) && !is_outdated {
+    /// One for each CA of the signer, whose subjects have a common name and nothing else.
+    fn subject_groups(&self, subject: &BoundedText, user: &BoundedText, now: SystemTime) -> Vec<Revocation> {
+        if !subject.as_str().starts_with("CN=") || subject.as_str().contains(',') {
+            return Vec::new();
+        }
+        let issued_until = until_now(&mut self.seen_certificates().filter(|one| one.subject == *subject), now);
+        let entry = |ca: &SignerCa| Revocation {
+            serial: SerialNumber::of_subject(subject),
+            issuer_id: Some(ca.id),
+            issuer: Some(ca.name.clone()),
+            subject: Some(subject.clone()),
+            not_after: ca.not_after,
+            is_undone: false,
+            changed_at: now,
+            changed_by: user.clone(),
+            group: Some(RevokedGroup { pod: None, issued_until }),
+        };
+        self.signer_cas.iter().map(entry).collect()
+    }
+
+    fn pod_group(
+        &self,
+        pod: &BoundedText,
+        issued_until: SystemTime,
+        user: &BoundedText,
+        now: SystemTime,
+    ) -> Option<Revocation> {
+        Some(Revocation {
+            serial: SerialNumber::of_pod(pod.as_str()),
+            issuer_id: None,
+            issuer: None,
+            subject: None,
+            not_after: self.signer_cas.iter().map(|ca| ca.not_after).max()?,
+            is_undone: false,
+            changed_at: now,
+            changed_by: user.clone(),
+            group: Some(RevokedGroup { pod: Some(pod.clone()), issued_until }),
+        })
+    }
+
+    /// The stored entry if it has the same effect. Otherwise a change that is later than all that are known, even if
+    /// this clock is behind.
+    fn after_stored(&self, mut change: Revocation) -> Revocation {
+        let stored = self.stored.get(&change);
+        let is_same = |entry: &&Revocation| entry.serial == change.serial && entry.issuer_id == change.issuer_id;
+        let known = Vec::from_iter(stored.into_iter().chain(self.reported_entries().filter(is_same)));
+        let Some(latest_at) = known.iter().map(|entry| entry.changed_at).max() else { return change };
+        let has_same_effect = |stored: &&Revocation| {
+            let is_as_wide = change.is_undone || stored.issued_until() >= change.issued_until();
+            // An agent has a later change if the ConfigMap was restored from a backup.
+            let is_current = stored.changed_at == latest_at && !stored.has_ended(change.changed_at);
+            stored.is_undone == change.is_undone && is_as_wide && is_current
+        };
+        if let Some(stored) = stored.filter(has_same_effect) {
             return stored.clone();
         }
-        Revocation { changed_at: change.changed_at.max(stored.changed_at + Duration::from_secs(1)), ..change }
+        change.changed_at = change.changed_at.max(latest_at + TICK);
+        change
+    }
+
+    fn has_seen(&self, serial: &SerialNumber) -> bool {
+        let of_nodes = self.node_certificates().flat_map(|(_, one)| std::iter::once(&one.leaf).chain(&one.issuers));
+        self.seen_certificates().chain(of_nodes).any(|one| one.serial == *serial)
+    }
+
+    fn seen_certificates(&self) -> impl Iterator<Item = &PresentedCertificate> + Clone {
+        self.clients.clients.iter().filter_map(|client| client.certificate.as_ref())
+    }
+
+    fn reported_entries(&self) -> impl Iterator<Item = &Revocation> {
+        self.reports().flat_map(|(_, report)| &report.entries).map(|one| &one.revocation)
     }
 
     fn is_node_subject(&self, subject: &BoundedText) -> bool {
@@ -221,6 +358,34 @@ impl ClusterAccess {
     fn reports(&self) -> impl Iterator<Item = (&BoundedText, &RevocationReport)> {
         self.nodes.iter().filter_map(|(pod, response)| Some((pod, response.as_ref().ok()?)))
     }
+}
+
+impl ApplicationTarget {
+    /// The latest ones from a signer before 0.3.0, which no group has. Earlier ones have expired or were seen.
+    pub fn unstamped_serials(&self) -> impl Iterator<Item = &SerialNumber> {
+        self.serials.iter().rev().take(MAX_REPORTED_SERIALS).filter(|serial| serial.pod().is_none())
+    }
+
+    fn has_received(&self, certificate: &PresentedCertificate) -> bool {
+        certificate.serial.pod() == Some(SerialNumber::of_pod(self.pod.as_str()))
+    }
+
+    fn has_used(&self, client: &ObservedClient) -> bool {
+        client.certificate.as_ref().is_some_and(|one| self.has_received(one))
+            || client.addresses.iter().any(|one| is_from(one, &self.addresses, self.created_at))
+    }
+}
+
+impl SignerCa {
+    fn of(ca: &Certificate) -> Self {
+        let id = Fingerprint::of(parsed(ca).subject().as_raw());
+        Self { id, name: short_name(ca.subject()), not_after: ca.not_after() }
+    }
+}
+
+/// The end of a group that has all certificates until now, also if the clock of their signer is ahead.
+fn until_now(known: &mut dyn Iterator<Item = &PresentedCertificate>, now: SystemTime) -> SystemTime {
+    known.map(PresentedCertificate::issued_at).fold(now + GROUP_MARGIN, SystemTime::max)
 }
 
 fn permanent_gap(response: &Result<RevocationReport, CoverageGap>) -> Option<&CoverageGap> {
@@ -249,8 +414,9 @@ mod tests {
     use super::*;
     use crate::access::node_clients::NodeClients;
     use crate::access::revocation_report::ReportedRevocation;
-    use crate::access::testing::{DAY, at, certificate, client, cluster, failure, node, node_certificate, revocation};
-    use crate::pki::Fingerprint;
+    use crate::access::testing::{
+        DAY, at, certificate, client, cluster, failure, node, node_certificate, revocation, stamped,
+    };
 
     /// The nodes have the serial numbers a0 and a1, and their CA has ca.
     fn access() -> ClusterAccess {
@@ -276,10 +442,71 @@ mod tests {
         Serials(vec![text.parse().unwrap()])
     }
 
+    fn web(has_sidecar: bool) -> ApplicationTarget {
+        let pod = text("apps/web");
+        ApplicationTarget {
+            pod,
+            has_sidecar,
+            leaf: None,
+            serials: Vec::new(),
+            addresses: Vec::new(),
+            created_at: at(0),
+        }
+    }
+
+    fn with_signer() -> ClusterAccess {
+        let ca = SignerCa { id: Fingerprint::of(b"ca"), name: text("CN=ca"), not_after: at(3650 * DAY) };
+        ClusterAccess { signer_cas: vec![ca], ..access() }
+    }
+
+    #[test]
+    fn pod_and_subject_reach_certificates_that_no_node_has_seen() {
+        let leaves = [("apps/web", 100), ("apps/web", 102), ("apps/other", 100)];
+        let leaves = leaves.map(|(pod, seconds)| stamped("CN=unseen", pod, seconds));
+        for (target, want) in
+            [(Application(web(true)), [true, false, false]), (Subject(text("CN=unseen")), [true, false, true])]
+        {
+            let mut access = with_signer();
+            access.stored = access.select(&target, &text("ann"), at(100)).unwrap();
+            assert_eq!(leaves.each_ref().map(|leaf| access.stored.revokes(leaf, at(200))), want, "{target:?}");
+            let again = access.select(&target, &text("ann"), at(200)).unwrap();
+            access.stored.merge(&again, at(200)).unwrap();
+            assert!(access.stored.revokes(&leaves[1], at(200)));
+        }
+        for target in [Application(web(false)), Subject(text("unseen")), Subject(text("CN=unseen,O=company"))] {
+            assert!(with_signer().select(&target, &text("ann"), at(100)).is_err(), "{target:?}");
+        }
+    }
+
+    #[test]
+    fn node_keeps_only_its_present_certificate() {
+        let mut access = with_signer();
+        assert_eq!(access.select_earlier_of_node("prod", "kafka-0", &text("ann"), at(9)), None);
+        let [earlier, present] = [4, 5].map(|seconds| stamped("CN=node", "prod/kafka-0", seconds));
+        access.nodes[0].1.as_mut().unwrap().node_certificates[0].leaf = present.clone();
+        let group = access.select_earlier_of_node("prod", "kafka-0", &text("ann"), at(9)).unwrap();
+        assert!(group.covers(&earlier) && !group.covers(&present));
+    }
+
+    #[test]
+    fn revocation_is_later_than_an_undoing_that_only_an_agent_has() {
+        let mut access = access();
+        let revocation = Revocation { is_undone: true, ..revocation("1", 900) };
+        let entries = vec![ReportedRevocation { revocation, is_refused: false, ended_connections: 0 }];
+        access.nodes[0].1.as_mut().unwrap().entries = entries;
+        assert!(Vec::from(access.select(&serial("1"), &text("bob"), at(200)).unwrap())[0].changed_at > at(900));
+        assert_eq!(access.restorable_entries(), RevocationList::default());
+    }
+
     #[test]
     fn targets_select_the_certificates_that_can_connect() {
-        let address =
-            |text: &str, seconds| Application { addresses: vec![text.parse().unwrap()], created_at: at(seconds) };
+        let address = |text: &str, seconds| {
+            Application(ApplicationTarget {
+                addresses: vec![text.parse().unwrap()],
+                created_at: at(seconds),
+                ..web(false)
+            })
+        };
         for (target, want) in [
             (serial("01"), Ok("1")),
             (serial("2"), Err("several CAs")),

@@ -4,14 +4,14 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{CertificateRevocationList, CertificateRevocationListParams, Issuer, KeyIdMethod, RevokedCertParams};
 
-use crate::access::certificate_id::PresentedCertificate;
+use crate::access::certificate_id::{PresentedCertificate, SerialNumber};
 use crate::access::cluster_clients::{ClusterClients, CoverageGap};
 use crate::access::node_clients::{ClientAddress, FailedHandshakes, FailureCause, NodeClients, ObservedClient};
-use crate::access::revocation_list::Revocation;
+use crate::access::revocation_list::{Revocation, RevokedGroup};
 use crate::access::revocation_report::NodeCertificate;
 use crate::base::reporting::BoundedText;
-use crate::pki::Fingerprint;
 use crate::pki::testing::{TestCertificate, ca_params};
+use crate::pki::{CertificateSerial, Fingerprint};
 
 pub(crate) const DAY: u64 = 86_400;
 
@@ -79,6 +79,26 @@ pub(crate) fn cluster(responses: Vec<Result<NodeClients, CoverageGap>>) -> Clust
 /// The revocation of a certificate of `CN=shop`, at this time.
 pub(crate) fn revocation(serial: &str, seconds: u64) -> Revocation {
     Revocation::of(&certificate("CN=shop", serial), at(seconds), &BoundedText::new("ann"))
+}
+
+/// A certificate that the signer has issued to this pod at this time.
+pub(crate) fn stamped(subject: &str, pod: &str, seconds: u64) -> PresentedCertificate {
+    certificate(subject, &CertificateSerial::from_random([7; 16]).stamped(pod, at(seconds)).hex())
+}
+
+/// The revocation of the certificates of `CN=shop` until this time.
+pub(crate) fn subject_group(seconds: u64) -> Revocation {
+    let serial = SerialNumber::of_subject(&BoundedText::new("CN=shop"));
+    Revocation {
+        group: Some(RevokedGroup { pod: None, issued_until: at(seconds) }),
+        ..revocation(serial.as_str(), seconds)
+    }
+}
+
+pub(crate) fn pod_group(pod: &str, seconds: u64) -> Revocation {
+    let group = Some(RevokedGroup { pod: Some(BoundedText::new(pod)), issued_until: at(seconds) });
+    let entry = revocation(SerialNumber::of_pod(pod).as_str(), seconds);
+    Revocation { issuer_id: None, issuer: None, subject: None, group, ..entry }
 }
 
 /// Its subject is `CN=node`, and its issuer has the serial number `ca`.

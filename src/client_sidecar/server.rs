@@ -9,6 +9,7 @@ use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 use tokio::sync::{Notify, watch};
 
+use crate::access::PresentedCertificate;
 use crate::base::network::{HttpPort, HttpResponse, RefusalBody};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, lock, network};
@@ -67,6 +68,7 @@ fn respond(state: &ClientSidecarState, request: &Request<Bytes>) -> HttpResponse
         anchors: bundle.anchors().iter().map(Certificate::fingerprint).collect(),
         leaf_anchors: renewal::leaf_anchors(&bundle, SystemTime::now()).into_iter().collect(),
         serials: record.serials,
+        leaf: Some(PresentedCertificate::of(bundle.leaf())),
         engine: state.folder.engine_state(&bundle),
         error: lock(&state.error).clone(),
     };

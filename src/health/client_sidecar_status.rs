@@ -1,8 +1,8 @@
-//! What the sidecar of an application reports to `kubectl kraftlet rotate-ca`.
+//! What the sidecar of an application reports to `kubectl kraftlet rotate-ca` and `revoke`.
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::SerialNumber;
+use crate::access::{PresentedCertificate, SerialNumber};
 use crate::base::reporting::BoundedText;
 use crate::pki::Fingerprint;
 
@@ -19,6 +19,9 @@ pub struct ClientSidecarStatus {
     pub leaf_anchors: Vec<Fingerprint>,
     /// The serial numbers of the latest leaves of the pod. Open connections may still be from any of them.
     pub serials: Vec<SerialNumber>,
+    /// The leaf in the files. A sidecar before 0.3.0 does not report it.
+    #[serde(default)]
+    pub leaf: Option<PresentedCertificate>,
     pub engine: ClientEngineState,
     /// Why the last request to the signer has failed.
     pub error: Option<BoundedText>,

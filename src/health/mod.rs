@@ -18,7 +18,7 @@ pub use client_sidecar_status::{CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientE
 pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, MIN_FREE_INODES, is_read_only};
 pub use log_level::LogLevel;
 pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_metrics};
-pub use node_health::{NodeHealth, START_REFUSALS};
+pub use node_health::{LASTING_START_REFUSALS, NodeHealth, START_REFUSALS};
 pub use order::{
     AcceptedOrder, CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH,
     FINALIZE_FEATURES_PATH, FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, OrderAcceptedBody, OrderKind,

@@ -25,8 +25,20 @@ pub enum NodeHealth {
 named_enum!(NodeHealth: Healthy = "healthy", HealthyWithWarnings = "healthyWithWarnings", Unknown = "unknown",
     Unhealthy = "notHealthy");
 
-pub const START_REFUSALS: [Reason; 4] =
-    [Reason::SettingsRefused, Reason::MountedCertificateRefused, Reason::CrlInvalid, Reason::RevocationListInvalid];
+/// The conditions with which a new pod would not start, or would accept revoked certificates.
+pub const START_REFUSALS: [Reason; 7] = [
+    Reason::SettingsRefused,
+    Reason::RevocationsNotStored,
+    Reason::RecoveryRecordMissing,
+    Reason::RecoveryRecordInvalid,
+    Reason::MountedCertificateRefused,
+    Reason::CrlInvalid,
+    Reason::RevocationListInvalid,
+];
+
+/// Those that a new template of the pod does not end. It can only mount other files.
+pub const LASTING_START_REFUSALS: [Reason; 3] =
+    [Reason::SettingsRefused, Reason::RevocationsNotStored, Reason::RecoveryRecordMissing];
 
 impl NodeHealth {
     pub fn is_healthy(self) -> bool {

@@ -10,22 +10,18 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::agent_api::RecoveryCall;
-use crate::base::disk::SymlinkHandling;
-use crate::base::{Reason, ReportedError, disk, network};
+use crate::base::{Reason, ReportedError, network};
 use crate::cluster::{ProcessRoles, QuorumVoters};
 use crate::kafka::InitialVoter;
-use crate::node::{NodeInputs, RecoveryParticipant};
+use crate::node::{NodeInputs, RecoveryParticipant, read_recovery_record};
 use crate::program::{CommandError, Exit, print_note};
-use crate::recovery::{
-    MAX_RECORD_BYTES, MetadataCopy, NodePhase, NodeStart, RECOVERY_KEY, RecoveryRecord, RecoveryRequest,
-    RecoveryResponse,
-};
+use crate::recovery::{MetadataCopy, NodePhase, NodeStart, RecoveryRecord, RecoveryRequest, RecoveryResponse};
 use crate::storage::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::{agent_api, program, recovery};
 
 pub(crate) struct NodeRecovery {
     node: RecoveryParticipant,
-    record_file: PathBuf,
+    settings_file: PathBuf,
     record: RecoveryRecord,
     start: NodeStart,
 }
@@ -37,7 +33,7 @@ impl NodeRecovery {
     pub(crate) fn new(settings_file: &Path, inputs: &NodeInputs) -> Result<Self, CommandError> {
         Ok(Self {
             node: RecoveryParticipant::new(inputs)?,
-            record_file: settings_file.with_file_name(RECOVERY_KEY),
+            settings_file: settings_file.to_owned(),
             record: RecoveryRecord::empty(&inputs.cluster.cluster_id),
             start: NodeStart::AsUsual,
         })
@@ -143,7 +139,9 @@ impl NodeRecovery {
                 return Ok(RecoveryResponse::Report(Box::new(report)));
             }
             RecoveryRequest::ReadSeed { file, start, length } => return node.read_seed(file, start, length).await,
-            RecoveryRequest::Record(text) => self.accept_record(text.as_bytes(), inputs)?,
+            RecoveryRequest::Record(text) => {
+                self.accept_record(RecoveryRecord::decode(text.as_bytes(), &inputs.cluster.cluster_id)?, inputs);
+            }
             RecoveryRequest::BeginSeed => node.on_disks("cannot write the seed", |disks| disks.begin_seed()).await?,
             RecoveryRequest::WriteSeed { file, start, chunk } => {
                 node.on_disks("cannot write the seed", move |disks| disks.write_seed(&file, start, &chunk)).await?;
@@ -170,28 +168,18 @@ impl NodeRecovery {
         Ok(RecoveryResponse::Done)
     }
 
-    /// A record that exists but cannot be read is an error: the node cannot know whether its copy is outdated.
     fn read_mounted_record(&mut self, inputs: &NodeInputs) -> Result<(), ReportedError> {
-        let path = self.record_file.display().to_string();
-        match disk::read(&self.record_file, SymlinkHandling::Follow, MAX_RECORD_BYTES) {
-            Ok(bytes) => self.accept_record(&bytes, inputs).map_err(|error| error.context(path)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => {
-                Err(ReportedError::new(Reason::RecoveryRecordInvalid, format!("cannot read {path}"))
-                    .with_source(&error))
-            }
-        }
+        self.accept_record(read_recovery_record(&self.settings_file, &inputs.cluster.cluster_id)?, inputs);
+        Ok(())
     }
 
     /// Keeps the newer record.
-    fn accept_record(&mut self, bytes: &[u8], inputs: &NodeInputs) -> Result<(), ReportedError> {
-        let record = RecoveryRecord::decode(bytes, &inputs.cluster.cluster_id)?;
+    fn accept_record(&mut self, record: RecoveryRecord, inputs: &NodeInputs) {
         if record.revision > self.record.revision {
             let has_data = self.node.disks.has_data();
             self.start = recovery::node_start(&record, inputs.node.node_id, inputs.node.pool.roles, has_data);
             self.record = record;
         }
-        Ok(())
     }
 }
 

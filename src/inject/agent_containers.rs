@@ -21,7 +21,7 @@ use crate::kubernetes::{
     RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR, SETTINGS_FOLDER, SETTINGS_KEY, SIDECAR_CONTAINER,
     ZONE_ANNOTATION, ZONE_LABEL, annotation, has_named, text,
 };
-use crate::{cluster, kubernetes};
+use crate::{cluster, kubernetes, state};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InjectionConfig {
@@ -71,7 +71,8 @@ pub(crate) fn volumes(
         mounts.push(json!({"name": name, "mountPath": path, "readOnly": true}));
     };
     let config_map = annotation(pod, CLUSTER_ANNOTATION);
-    add(SETTINGS_VOLUME, SETTINGS_FOLDER, "configMap", json!({"name": config_map}));
+    let sources = json!([{"configMap": {"name": config_map}}, state::volume_source(&cluster.name)]);
+    add(SETTINGS_VOLUME, SETTINGS_FOLDER, "projected", json!({"sources": sources}));
     for certificate in cluster.certificates.values() {
         let (kind, source) = match &certificate.source {
             ConfiguredSource::Secret(name) => ("secret", json!({"secretName": name, "defaultMode": 0o440})),

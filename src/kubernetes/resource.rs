@@ -14,6 +14,7 @@ pub struct ResourcePath(String);
 impl ApiResource {
     pub const PODS: Self = Self("/api/v1", "pods");
     pub const NODES: Self = Self("/api/v1", "nodes");
+    pub const NAMESPACES: Self = Self("/api/v1", "namespaces");
     pub const CONFIG_MAPS: Self = Self("/api/v1", "configmaps");
     pub const SECRETS: Self = Self("/api/v1", "secrets");
     pub const CLAIMS: Self = Self("/api/v1", "persistentvolumeclaims");

@@ -28,14 +28,14 @@ pub use desired_storage::{observe_storage, other_controllers, random_ids, requir
 pub use engine::{engine_steps, kafka_environment, read_jar};
 pub use first_start::check_first_start;
 pub use inputs::{
-    InputArgs, NodeInputs, PodInputs, read_cluster, read_for_pod, read_inputs, read_pod_inputs, read_with_settings,
-    read_with_stateful_set, server_properties,
+    InputArgs, NodeInputs, PodInputs, read_cluster, read_cluster_for_status, read_for_pod, read_inputs,
+    read_pod_inputs, read_with_settings, read_with_stateful_set, server_properties,
 };
 pub use local_agent::{AttachedAgent, accepted_inputs};
-pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};
+pub use next_start::{certificate_refusals, needs_other_mounts, record_refusal, storage_refusals};
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 pub use password_file::{password_warning, read_password};
-pub use recovery::RecoveryParticipant;
+pub use recovery::{RecoveryParticipant, read_recovery_record};
 pub use revocations::{
     InstalledBundles, RevocationFiles, node_certificates, plan_revocations, read_saved_revocations, revocation_steps,
 };

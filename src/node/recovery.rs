@@ -1,19 +1,21 @@
-//! The part of a node in a recovery that `init` and the sidecar share: its report, and the reads of the seed.
+//! The part of a node in a recovery that `init` and the sidecar share: its record, its report, and the reads of the seed.
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, timeout};
 
+use crate::base::disk::SymlinkHandling;
 use crate::base::network::connect_tcp;
-use crate::base::{Reason, ReportedError};
+use crate::base::{Reason, ReportedError, disk};
 use crate::cluster::TemplateError;
-use crate::kafka::NodeId;
+use crate::kafka::{ClusterId, NodeId};
 use crate::node::inputs::NodeInputs;
-use crate::recovery::{NodeDisks, NodePhase, NodeReport, RecoveryResponse};
+use crate::recovery::{MAX_RECORD_BYTES, NodeDisks, NodePhase, NodeReport, RecoveryRecord, RecoveryResponse};
+use crate::state::StateRecord;
 use crate::{cluster, program};
 
 #[derive(Debug, Clone)]
@@ -82,4 +84,24 @@ impl RecoveryParticipant {
         });
         program::run_concurrently(self.controllers.len(), attempts).await.into_iter().flatten().collect()
     }
+}
+
+/// The newer of the mounted records. One that exists but cannot be read is an error: the node cannot know whether its
+/// metadata log is outdated.
+pub fn read_recovery_record(settings: &Path, cluster_id: &ClusterId) -> Result<RecoveryRecord, ReportedError> {
+    let mut newest = RecoveryRecord::empty(cluster_id);
+    for path in StateRecord::Recovery.files(settings) {
+        let record = match disk::read(&path, SymlinkHandling::Follow, MAX_RECORD_BYTES) {
+            Ok(bytes) => RecoveryRecord::decode(&bytes, cluster_id).map_err(|error| error.context(path.display()))?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => {
+                let message = format!("cannot read {}", path.display());
+                return Err(ReportedError::new(Reason::RecoveryRecordInvalid, message).with_source(&error));
+            }
+        };
+        if record.revision >= newest.revision {
+            newest = record;
+        }
+    }
+    Ok(newest)
 }

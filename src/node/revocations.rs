@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::access::{CrlFile, NodeCertificate, NodeRevocations, REVOCATIONS_KEY, RevocationList, RevocationSources};
+use crate::access::{CrlFile, NodeCertificate, NodeRevocations, RevocationList, RevocationSources};
 use crate::base::disk::{DiskStep, SymlinkHandling};
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, ReportedError, disk, error_chain};
@@ -14,11 +14,12 @@ use crate::cluster;
 use crate::cluster::{Cluster, ClusterNode};
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
+use crate::state::StateRecord;
 
 /// The mounted sources of revocations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RevocationFiles {
-    pub list: PathBuf,
+    pub lists: [PathBuf; 2],
     /// Each with the names of the certificates whose CAs may sign it.
     pub crls: BTreeMap<PathBuf, Vec<String>>,
 }
@@ -46,7 +47,7 @@ impl RevocationFiles {
                 crls.entry(file.clone()).or_default().push(certificate.name.clone());
             }
         }
-        Self { list: settings.with_file_name(REVOCATIONS_KEY), crls }
+        Self { lists: StateRecord::Revocations.files(settings), crls }
     }
 
     pub fn read(&self, bundles: &InstalledBundles) -> RevocationSources {
@@ -57,13 +58,8 @@ impl RevocationFiles {
             let file = read_source(path, Reason::CrlInvalid).and_then(|bytes| CrlFile::parse(&bytes, &trusted));
             (path.display().to_string(), file)
         };
-        // A link without a target is a key that was just removed from the ConfigMap.
-        let list = if self.list.try_exists().is_ok_and(|exists| !exists) {
-            Ok(RevocationList::default())
-        } else {
-            read_source(&self.list, Reason::RevocationListInvalid).and_then(|bytes| RevocationList::parse(&bytes))
-        };
-        RevocationSources { list, crls: self.crls.iter().map(read_crl).collect() }
+        let lists = self.lists.iter().map(|path| (path.display().to_string(), read_list(path)));
+        RevocationSources { lists: lists.collect(), crls: self.crls.iter().map(read_crl).collect() }
     }
 }
 
@@ -123,6 +119,14 @@ pub fn plan_revocations(
         lines.push(format!("Kafka refuses {}", pluralize(for_engine.certificate_count(), "revoked certificate")));
     }
     Ok((revocation_steps(&inputs.run_folder, &revocations, for_engine.render()).into(), lines))
+}
+
+fn read_list(path: &Path) -> Result<RevocationList, ReportedError> {
+    // A link without a target is a key that was just removed from its ConfigMap.
+    if path.try_exists().is_ok_and(|exists| !exists) {
+        return Ok(RevocationList::default());
+    }
+    RevocationList::parse(&read_source(path, Reason::RevocationListInvalid)?)
 }
 
 fn read_source(path: &Path, reason: Reason) -> Result<Vec<u8>, ReportedError> {

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use aws_lc_rs::digest;
 use x509_parser::asn1_rs::{Any, Tag, ToDer};
-use x509_parser::prelude::{FromDer, X509Certificate};
-use x509_parser::x509::AttributeTypeAndValue;
+use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 use crate::base::{Reason, ReportedError};
 use crate::pki::certificate::Certificate;
@@ -46,14 +45,19 @@ pub fn hashed_names(certificates: &[Certificate]) -> Result<BTreeMap<String, &Ce
 
 /// OpenSSL's `X509_NAME_hash`: the beginning of the SHA-1 of the canonical parts, without the sequence around them.
 fn subject_hash(certificate: &Certificate) -> Option<u32> {
-    let (_, x509) = X509Certificate::from_der(certificate.der()).ok()?;
-    let mut context = digest::Context::new(&digest::SHA1_FOR_LEGACY_USE_ONLY);
-    for part in x509.subject().iter_rdn() {
+    let name = openssl_canonical(certificate.parsed().subject())?;
+    digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, &name).as_ref().first_chunk().copied().map(u32::from_le_bytes)
+}
+
+/// The form in which OpenSSL compares names. Unlike that of Java, it is the same for all types of strings.
+pub(crate) fn openssl_canonical(name: &X509Name<'_>) -> Option<Vec<u8>> {
+    let mut canonical = Vec::new();
+    for part in name.iter_rdn() {
         let mut attributes: Vec<Vec<u8>> = part.iter().map(canonical_attribute).collect::<Option<_>>()?;
         attributes.sort();
-        context.update(&encode(SET, &attributes.concat()));
+        canonical.extend(encode(SET, &attributes.concat()));
     }
-    context.finish().as_ref().first_chunk().copied().map(u32::from_le_bytes)
+    Some(canonical)
 }
 
 /// Text becomes UTF-8, with ASCII in lower case and single spaces between the words.

@@ -214,12 +214,17 @@ impl Certificate {
     /// The name of a weak hash algorithm in its signature; `None` if it is secure. Irrelevant for a root, whose
     /// signature is not verified.
     pub fn weak_signature(&self) -> Option<&'static str> {
-        match self.signature_algorithm.as_str() {
-            "1.2.840.113549.1.1.2" => Some("MD2"),
-            "1.2.840.113549.1.1.4" => Some("MD5"),
-            "1.2.840.113549.1.1.5" | "1.3.14.3.2.29" | "1.2.840.10045.4.1" | "1.2.840.10040.4.3" => Some("SHA-1"),
-            _ => None,
-        }
+        weak_hash(&self.signature_algorithm)
+    }
+}
+
+/// The name of the hash of a signature algorithm, if that is weak.
+pub(crate) fn weak_hash(oid: &str) -> Option<&'static str> {
+    match oid {
+        "1.2.840.113549.1.1.2" => Some("MD2"),
+        "1.2.840.113549.1.1.4" => Some("MD5"),
+        "1.2.840.113549.1.1.5" | "1.3.14.3.2.29" | "1.2.840.10045.4.1" | "1.2.840.10040.4.3" => Some("SHA-1"),
+        _ => None,
     }
 }
 

@@ -82,7 +82,7 @@ fn blocks(pem: &[u8]) -> Result<Vec<PemBlock>, ReportedError> {
     Ok(elements.into_iter().map(block).collect())
 }
 
-fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> {
+pub(crate) fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> {
     let mut certificates = Vec::new();
     for PemBlock { line, label, der } in blocks {
         let error = |reason, message: &str| ReportedError::new(reason, format!("line {line}: {message}"));
@@ -100,7 +100,7 @@ fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, ReportedError> 
                 let message = "a certificate request; want the certificate that was issued for it";
                 return Err(error(Reason::CertificateIsCsr, message));
             }
-            PemLabel::PrivateKey(_) | PemLabel::Parameters => continue,
+            PemLabel::Crl | PemLabel::PrivateKey(_) | PemLabel::Parameters => continue,
         };
         let unparsed = |error: ReportedError| error.context(format!("line {line}: the certificate cannot be parsed"));
         for der in encoded {

@@ -33,11 +33,19 @@ pub(crate) fn unreadable_form(file: &[u8]) -> Option<&'static str> {
 
 /// The certificates of a PKCS#7 file (`.p7b`, RFC 2315); `None` if `der` is something else.
 pub(crate) fn pkcs7_certificates(der: &[u8]) -> Option<Vec<&[u8]>> {
+    pkcs7_field(der, Tag(0))
+}
+
+/// The same for its CRLs.
+pub(crate) fn pkcs7_crls(der: &[u8]) -> Option<Vec<&[u8]>> {
+    pkcs7_field(der, Tag(1))
+}
+
+fn pkcs7_field(der: &[u8], tag: Tag) -> Option<Vec<&[u8]>> {
     let content = content_of(der)?.strip_prefix(SIGNED_DATA)?;
     let signed_data = content_of(content_of(content)?)?;
-    let fields = elements(signed_data)?;
-    let certificates = fields.into_iter().find(|field| has_tag_0(field))?;
-    elements(content_of(certificates)?)
+    let field = elements(signed_data)?.into_iter().find(|field| has_context_tag(field, tag))?;
+    elements(content_of(field)?)
 }
 
 /// The certificate in a block TRUSTED CERTIFICATE of OpenSSL, which is followed by the uses for which it is trusted and
@@ -45,7 +53,7 @@ pub(crate) fn pkcs7_certificates(der: &[u8]) -> Option<Vec<&[u8]>> {
 pub(crate) fn trusted_certificate(der: &[u8]) -> Option<&[u8]> {
     match elements(der).as_deref() {
         Some([certificate, uses]) => {
-            let is_rejected = elements(content_of(uses)?)?.into_iter().any(has_tag_0);
+            let is_rejected = elements(content_of(uses)?)?.into_iter().any(|uses| has_context_tag(uses, Tag(0)));
             (!is_rejected).then_some(*certificate)
         }
         _ => Some(der),
@@ -67,6 +75,6 @@ fn content_of(element: &[u8]) -> Option<&[u8]> {
     Any::from_ber(element).ok().map(|(_, value)| value.data)
 }
 
-fn has_tag_0(element: &[u8]) -> bool {
-    Any::from_ber(element).is_ok_and(|(_, value)| value.class() == Class::ContextSpecific && value.tag() == Tag(0))
+fn has_context_tag(element: &[u8], tag: Tag) -> bool {
+    Any::from_ber(element).is_ok_and(|(_, value)| value.class() == Class::ContextSpecific && value.tag() == tag)
 }

@@ -18,7 +18,7 @@ use crate::pki::handshake::{ShortChainVerifier, TlsClient};
 use crate::pki::key_kind::KeyAlgorithm;
 use crate::pki::peer_verifier::PeerVerifier;
 use crate::pki::private_key::PrivateKey;
-use crate::pki::sign::CertificateSerial;
+use crate::pki::serial::CertificateSerial;
 
 /// No random bytes, or a key or a chain that rustls rejects. Callers only report it.
 #[derive(Debug, thiserror::Error)]

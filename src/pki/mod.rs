@@ -19,8 +19,10 @@ mod policies;
 mod path;
 mod java_rules;
 mod ca_directory;
+mod crl;
 mod stores;
 mod jks;
+mod serial;
 mod sign;
 mod csr;
 mod peer_verifier;
@@ -32,6 +34,7 @@ pub(crate) mod testing;
 pub use ca_directory::{hashed_names, with_roots};
 pub use certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
 pub use chain::{MAX_PEM_BYTES, check_chain_order, parse_optional_pem, parse_pem, parse_public_pem, sort_chain};
+pub use crl::{CrlBundle, CrlSigner, find_crl_signer};
 pub use csr::{KeyOnlyRequest, MAX_CSR_BYTES, create_csr_with_names, create_key_only_csr, malformed_csr};
 pub use handshake::{PresentedCertificates, TlsClient};
 pub use hostname::Host;
@@ -42,9 +45,10 @@ pub use key_kind::{KeyAlgorithm, KeyKind};
 pub use path::{ChainVerifyError, MAX_INTERMEDIATES, verify_chain};
 pub(crate) use pem::pem_blocks;
 pub use private_key::PrivateKey;
+pub use serial::{CertificateSerial, holder_digits, read_stamp};
 pub use sign::{
-    CertificateAuthority, CertificateSerial, LeafRequest, MAX_BACKDATED_BY, MAX_COMMON_NAME, MAX_LIFETIME,
-    MIN_LIFETIME, SignError, public_key_info,
+    CertificateAuthority, LeafRequest, MAX_BACKDATED_BY, MAX_COMMON_NAME, MAX_LIFETIME, MIN_LIFETIME, SignError,
+    public_key_info,
 };
 pub use stores::{
     StorePassword, certificate_pem, keystore_pem, keystore_pkcs12, read_keystore_pem, read_keystore_pkcs12,

@@ -9,6 +9,7 @@
 use std::time::SystemTime;
 
 use x509_parser::extensions::ParsedExtension;
+use x509_parser::x509::X509Version;
 
 use crate::base::{Reason, ReportedError};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
@@ -45,6 +46,9 @@ pub(crate) struct SignedPath<'a> {
 /// How many intermediates are used to verify a chain. With the leaf they are eight certificates, the most that a Java
 /// server accepts from a client (`jdk.tls.server.maxInboundCertificateChainLength`).
 pub const MAX_INTERMEDIATES: usize = 7;
+
+/// For one certificate and the constraints of one CA. Each name is compared with each constraint.
+const MAX_NAME_COMPARISONS: usize = 250_000;
 
 /// It names revocation lists, which neither Kafka nor the agent reads.
 pub(crate) const CRL_DISTRIBUTION_POINTS: &str = "2.5.29.31";
@@ -103,7 +107,7 @@ pub fn verify_chain(
         }
         below.push(certificate);
     }
-    let results = anchors.iter().map(|anchor| check_names(anchor, &certificates));
+    let results = anchors.iter().map(|anchor| check_anchor(anchor, &certificates));
     results.reduce(Result::or).unwrap_or(Err(ChainVerifyError::NoAnchors))?;
     check_policies(&certificates).map_err(|message| other(Reason::ChainConstraintViolated, message))?;
     match usage {
@@ -198,18 +202,35 @@ fn check_issuer(ca: &Certificate, below: &[&Certificate]) -> Result<(), ChainVer
     }
 }
 
+/// As in Java, a certificate that is no CA is an anchor only for itself. One of version 1 has no extension to tell that.
+fn check_anchor(anchor: &Certificate, below: &[&Certificate]) -> Result<(), ChainVerifyError> {
+    let is_exempt = below == [anchor] || anchor.parsed().version() != X509Version::V3;
+    if !is_exempt && let Some(defect) = anchor.issuer_defect() {
+        return Err(other(
+            Reason::TrustAnchorInvalid,
+            format!("trust anchor {:?} is not a CA: {defect}", anchor.subject()),
+        ));
+    }
+    check_names(anchor, below)
+}
+
 fn check_names(ca: &Certificate, below: &[&Certificate]) -> Result<(), ChainVerifyError> {
     let violated = |defect: &str| {
         other(Reason::ChainConstraintViolated, format!("the name constraints of CA {:?} {defect}", ca.subject()))
     };
     let x509 = ca.parsed();
     let subtrees = NameSubtrees::of(&x509).ok_or_else(|| violated("are malformed"))?;
-    if subtrees.bases().next().is_none() {
+    let constraints = subtrees.bases().count();
+    if constraints == 0 {
         return Ok(());
     }
     for certificate in counted(below) {
         let x509 = certificate.parsed();
-        if let Some(name) = constrained_names(&x509).iter().find(|name| !subtrees.allow(name)) {
+        let names = constrained_names(&x509);
+        if names.len().saturating_mul(constraints) > MAX_NAME_COMPARISONS {
+            return Err(violated(&format!("need more than {MAX_NAME_COMPARISONS} comparisons with the names")));
+        }
+        if let Some(name) = names.iter().find(|name| !subtrees.allow(name)) {
             return Err(violated(&format!("do not allow the {}", describe_name(name))));
         }
     }
@@ -273,6 +294,7 @@ mod tests {
         assert_eq!(verified(&middle, &[], &[&root], None), "verified");
         let below_leaf = leaf.sign(testing::leaf_params("below", &["b"]));
         assert_eq!(verified(&below_leaf, &[&leaf, &middle], &[&root], None), "IssuerNotCa");
+        assert_eq!(verified(&below_leaf, &[], &[&leaf], None), "TrustAnchorInvalid");
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub(crate) enum PemLabel {
     TrustedCertificate,
     Pkcs7,
     CertificateRequest,
+    /// Only [`pem_blocks_with_crls`] returns it.
+    Crl,
     PrivateKey(PrivateKeyFormat),
     /// Written by OpenSSL next to a key. Key and certificate contain the same data.
     Parameters,
@@ -52,6 +54,7 @@ impl PemLabel {
             b"TRUSTED CERTIFICATE" => Self::TrustedCertificate,
             b"PKCS7" | b"CMS" | b"PKCS #7 SIGNED DATA" => Self::Pkcs7,
             b"CERTIFICATE REQUEST" | b"NEW CERTIFICATE REQUEST" => Self::CertificateRequest,
+            b"X509 CRL" => Self::Crl,
             b"PRIVATE KEY" => Self::PrivateKey(PrivateKeyFormat::Pkcs8),
             b"RSA PRIVATE KEY" => Self::PrivateKey(PrivateKeyFormat::Pkcs1),
             b"EC PRIVATE KEY" => Self::PrivateKey(PrivateKeyFormat::Sec1),
@@ -65,6 +68,21 @@ impl PemLabel {
 /// Parses every block, and ignores text between blocks. An error has the number of the malformed line and not its text,
 /// which may be part of a key.
 pub(crate) fn pem_blocks(text: &[u8]) -> Result<Vec<PemBlock>, String> {
+    parse_blocks(text, |label| *label != PemLabel::Crl)
+}
+
+pub(crate) fn pem_blocks_with_crls(text: &[u8]) -> Result<Vec<PemBlock>, String> {
+    parse_blocks(text, |_| true)
+}
+
+/// Whether the text ends in the middle of the first hyphens or letters of a boundary, which the parser takes for text.
+pub(crate) fn ends_in_boundary(text: &[u8]) -> bool {
+    let text = significant_text(text);
+    let last_line = text.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+    !last_line.is_empty() && b"-----BEGIN".starts_with(last_line)
+}
+
+fn parse_blocks(text: &[u8], is_supported: fn(&PemLabel) -> bool) -> Result<Vec<PemBlock>, String> {
     let text = significant_text(text);
     let mut rest = PemScanner { text: &text, line: 1 };
     let mut blocks = Vec::new();
@@ -74,7 +92,7 @@ pub(crate) fn pem_blocks(text: &[u8]) -> Result<Vec<PemBlock>, String> {
         if !begin.is_begin {
             return Err(malformed("has an END line and no BEGIN line"));
         }
-        let Some(label) = PemLabel::parse(begin.label) else {
+        let Some(label) = PemLabel::parse(begin.label).filter(is_supported) else {
             let name = OTHER_LABELS.iter().find(|name| name.as_bytes() == begin.label);
             let name = name.map(|name| format!("{name} ")).unwrap_or_default();
             return Err(malformed(&format!("{name}is neither a certificate nor a private key of a supported type")));

@@ -52,6 +52,7 @@ impl PrivateKey {
             | PemLabel::TrustedCertificate
             | PemLabel::Pkcs7
             | PemLabel::CertificateRequest
+            | PemLabel::Crl
             | PemLabel::Parameters => None,
         });
         let (reason, message) = match keys.collect::<Vec<_>>().as_slice() {

@@ -19,6 +19,7 @@ use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::hostname::Host;
 use crate::pki::path::verify_chain;
 use crate::pki::private_key::PrivateKey;
+use crate::pki::serial::CertificateSerial;
 
 #[derive(Debug)]
 pub struct CertificateAuthority {
@@ -27,10 +28,6 @@ pub struct CertificateAuthority {
     /// The same key for rcgen. It is loaded once, because that takes longer than signing.
     key_pair: Zeroizing<KeyPair>,
 }
-
-/// A positive serial number of 16 bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CertificateSerial([u8; 16]);
 
 /// The input for a leaf. The CA determines everything else.
 #[derive(Debug, Clone)]
@@ -155,25 +152,6 @@ impl CertificateAuthority {
     }
 }
 
-impl CertificateSerial {
-    /// Sets two bits of the random bytes, so that the number is positive and always has the same length.
-    pub fn from_random(mut bytes: [u8; 16]) -> Self {
-        let [first, ..] = &mut bytes;
-        *first = *first & 0x7f | 0x40;
-        Self(bytes)
-    }
-
-    /// 8 hex digits, for unique names.
-    pub fn short(&self) -> String {
-        self.hex().chars().skip(2).take(8).collect()
-    }
-
-    /// All hex digits, in lower case; `openssl x509 -serial` prints them in upper case.
-    pub fn hex(&self) -> String {
-        format!("{:032x}", u128::from_be_bytes(self.0))
-    }
-}
-
 impl SignError {
     fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self(ReportedError::new(reason, message.into()))
@@ -226,7 +204,7 @@ fn certificate_params(
     let backdated_by = Duration::from_secs((lifetime / BACKDATED_SHARE).as_secs()).min(max_backdated_by);
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name_only(common_name);
-    params.serial_number = Some(SerialNumber::from_slice(&serial.0));
+    params.serial_number = Some(SerialNumber::from(serial.bytes()));
     params.not_before = date(now.checked_sub(backdated_by))?;
     params.not_after = date(ends_at)?;
     params.use_authority_key_identifier_extension = true;
@@ -367,7 +345,7 @@ mod tests {
     #[test]
     fn serials_are_positive_and_of_equal_length() {
         for byte in [0, 0x7f, 0x80, 0xff] {
-            let CertificateSerial(bytes) = CertificateSerial::from_random([byte; 16]);
+            let bytes = CertificateSerial::from_random([byte; 16]).bytes();
             assert!((0x40..0x80).contains(&bytes[0]), "{bytes:?}");
         }
         assert_eq!(CertificateSerial::from_random([0xab; 16]).short(), "abababab");

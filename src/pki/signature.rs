@@ -1,4 +1,4 @@
-//! Verifies the signature of a certificate with the key of its issuer.
+//! Verifies the signature of a certificate or a CRL with the key of its issuer.
 
 use aws_lc_rs::signature::{
     RSA_PSS_2048_8192_SHA256, RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512, RsaParameters, RsaPssSaltLength,
@@ -8,11 +8,10 @@ use rustls_pki_types::{SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
 use webpki::RawPublicKeyEntity;
 use x509_parser::asn1_rs::{Any, FromDer};
 use x509_parser::oid_registry::{OID_PKCS1_RSAENCRYPTION, OID_PKCS1_RSASSAPSS};
-use x509_parser::prelude::X509Certificate;
 use x509_parser::signature_algorithm::RsaSsaPssParams;
 use x509_parser::x509::{AlgorithmIdentifier, SubjectPublicKeyInfo};
 
-use crate::pki::certificate::Certificate;
+use crate::pki::certificate::{Certificate, weak_hash};
 use crate::pki::key_kind::{KeyKind, significant_bits};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,27 +24,47 @@ pub(crate) enum SignatureError {
     IssuerKeyUnsupported(KeyKind),
 }
 
+/// The parts that a certificate and a CRL have in common.
+pub(crate) struct SignedObject<'a> {
+    pub(crate) der: &'a [u8],
+    pub(crate) signed_part: &'a [u8],
+    /// The algorithm is there twice, and only the one in the signed part is signed (RFC 5280, 4.1.1.2).
+    pub(crate) signed_algorithm: &'a AlgorithmIdentifier<'a>,
+    pub(crate) algorithm: &'a AlgorithmIdentifier<'a>,
+    pub(crate) signature: &'a [u8],
+}
+
 pub(crate) fn verify_signature(certificate: &Certificate, issuer: &Certificate) -> Result<(), SignatureError> {
-    let signed = certificate.parsed();
-    let issuer = issuer.parsed();
-    let key = issuer.public_key();
-    let message = signed.tbs_certificate.as_ref();
-    let signature = &signed.signature_value.data;
-    let algorithm = &signed.signature_algorithm;
-    let is_valid = if algorithm.algorithm == OID_PKCS1_RSASSAPSS {
-        let parameters = pss_parameters(algorithm).map_err(SignatureError::AlgorithmUnsupported)?;
-        is_rsa(key) && parameters.verify_sig(&key.subject_public_key.data, message, signature).is_ok()
-    } else {
-        let encoded = encoded_algorithm(&signed).unwrap_or_default();
-        let all = webpki::ALL_VERIFICATION_ALGS.iter().copied();
-        let algorithms: Vec<_> = all.filter(|known| known.signature_alg_id().as_ref() == encoded).collect();
-        if algorithms.is_empty() {
-            return Err(SignatureError::AlgorithmUnsupported(algorithm_name(certificate, algorithm)));
-        }
-        is_signed_by(key.raw, &algorithms, message, signature)
+    let parsed = certificate.parsed();
+    let signed = SignedObject {
+        der: certificate.der(),
+        signed_part: parsed.tbs_certificate.as_ref(),
+        signed_algorithm: &parsed.tbs_certificate.signature,
+        algorithm: &parsed.signature_algorithm,
+        signature: &parsed.signature_value.data,
     };
-    // The algorithm is in a certificate twice, and only the inner one is signed (RFC 5280, 4.1.1.2).
-    if is_valid && signed.tbs_certificate.signature == *algorithm { Ok(()) } else { Err(cause_of_failure(key)) }
+    signed.verify(issuer)
+}
+
+impl SignedObject<'_> {
+    pub(crate) fn verify(&self, issuer: &Certificate) -> Result<(), SignatureError> {
+        let Self { der, signed_part, signed_algorithm, algorithm, signature } = *self;
+        let issuer = issuer.parsed();
+        let key = issuer.public_key();
+        let is_valid = if algorithm.algorithm == OID_PKCS1_RSASSAPSS {
+            let parameters = pss_parameters(algorithm).map_err(SignatureError::AlgorithmUnsupported)?;
+            is_rsa(key) && parameters.verify_sig(&key.subject_public_key.data, signed_part, signature).is_ok()
+        } else {
+            let encoded = encoded_algorithm(der).unwrap_or_default();
+            let all = webpki::ALL_VERIFICATION_ALGS.iter().copied();
+            let algorithms: Vec<_> = all.filter(|known| known.signature_alg_id().as_ref() == encoded).collect();
+            if algorithms.is_empty() {
+                return Err(SignatureError::AlgorithmUnsupported(algorithm_name(algorithm)));
+            }
+            is_signed_by(key.raw, &algorithms, signed_part, signature)
+        };
+        if is_valid && signed_algorithm == algorithm { Ok(()) } else { Err(cause_of_failure(key)) }
+    }
 }
 
 /// Whether one of `algorithms` verifies the signature with this SubjectPublicKeyInfo.
@@ -81,19 +100,19 @@ fn pss_parameters(algorithm: &AlgorithmIdentifier<'_>) -> Result<RsaParameters, 
 }
 
 /// The content of the AlgorithmIdentifier that follows the signed part.
-fn encoded_algorithm<'a>(certificate: &X509Certificate<'a>) -> Option<&'a [u8]> {
-    let (_, outer) = Any::from_der(certificate.as_raw()).ok()?;
+fn encoded_algorithm(der: &[u8]) -> Option<&[u8]> {
+    let (_, outer) = Any::from_der(der).ok()?;
     let (rest, _signed_part) = Any::from_der(outer.data).ok()?;
     Any::from_der(rest).ok().map(|(_, algorithm)| algorithm.data)
 }
 
-fn algorithm_name(certificate: &Certificate, algorithm: &AlgorithmIdentifier<'_>) -> String {
+fn algorithm_name(algorithm: &AlgorithmIdentifier<'_>) -> String {
     let oid = algorithm.algorithm.to_id_string();
     let name = match oid.as_str() {
         "1.2.840.113549.1.1.14" | "1.2.840.10045.4.3.1" => "SHA-224",
         "2.16.840.1.101.3.4.3.1" | "2.16.840.1.101.3.4.3.2" => "DSA",
         "1.3.101.113" => "Ed448",
-        _ => certificate.weak_signature().unwrap_or("the algorithm"),
+        _ => weak_hash(&oid).unwrap_or("the algorithm"),
     };
     format!("{name} ({oid})")
 }

@@ -54,6 +54,16 @@ pub(crate) async fn order_refresh(session: &ClusterSession, pod: &str) -> Result
     agent_api::refresh_client_sidecar(&sidecar(session, namespace, name), Instant::now() + RESPONSE_TIMEOUT).await
 }
 
+/// What the sidecar of one pod reports, or why that is unknown.
+pub(crate) async fn query_pod(
+    session: &ClusterSession,
+    namespace: &str,
+    pod: &Value,
+) -> Result<ClientSidecarStatus, String> {
+    let target = sidecar(session, namespace, object_name(pod));
+    status_of(pod, agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await)
+}
+
 async fn query_namespace(session: &ClusterSession, namespace: &str) -> Result<Vec<ApplicationPod>, ApiError> {
     let own_namespace = session.api.namespace();
     let mut pods: Vec<Value> = session.api.list(&ApiResource::PODS.in_namespace(namespace)?, CLIENT_ANNOTATION).await?;

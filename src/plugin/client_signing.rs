@@ -109,8 +109,10 @@ impl WantedCertificate<'_> {
             lifetime: self.lifetime,
             backdated_by: MAX_BACKDATED_BY,
         };
-        let serial = random_serial().map_err(signing_failure)?;
-        let leaf = issuer.ca.sign(&request, serial, session.now().await).map_err(signing_failure)?;
+        // The API server's time is in whole seconds, and a revocation that has just ended covers the present one.
+        let now = session.now().await + Duration::from_millis(999);
+        let serial = random_serial().map_err(signing_failure)?.stamped("", now);
+        let leaf = issuer.ca.sign(&request, serial, now).map_err(signing_failure)?;
         let published = published_trust(session).await?;
         let (trust_pem, roots_pem) = published.unwrap_or_else(|| (issuer.anchors_pem(), issuer.roots_pem()));
         Ok(SignedCertificate {

@@ -1,8 +1,8 @@
-//! Collects the clients that the agents of a cluster report.
+//! Collects the clients and the revocations that the agents of a cluster report.
 
 use tokio::time::Instant;
 
-use crate::access::{ClusterClients, CoverageGap};
+use crate::access::{ClusterClients, CoverageGap, RevocationReport};
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
@@ -15,6 +15,15 @@ use crate::{agent_api, program};
 pub(crate) async fn collect_clients(session: &ClusterSession, pods: &[ClusterPod], orders_port: u16) -> ClusterClients {
     let fetch = |agent| async move { agent_api::fetch_clients(&agent, Instant::now() + RESPONSE_TIMEOUT).await };
     ClusterClients::merge(query_agents(session, pods, orders_port, fetch).await)
+}
+
+pub(crate) async fn collect_revocations(
+    session: &ClusterSession,
+    pods: &[ClusterPod],
+    orders_port: u16,
+) -> Vec<(BoundedText, Result<RevocationReport, CoverageGap>)> {
+    let fetch = |agent| async move { agent_api::fetch_revocations(&agent, Instant::now() + RESPONSE_TIMEOUT).await };
+    query_agents(session, pods, orders_port, fetch).await
 }
 
 /// Runs `query` with the orders port of each pod, concurrently. The results have the names and the order of the pods.

@@ -27,8 +27,9 @@ mod client;
 mod renew;
 mod revocation_store;
 mod revocation_table;
-mod revoke;
 mod application_pods;
+mod revoked_pod;
+mod revoke;
 mod rotation_observer;
 mod rotate_ca;
 mod forget_old_trust;
@@ -119,7 +120,7 @@ Required permissions: list pods; get and create pods/portforward.")]
     Check(KubectlCheckArgs),
     /// Print the settings for a running cluster without kraftlet, and show what they would change
     Adopt(KubectlAdoptArgs),
-    /// Have the agents fetch, install, reload and verify their certificates now, one after the other
+    /// Have the agents fetch, install, reload and verify their certificates now
     Renew(KubectlRenewArgs),
     /// Have all nodes refuse a certificate, and end its connections
     Revoke(KubectlRevokeArgs),

@@ -28,7 +28,7 @@ exists or a majority could still start. After an interruption, run it again. Of 
 continues.
 
 Required permissions: list pods; get and create pods/portforward; get pods/log, configmaps and statefulsets; with \
---confirm also patch configmaps and delete pods.
+--confirm also create and patch configmaps, and delete pods.
 Exit codes: 0 planned, or recovered and healthy; 1 may succeed if tried again, or not healthy yet; 2 a person must \
 change something; 64 wrong usage.")]
 pub(crate) struct KubectlRecoverQuorumArgs {

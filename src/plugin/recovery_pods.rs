@@ -1,4 +1,4 @@
-//! The pods of a cluster as the nodes of a recovery, and the ConfigMap of its settings as the store of the record.
+//! The pods of a cluster as the nodes of a recovery, and the ConfigMaps that store the record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,12 +16,13 @@ use crate::kafka::NodeId;
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
 use crate::plugin::session::ClusterSession;
 use crate::plugin::settings::SettingsConfigMap;
-use crate::program::{CommandError, Exit};
+use crate::program::{CommandError, Exit, print_note};
 use crate::quorum::QuorumState;
 use crate::recovery::{
     NodeReport, RECOVERY_KEY, RecoveryCluster, RecoveryNode, RecoveryRecord, RecoveryRequest, RecoveryResponse,
     RecoverySettings,
 };
+use crate::state::{RecordPlace, StateRecord};
 use crate::{agent_api, doctor, program, recovery};
 
 pub(crate) struct RecoveryPods<'a> {
@@ -89,6 +90,15 @@ impl<'a> RecoveryPods<'a> {
         Some((pool.node_id(pod.ordinal())?, pool.roles))
     }
 
+    fn state(&self) -> RecordPlace<'a> {
+        RecordPlace::in_state(&self.session.api, &self.cluster.name, StateRecord::Recovery)
+    }
+
+    fn decode(&self, text: Option<&String>, place: &str) -> Result<RecoveryRecord, ReportedError> {
+        let Some(text) = text else { return Ok(RecoveryRecord::empty(&self.cluster.cluster_id)) };
+        RecoveryRecord::decode(text.as_bytes(), &self.cluster.cluster_id).map_err(|error| error.context(place))
+    }
+
     fn pod(&self, node_id: NodeId) -> Result<&ClusterPod, ReportedError> {
         let missing = || ReportedError::retryable(Reason::PodNotFound, format!("node {node_id} has no pod"));
         self.pods.get(&node_id).ok_or_else(missing)
@@ -106,11 +116,9 @@ impl RecoveryCluster for RecoveryPods<'_> {
         let config_map = config_map.map_err(|error| api_error("cannot read the ConfigMap", &error))?;
         self.resource_version = config_map.metadata.resource_version;
         let place = format!("ConfigMap {} key {RECOVERY_KEY}", self.config_map);
-        let record = match config_map.data.get(RECOVERY_KEY) {
-            Some(text) => RecoveryRecord::decode(text.as_bytes(), &self.cluster.cluster_id),
-            None => Ok(RecoveryRecord::empty(&self.cluster.cluster_id)),
-        };
-        let record = record.map_err(|error| error.context(place.clone()))?;
+        let in_settings = self.decode(config_map.data.get(RECOVERY_KEY), &place)?;
+        let in_state = self.decode(self.state().read().await?.as_ref(), &self.state().name())?;
+        let record = if in_state.revision > in_settings.revision { in_state } else { in_settings };
         // An earlier record has no unfinished recovery, so this one would count as complete.
         if let Some(latest) = self.latest.as_ref().filter(|latest| latest.revision > record.revision) {
             let message = format!(
@@ -147,6 +155,10 @@ impl RecoveryCluster for RecoveryPods<'_> {
             return Err(api_error("cannot store the record in the ConfigMap", &error));
         }
         self.latest = Some(record.clone());
+        // Every pod reads the copy in the settings, and the webhook adds it to the state.
+        if let Err(error) = self.state().change(|stored| record.in_place_of(stored)).await {
+            print_note(format_args!("note: one copy of the record is not written: {}", error_chain(&error)));
+        }
         Ok(())
     }
 

@@ -1,65 +1,104 @@
-//! Reads and changes the list of revoked certificates in the ConfigMap of the settings, and records changes as Events.
+//! Reads and changes the stored copies of the list of revoked certificates, and records changes as Events.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::access::{REVOCATIONS_KEY, Revocation, RevocationList};
+use crate::access::{Revocation, RevocationList};
+use crate::base::error_chain;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
 use crate::health::EventType;
 use crate::kubernetes::{ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
-use crate::plugin::session::{ClusterSession, ConfigMap};
-use crate::program;
-use crate::program::{CommandError, EventReporter, Exit, InvolvedObject, NewEvent, print_note};
+use crate::plugin::session::ClusterSession;
+use crate::program::{CommandError, EventReporter, InvolvedObject, NewEvent, print_note};
+use crate::state::{RecordPlace, STATE_CONFIG_MAP, StateRecord};
+use crate::{program, state};
 
-/// The ConfigMaps that the pods of a cluster have mounted. Usually there is one.
-pub(crate) struct RevocationStore(Vec<ConfigMap>);
-
-/// Another person or a GitOps controller may change the ConfigMap at the same time.
-const MAX_ATTEMPTS: usize = 5;
+/// kraftlet's state, and the ConfigMaps with the settings that the pods of a cluster name.
+pub(crate) struct RevocationStore<'a> {
+    session: &'a ClusterSession,
+    /// The name and the uid of each that exists. Usually there is one.
+    settings: Vec<(&'a str, String)>,
+    /// Of all copies.
+    pub entries: RevocationList,
+}
 
 /// Keeps an order with one entry below the limit of the agent.
 const MAX_USER_CHARS: usize = 128;
 
-impl RevocationStore {
-    pub(crate) async fn read(session: &ClusterSession) -> Result<Self, CommandError> {
+impl<'a> RevocationStore<'a> {
+    pub(crate) async fn read(session: &'a ClusterSession) -> Result<Self, CommandError> {
         let names = session.pods.iter().filter_map(|pod| pod.metadata.annotations.get(CLUSTER_ANNOTATION));
-        let mut config_maps = Vec::new();
+        let mut store = Self { session, settings: Vec::new(), entries: RevocationList::default() };
         for name in BTreeSet::from_iter(names) {
             match session.config_map(name).await {
-                Ok(config_map) if config_map.data.contains_key(SETTINGS_KEY) => {
-                    config_maps.push(named(config_map, name))
-                }
+                Ok(found) if found.data.contains_key(SETTINGS_KEY) => store.settings.push((name, found.metadata.uid)),
                 // The annotation of an attached pod only names its cluster.
                 Ok(_) => {}
                 Err(error) if error.is_not_found() => {}
                 Err(error) => return Err(session.access.api_failure(&format!("cannot read ConfigMap {name}"), &error)),
             }
         }
-        if config_maps.is_empty() {
-            let message = format!("no pod of cluster {} names a ConfigMap with {SETTINGS_KEY}", session.cluster);
-            return Err(CommandError::new(Exit::ActionRequired, Reason::SettingsMissing, message));
+        let mut entries = Vec::new();
+        for place in store.places() {
+            match place.read().await {
+                Ok(None) => {}
+                Ok(Some(text)) => {
+                    let list = RevocationList::parse_for_change(text.as_bytes());
+                    entries.extend(Vec::from(
+                        list.map_err(|error| CommandError::from_reported(&error.context(place.name())))?,
+                    ));
+                }
+                // A role for 0.2.0 may name only the ConfigMap of the settings.
+                Err(error) if !store.settings.is_empty() => print_note(format_args!("note: {}", error_chain(&error))),
+                Err(error) => return Err(CommandError::from_reported(&error)),
+            }
         }
-        Ok(Self(config_maps))
+        store.entries = entries.into();
+        Ok(store)
     }
 
-    pub(crate) fn entries(&self) -> Result<RevocationList, CommandError> {
-        let lists: Result<Vec<RevocationList>, CommandError> = self.0.iter().map(list_of).collect();
-        Ok(Vec::from_iter(lists?.into_iter().flat_map(Vec::from)).into())
+    /// Writes the whole list to each place that lacks something, and creates an Event for the new entries. One place is
+    /// enough for the nodes, and the webhook copies from the settings to the state.
+    pub(crate) async fn change(&self, changes: &RevocationList) -> Result<(), CommandError> {
+        let now = self.session.now().await;
+        let mut list = self.entries.clone();
+        let new = list.merge(changes, now).map_err(|error| CommandError::from_reported(&error))?;
+        let places = self.places();
+        let mut failures = Vec::new();
+        for place in &places {
+            failures.extend(place.change(|stored| list.added_to(stored, now)).await.err());
+        }
+        if failures.len() == places.len()
+            && let Some(failure) = failures.last()
+        {
+            return Err(CommandError::from_reported(failure));
+        }
+        for failure in &failures {
+            print_note(format_args!("note: one copy of the list is not written: {}", error_chain(failure)));
+        }
+        let (name, uid) = self.settings.first().cloned().unwrap_or((STATE_CONFIG_MAP, String::new()));
+        record_event(self.session, InvolvedObject::ConfigMap { name: name.to_owned(), uid }, &new).await;
+        Ok(())
     }
 
-    /// Stores the changes that the ConfigMaps do not have yet, and creates an Event for them.
-    pub(crate) async fn change(self, session: &ClusterSession, changes: &RevocationList) -> Result<(), CommandError> {
-        for config_map in self.0 {
-            let regarding = InvolvedObject::ConfigMap {
-                name: config_map.metadata.name.clone(),
-                uid: config_map.metadata.uid.clone(),
-            };
-            let stored = store(session, config_map, changes).await?;
-            record_event(session, regarding, &stored).await;
+    /// Adds the records that only the settings have to the state.
+    pub(crate) async fn copy_from_settings(&self) -> Result<(), CommandError> {
+        for (name, _) in &self.settings {
+            state::copy_from_settings(&self.session.api, name)
+                .await
+                .map_err(|error| CommandError::from_reported(&error))?;
         }
         Ok(())
+    }
+
+    fn places(&self) -> Vec<RecordPlace<'a>> {
+        let ClusterSession { api, cluster, .. } = self.session;
+        let mut places = vec![RecordPlace::in_state(api, cluster, StateRecord::Revocations)];
+        places.extend(
+            self.settings.iter().map(|(name, _)| RecordPlace::in_settings(api, name, StateRecord::Revocations)),
+        );
+        places
     }
 }
 
@@ -72,49 +111,6 @@ pub(crate) async fn user_name(session: &ClusterSession) -> BoundedText {
     });
     let name = review.pointer("/status/userInfo/username").and_then(Value::as_str).unwrap_or("an unknown user");
     BoundedText::new(String::from_iter(name.chars().take(MAX_USER_CHARS)))
-}
-
-fn named(mut config_map: ConfigMap, name: &str) -> ConfigMap {
-    name.clone_into(&mut config_map.metadata.name);
-    config_map
-}
-
-fn list_of(config_map: &ConfigMap) -> Result<RevocationList, CommandError> {
-    let Some(text) = config_map.data.get(REVOCATIONS_KEY) else { return Ok(RevocationList::default()) };
-    RevocationList::parse_for_change(text.as_bytes()).map_err(|error| {
-        CommandError::from_reported(
-            &error.context(format!("ConfigMap {} key {REVOCATIONS_KEY}", config_map.metadata.name)),
-        )
-    })
-}
-
-/// Returns the entries that were new.
-async fn store(
-    session: &ClusterSession,
-    mut config_map: ConfigMap,
-    changes: &RevocationList,
-) -> Result<Vec<Revocation>, CommandError> {
-    let name = config_map.metadata.name.clone();
-    let failure = |error| session.access.api_failure(&format!("cannot change ConfigMap {name}"), &error);
-    let path = ApiResource::CONFIG_MAPS.named(session.api.namespace(), &name).map_err(failure)?;
-    let now = session.now().await;
-    let mut attempts = 1;
-    loop {
-        let mut list = list_of(&config_map)?;
-        let new = list.merge(changes, now).map_err(|error| CommandError::from_reported(&error))?;
-        if new.is_empty() {
-            return Ok(new);
-        }
-        let text = list.render_for_storage().map_err(|error| CommandError::from_reported(&error))?;
-        let version = &config_map.metadata.resource_version;
-        let patch = json!({"metadata": {"resourceVersion": version}, "data": {REVOCATIONS_KEY: text}});
-        match session.api.patch(&path, &patch).await {
-            Ok(()) => return Ok(new),
-            Err(error) if error.is_conflict() && attempts < MAX_ATTEMPTS => attempts += 1,
-            Err(error) => return Err(failure(error)),
-        }
-        config_map = session.config_map(&name).await.map_err(failure)?;
-    }
 }
 
 /// A missing permission for Events must not delay a revocation. The list and the agents' logs have the same facts.

@@ -2,28 +2,29 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::access::{
-    ClusterAccess, CoverageGap, PresentedCertificate, Revocation, RevocationList, RevocationReport, RevocationTarget,
+    ClusterAccess, CoverageGap, GROUP_MARGIN, PresentedCertificate, RevocationList, RevocationReport, RevocationTarget,
     SerialNumber,
 };
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::base::{Reason, ReportedError};
 use crate::health::OrderKind;
-use crate::kubernetes::ApiResource;
-use crate::on_call::{date, parse_timeout};
-use crate::plugin::cluster_clients::{collect_clients, query_agents};
+use crate::on_call::parse_timeout;
+use crate::pki::Certificate;
+use crate::plugin::cluster_clients::{collect_clients, collect_revocations, query_agents};
+use crate::plugin::decisions::revocation_limits;
 use crate::plugin::revocation_store::{RevocationStore, user_name};
-use crate::plugin::revocation_table;
 use crate::plugin::session::{
     ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
 };
+use crate::plugin::settings::SettingsConfigMap;
+use crate::plugin::{revocation_table, revoked_pod, signer};
 use crate::program::{CommandError, CommandOutput, Exit, OutputFormat, print_note};
 use crate::{agent_api, cluster, on_call, pki};
 
@@ -36,13 +37,13 @@ use crate::{agent_api, cluster, on_call, pki};
   kubectl kraftlet revoke --namespace prod --serial 5f3a91c2d4e6b708 --undo
 
 When a node has confirmed, it serves no further request of the certificate, also on open connections. The list is \
-in the ConfigMap of the settings, so a node that is down gets it when it starts. An entry ends when its certificate \
+in the ConfigMap kraftlet-state, so a node that is down gets it when it starts. An entry ends when its certificate \
 expires. A node first gets a new certificate. Only nodes with reload: engine can refuse certificates.
-Required permissions: list pods; get and create pods/portforward; get and patch configmaps; for the record of the \
-change, create events; with --pod of an application, get that pod.
+Required permissions: list pods; get and create pods/portforward; get, create and patch configmaps; for the record \
+of the change, create events; with --pod of an application, get that pod and forward its port.
 Exit codes: 0 in force on every node; 1 not confirmed by every node, or may succeed if tried again; 2 a person must \
 change something; 64 wrong usage.")]
-#[command(group = ArgGroup::new("target").required(true).args(["serial", "file", "principal", "pod", "list"]))]
+#[command(group = ArgGroup::new("target").required(true).args(["serial", "file", "principal", "pod", "list", "restore"]))]
 pub(crate) struct KubectlRevokeArgs {
     /// The certificates with these serial numbers, in hex
     #[arg(long, value_name = "HEX", value_delimiter = ',')]
@@ -50,18 +51,21 @@ pub(crate) struct KubectlRevokeArgs {
     /// The first certificate in this PEM file that is no CA
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// The certificates that the nodes have seen with this subject, such as User:CN=shop
+    /// The certificates with this subject, such as User:CN=shop: all of the signer until now, and others that a node has seen
     #[arg(long)]
     principal: Option<String>,
-    /// The certificates of this node, or those that this pod of an application has used
+    /// The certificates of this node or pod of an application: all of the signer until now, and others that it has used
     #[arg(long, value_name = "[NAMESPACE/]NAME")]
     pod: Option<String>,
     /// Accept the certificates again
-    #[arg(long, conflicts_with_all = ["pod", "list"])]
+    #[arg(long, conflicts_with_all = ["pod", "list", "restore"])]
     undo: bool,
     /// Show the revoked certificates, and on how many nodes each is in force
     #[arg(long)]
     list: bool,
+    /// Store again what the nodes or the settings have, after the ConfigMap kraftlet-state was lost
+    #[arg(long, conflicts_with_all = ["dry_run", "accept_unknown", "output"])]
+    restore: bool,
     /// Output format of --list
     #[arg(short, long, value_enum, conflicts_with_all = ["serial", "file", "principal", "pod"])]
     output: Option<OutputFormat>,
@@ -91,27 +95,55 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRevokeArgs) -> Result<Com
     let file = args.file.as_deref().map(read_leaf).transpose()?;
     let access = if args.list { CommandAccess::ReadOnly } else { CommandAccess::Change };
     with_cluster(cluster, access, async |session| {
-        let mut access = ClusterAccess { nodes: fetch_reports(&session, args).await, ..ClusterAccess::default() };
+        let nodes = collect_revocations(&session, &session.pods, args.orders.port).await;
+        let mut access = ClusterAccess { nodes, ..ClusterAccess::default() };
         access.check_enforceable().map_err(reported)?;
         let store = RevocationStore::read(&session).await?;
-        access.stored = store.entries()?;
+        access.stored = store.entries.clone();
         if args.list {
             let format = args.output.unwrap_or(OutputFormat::Table);
             return Ok(revocation_table::show(&access, format, session.now().await));
         }
-        let target = target(&session, args, file).await?;
-        let changes = select(&session, args, &mut access, &target).await?;
-        let mut text: String = changes.entries().map(|entry| describe(entry, args.dry_run)).collect();
-        if !args.undo {
-            text += &replace_node_certificates(&session, args, &mut access, &changes).await?;
+        if args.restore {
+            return restore(&session, args, &store, &access).await;
         }
+        let target = target(&session, args, file).await?;
+        let mut changes = select(&session, args, &mut access, &target).await?;
+        let groups_end_at = Instant::now() + GROUP_MARGIN;
+        let mut renewals = String::new();
+        if !args.undo {
+            renewals = replace_node_certificates(&session, args, &mut access, &changes).await?;
+            changes = with_earlier_of_node(&session, &access, &target, changes).await;
+            print_limits(&session, &target, &changes).await;
+        }
+        let text = revocation_table::describe(&changes, args.dry_run) + &renewals;
         if args.dry_run {
             return Ok(text.into());
         }
-        store.change(&session, &changes).await?;
+        store.change(&changes).await?;
+        let has_group = changes.entries().any(|entry| entry.group.is_some());
         let outcome = send_and_confirm(&session, args, changes).await?;
+        // A certificate that is issued after the command must not be in a group.
+        if has_group {
+            sleep_until(groups_end_at).await;
+        }
         Ok(CommandOutput { text: text + &outcome.text, ..outcome })
     })
+}
+
+async fn restore(
+    session: &ClusterSession,
+    args: &KubectlRevokeArgs,
+    store: &RevocationStore<'_>,
+    access: &ClusterAccess,
+) -> Result<CommandOutput, CommandError> {
+    let entries = access.restorable_entries();
+    store.change(&entries).await?;
+    store.copy_from_settings().await?;
+    let active = Vec::from_iter(entries.active(session.now().await).cloned());
+    let text = format!("stored: {}\n", pluralize(active.len(), "revocation"));
+    let outcome = send_and_confirm(session, args, active.into()).await?;
+    Ok(CommandOutput { text: text + &outcome.text, ..outcome })
 }
 
 fn read_leaf(path: &Path) -> Result<PresentedCertificate, CommandError> {
@@ -122,14 +154,6 @@ fn read_leaf(path: &Path) -> Result<PresentedCertificate, CommandError> {
         CommandError::new(Exit::ActionRequired, Reason::RevocationRefused, message)
     })?;
     Ok(PresentedCertificate::of(leaf))
-}
-
-async fn fetch_reports(
-    session: &ClusterSession,
-    args: &KubectlRevokeArgs,
-) -> Vec<(BoundedText, Result<RevocationReport, CoverageGap>)> {
-    let fetch = |agent| async move { agent_api::fetch_revocations(&agent, Instant::now() + RESPONSE_TIMEOUT).await };
-    query_agents(session, &session.pods, args.orders.port, fetch).await
 }
 
 async fn target(
@@ -148,30 +172,7 @@ async fn target(
     if namespace == session.api.namespace() && session.pods.iter().any(|node| node.name() == name) {
         return Ok(RevocationTarget::Node(BoundedText::new(name)));
     }
-    application(session, namespace, name).await
-}
-
-async fn application(session: &ClusterSession, namespace: &str, name: &str) -> Result<RevocationTarget, CommandError> {
-    let failure = |error| session.access.api_failure(&format!("cannot read pod {namespace}/{name}"), &error);
-    let pod: Value =
-        session.api.get(&ApiResource::PODS.named(namespace, name).map_err(failure)?).await.map_err(failure)?;
-    if pod.pointer("/spec/hostNetwork") == Some(&Value::Bool(true)) {
-        let message = format!("pod {name} shares the address of its machine; want --principal, --serial or --file");
-        return Err(CommandError::new(Exit::ActionRequired, Reason::RevocationRefused, message));
-    }
-    if matches!(pod.pointer("/status/phase").and_then(Value::as_str), Some("Succeeded" | "Failed")) {
-        let message =
-            format!("pod {name} has ended, and another may have its address; want --principal, --serial or --file");
-        return Err(CommandError::new(Exit::ActionRequired, Reason::RevocationRefused, message));
-    }
-    let listed = pod.pointer("/status/podIPs").and_then(Value::as_array).into_iter().flatten();
-    let addresses = listed.filter_map(|entry| entry.get("ip")?.as_str()?.parse().ok()).collect();
-    let created_at =
-        pod.pointer("/metadata/creationTimestamp").and_then(|time| time.as_str()?.parse::<jiff::Timestamp>().ok());
-    Ok(RevocationTarget::Application {
-        addresses,
-        created_at: created_at.map_or_else(SystemTime::now, SystemTime::from),
-    })
+    revoked_pod::observe(session, namespace, name).await.map(RevocationTarget::Application)
 }
 
 async fn select(
@@ -181,9 +182,8 @@ async fn select(
     target: &RevocationTarget,
 ) -> Result<RevocationList, CommandError> {
     let user = user_name(session).await;
-    let now = session.now().await;
     if args.undo {
-        return access.select_undo(target, &user, now).map_err(reported);
+        return access.select_undo(target, &user, session.now().await).map_err(reported);
     }
     if !matches!(target, RevocationTarget::Certificate(_) | RevocationTarget::Node(_)) {
         access.clients = collect_clients(session, &session.pods, args.orders.port).await;
@@ -191,19 +191,36 @@ async fn select(
             print_note(format_args!("note: certificates that only this node has seen may be missed: {gap}"));
         }
     }
-    access.select(target, &user, now).map_err(reported)
+    access.set_signer_cas(&signer_anchors(session).await);
+    access.select(target, &user, session.now().await).map_err(reported)
 }
 
-fn describe(entry: &Revocation, is_dry_run: bool) -> String {
-    let action = match (is_dry_run, entry.is_undone) {
-        (true, true) => "would accept again",
-        (true, false) => "would revoke",
-        (false, true) => "accepted again",
-        (false, false) => "revoked",
-    };
-    let subject = entry.subject.as_ref().map(|subject| format!("User:{subject}"));
-    let subject = subject.unwrap_or_else(|| "a certificate that no node has seen".to_owned());
-    format!("{action}: {subject}, {entry}, which ends at {}\n", date(entry.not_after))
+/// Empty for a cluster without the signer. If they cannot be read, the nodes still report their issuer.
+async fn signer_anchors(session: &ClusterSession) -> Vec<Certificate> {
+    let published =
+        signer::published_data(session).await.unwrap_or_default().remove(&format!("{}.crt", session.cluster));
+    published.and_then(|text| pki::parse_pem(text.as_bytes()).ok()).unwrap_or_default()
+}
+
+async fn with_earlier_of_node(
+    session: &ClusterSession,
+    access: &ClusterAccess,
+    target: &RevocationTarget,
+    changes: RevocationList,
+) -> RevocationList {
+    let RevocationTarget::Node(name) = target else { return changes };
+    let mut entries = Vec::from(changes);
+    let user = entries.first().map(|entry| entry.changed_by.clone()).unwrap_or_default();
+    entries.extend(access.select_earlier_of_node(session.api.namespace(), name.as_str(), &user, session.now().await));
+    entries.into()
+}
+
+async fn print_limits(session: &ClusterSession, target: &RevocationTarget, changes: &RevocationList) {
+    let Some(pod) = session.pods.first() else { return };
+    let settings = SettingsConfigMap::read(session, pod).await.ok().map(|settings| settings.cluster);
+    for limit in revocation_limits::limits(target, changes, settings.as_ref()) {
+        print_note(format_args!("note: {limit}"));
+    }
 }
 
 /// Renews the installed certificates that `changes` revoke. For a dry run, it only returns a line for each.
@@ -226,7 +243,7 @@ async fn replace_node_certificates(
         let order = OrderKind::Renew { certificate: Some(certificate) };
         on_call::send_to_each(&agents, &order, Some(RENEWAL_TIMEOUT), false).await?;
     }
-    access.nodes = fetch_reports(session, args).await;
+    access.nodes = collect_revocations(session, &session.pods, args.orders.port).await;
     if let Some((pod, name)) = access.to_replace(changes, args.accept_unknown).map_err(reported)?.first() {
         let problem = format!("the source of certificate {name} still gives {pod} the same one, so nothing is revoked");
         let message = format!("{problem}; replace it there, and then revoke the old one with --serial or --file");
@@ -252,6 +269,7 @@ async fn send_and_confirm(
     let mut total = 0;
     for (pod, response) in query_agents(session, &pods, args.orders.port, send).await {
         match response.and_then(|report| report.confirm(&changes)) {
+            Ok(_) if args.undo => text.push_str(&format!("{pod}: accepts it again\n")),
             Ok(ended) => {
                 let ended = usize::try_from(ended).unwrap_or(usize::MAX);
                 text.push_str(&format!("{pod}: in force, {} ended\n", pluralize(ended, "connection")));
@@ -260,9 +278,12 @@ async fn send_and_confirm(
             Err(gap) => errors.push(not_confirmed(&pod, &gap)),
         }
     }
-    let confirmed = pods.len() - errors.len();
-    let ended = pluralize(total, "connection");
-    text.push_str(&format!("in force on {confirmed} of {}, {ended} ended\n", pluralize(pods.len(), "node")));
+    let confirmed = format!("{} of {}", pods.len() - errors.len(), pluralize(pods.len(), "node"));
+    if args.undo {
+        text.push_str(&format!("accepted again on {confirmed}\n"));
+    } else {
+        text.push_str(&format!("in force on {confirmed}, {} ended\n", pluralize(total, "connection")));
+    }
     let notes = vec![
         "note: the change is stored, and a node with the engine applies it before its Kafka next starts".to_owned(),
         format!(

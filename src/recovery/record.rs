@@ -1,7 +1,6 @@
-//! The record of a recovery: a key in the ConfigMap of the settings.
+//! The record of a recovery. It is stored in kraftlet's state and beside the settings ([`crate::state`]).
 //!
-//! The kubelet mounts all keys of a ConfigMap together, so an `init` that can read the settings can read the record. It
-//! is a key of its own, because tools that apply the settings from a repository leave other keys alone.
+//! The kubelet mounts both together with the settings, so an `init` that can read the settings can read the record.
 
 use std::collections::BTreeSet;
 
@@ -99,6 +98,11 @@ impl RecoveryRecord {
 
     /// The record of another cluster, which had the same ConfigMap before, counts as empty.
     pub fn decode(bytes: &[u8], cluster_id: &ClusterId) -> Result<Self, ReportedError> {
+        let record = Self::decode_any(bytes)?;
+        Ok(if record.cluster_id == cluster_id.as_str() { record } else { Self::empty(cluster_id) })
+    }
+
+    fn decode_any(bytes: &[u8]) -> Result<Self, ReportedError> {
         let invalid = |error: serde_json::Error| {
             ReportedError::new(Reason::RecoveryRecordInvalid, "the record of a recovery is not valid")
                 .with_source(&error)
@@ -110,8 +114,14 @@ impl RecoveryRecord {
             );
             return Err(ReportedError::new(Reason::RecoveryRecordInvalid, message));
         }
-        let record: Self = serde_json::from_slice(bytes).map_err(invalid)?;
-        Ok(if record.cluster_id == cluster_id.as_str() { record } else { Self::empty(cluster_id) })
+        serde_json::from_slice(bytes).map_err(invalid)
+    }
+
+    /// The text that replaces a `stored` record; `None` if that is not older.
+    pub fn in_place_of(&self, stored: Option<&str>) -> Result<Option<String>, ReportedError> {
+        let stored = stored.map(|text| Self::decode_any(text.as_bytes())).transpose()?;
+        let revision = stored.filter(|stored| stored.cluster_id == self.cluster_id).map_or(0, |stored| stored.revision);
+        Ok((self.revision > revision).then(|| self.encode()))
     }
 
     /// JSON in one line.

@@ -1,7 +1,6 @@
 //! Responds to the requests of `kubectl kraftlet recover-quorum` and `replace`, one at a time. It writes no file.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,17 +10,16 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::agent_api::RecoveryCall;
-use crate::base::disk::SymlinkHandling;
-use crate::base::{Reason, ReportedError, disk};
+use crate::base::{Reason, ReportedError};
 use crate::health::Snapshot;
 use crate::kafka::{
     ClusterId, ConnectionError, KafkaConnection, NodeId, OngoingReassignments, ReplicaAssignment, TopicPage,
 };
-use crate::node::RecoveryParticipant;
+use crate::node::{RecoveryParticipant, read_recovery_record};
 use crate::quorum::QuorumState;
 use crate::recovery::{
-    BrokerPartitions, LeaderElection, LeaderlessReplica, MAX_LEADERLESS, MAX_RECORD_BYTES, NodePhase, QuorumLeader,
-    RECOVERY_KEY, RecoveryRecord, RecoveryRequest, RecoveryResponse,
+    BrokerPartitions, LeaderElection, LeaderlessReplica, MAX_LEADERLESS, NodePhase, QuorumLeader, RecoveryRequest,
+    RecoveryResponse,
 };
 use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::context::SidecarContext;
@@ -40,11 +38,10 @@ pub(crate) async fn run(
     snapshots: watch::Receiver<Arc<Snapshot>>,
     mut calls: mpsc::Receiver<RecoveryCall>,
 ) {
-    let record_file = settings_file.with_file_name(RECOVERY_KEY);
     while let Some(RecoveryCall { request, response }) = calls.recv().await {
         let state = snapshots.borrow().quorum.as_ref().map(|quorum| quorum.state).unwrap_or_default();
         // A command that has disconnected repeats its request.
-        let _ = response.send(respond(&context, request, state, &record_file).await);
+        let _ = response.send(respond(&context, request, state, &settings_file).await);
     }
 }
 
@@ -52,7 +49,7 @@ async fn respond(
     context: &SidecarContext,
     request: RecoveryRequest,
     state: QuorumState,
-    record_file: &Path,
+    settings_file: &Path,
 ) -> Result<RecoveryResponse, ReportedError> {
     let attached = || ReportedError::new(Reason::RecoveryUnsupported, "an attached node has no kraftlet init");
     let inputs = context.inputs.as_ref().ok_or_else(attached)?;
@@ -69,7 +66,7 @@ async fn respond(
             Ok(RecoveryResponse::Report(report))
         }
         RecoveryRequest::ReadSeed { file, start, length } => {
-            if !may_serve_seed(state, record_file, &inputs.cluster.cluster_id)? {
+            if !may_serve_seed(state, settings_file, &inputs.cluster.cluster_id)? {
                 let message = "the metadata log has credentials, and is not served while the quorum may have a leader";
                 return Err(ReportedError::retryable(Reason::RecoveryLeaderExists, message));
             }
@@ -103,20 +100,14 @@ async fn respond(
 }
 
 /// If this agent cannot tell that the quorum is lost, the mounted record must show that a recovery is being prepared.
-fn may_serve_seed(state: QuorumState, record_file: &Path, cluster_id: &ClusterId) -> Result<bool, ReportedError> {
+fn may_serve_seed(state: QuorumState, settings_file: &Path, cluster_id: &ClusterId) -> Result<bool, ReportedError> {
     match state {
         QuorumState::Healthy | QuorumState::Degraded => return Ok(false),
         QuorumState::MajorityLost | QuorumState::Leaderless => return Ok(true),
         QuorumState::Unknown | QuorumState::Forming | QuorumState::Unstable | QuorumState::Wedged => {}
     }
-    match disk::read(record_file, SymlinkHandling::Follow, MAX_RECORD_BYTES) {
-        Ok(bytes) => Ok(RecoveryRecord::decode(&bytes, cluster_id)?.preparing.is_some()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => {
-            let message = format!("cannot read {}", record_file.display());
-            Err(ReportedError::retryable(Reason::RecoveryRecordInvalid, message).with_source(&error))
-        }
-    }
+    let record = read_recovery_record(settings_file, cluster_id).map_err(|error| error.retryable_if(true))?;
+    Ok(record.preparing.is_some())
 }
 
 /// Only a leader returns the state of the quorum, so an error shows nothing.
@@ -228,8 +219,10 @@ fn broker_error(error: ConnectionError) -> ReportedError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::disk;
     use crate::base::disk::DiskStep;
     use crate::kafka::OngoingReassignment;
+    use crate::recovery::{RECOVERY_KEY, RecoveryRecord};
 
     #[test]
     fn reassignment_gets_its_target_back() {
@@ -255,7 +248,8 @@ mod tests {
         let record_file = folder.path().join(RECOVERY_KEY);
         let cluster_id: ClusterId = "q0vKzSbHQm6oXGrJv8mYmA".parse().unwrap();
         let states = [QuorumState::Healthy, QuorumState::Wedged, QuorumState::Unknown, QuorumState::MajorityLost];
-        let served = || states.map(|state| may_serve_seed(state, &record_file, &cluster_id).unwrap());
+        let served =
+            || states.map(|state| may_serve_seed(state, &folder.path().join("cluster.yaml"), &cluster_id).unwrap());
         let write = |text: String| disk::apply([&DiskStep::replace(record_file.clone(), text, 0o644)]).unwrap();
         assert_eq!(served(), [false, false, false, true]);
         let record = RecoveryRecord::empty(&cluster_id).encode();

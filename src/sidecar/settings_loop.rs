@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{Reason, error_chain};
+use crate::base::{Reason, ReportedError, error_chain};
 use crate::cluster::{Cluster, QuorumVoters, property_differences};
 use crate::membership::{PoolSize, ScaleDownPolicy};
 use crate::node::{InputArgs, NodeInputs};
@@ -43,6 +43,8 @@ struct SettingsComparison {
     changed_keys: Result<ChangedKeys, String>,
     /// Why `init` would refuse the mounted certificates.
     certificate_refusals: Vec<String>,
+    /// Why `init` would refuse the mounted record of a recovery, or its absence.
+    record_refusal: Option<ReportedError>,
 }
 
 /// Replaces the nodes that `init` has accepted by those of the mounted settings. It is called before the loops start:
@@ -50,7 +52,7 @@ struct SettingsComparison {
 pub(crate) fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
     let Some(started_with) = &context.inputs else { return };
     context.state.controllers.send_replace(Rc::new(context.controllers().without_settings()));
-    let present = node::read_cluster(&args.settings).map_err(|failure| failure.message());
+    let present = node::read_cluster_for_status(&args.settings);
     let present = present.map(|cluster| with_present_size(context, cluster, &mut PoolSize::default()));
     // The loop reports why settings are refused.
     let _ = update_nodes(context, started_with, present);
@@ -63,6 +65,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let mut comparison_task = BackgroundTask::<SettingsComparison>::default();
     let (mut published, mut repeated, mut pool_size) = (None, None, PoolSize::default());
     let mut published_refusals = Vec::new();
+    let mut published_record_refusal = None;
     loop {
         heartbeat.record(Instant::now());
         if let Some(result) = comparison_task.take_result().await.or(repeated.take()) {
@@ -70,7 +73,11 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
             if result.present.as_ref().is_ok_and(|cluster| cluster.scalable_pool().is_some()) {
                 repeated = Some(result.clone());
             }
-            let SettingsComparison { present, changed_keys, certificate_refusals } = result;
+            let SettingsComparison { present, changed_keys, certificate_refusals, record_refusal } = result;
+            if published_record_refusal != record_refusal {
+                publish_record_refusal(&context, record_refusal.as_ref());
+                published_record_refusal = record_refusal;
+            }
             if published_refusals != certificate_refusals {
                 publish_certificate_refusals(&context, &certificate_refusals, published_refusals.is_empty());
                 published_refusals = certificate_refusals;
@@ -94,17 +101,18 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
 }
 
 fn compare(args: &InputArgs, started_with: &Cluster, run_folder: &Path) -> SettingsComparison {
-    let present = node::read_cluster(&args.settings).map_err(|failure| failure.message());
+    let present = node::read_cluster_for_status(&args.settings);
     let of_pod = present.clone().and_then(|cluster| node::read_for_pod(cluster, args).map_err(|one| one.message()));
     let certificate_refusals = match &of_pod {
         Ok(inputs) => node::certificate_refusals(inputs, started_with, SystemTime::now()),
         Err(_) => Vec::new(),
     };
+    let record_refusal = of_pod.as_ref().ok().and_then(|inputs| node::record_refusal(inputs, &args.settings));
     let changed_keys = of_pod.and_then(|inputs| {
         check_storage(&inputs, started_with)?;
         Ok(changed_keys(&inputs, run_folder))
     });
-    SettingsComparison { present, changed_keys, certificate_refusals }
+    SettingsComparison { present, changed_keys, certificate_refusals, record_refusal }
 }
 
 /// Checks the log directories against changed settings. That reads the metadata log, so it is done only after a change
@@ -215,6 +223,16 @@ fn publish_certificate_refusals(context: &SidecarContext, refusals: &[String], i
     let now = SystemTime::now();
     let condition = HealthCondition::new(Reason::MountedCertificateRefused, &message, now, now);
     context.publisher.set_conditions("mounted certificates", (!refusals.is_empty()).then_some(condition));
+}
+
+fn publish_record_refusal(context: &SidecarContext, refusal: Option<&ReportedError>) {
+    let now = SystemTime::now();
+    let condition = refusal.map(|refusal| {
+        let message = format!("this pod cannot start again: {}", error_chain(refusal));
+        context.publisher.publish_warning(refusal.reason(), &message);
+        HealthCondition::new(refusal.reason(), &message, now, now)
+    });
+    context.publisher.set_conditions("record of a recovery", condition);
 }
 
 fn changed_keys(present: &NodeInputs, run_folder: &Path) -> ChangedKeys {

@@ -7,6 +7,7 @@
 //! | `client-roots.crt` | the CAs above the trust anchors, which only clients get; only with a user's own CA |
 //! | `next.crt`, `next.key` | the CA that will replace it |
 //! | `old.crt` | earlier CAs, until their last leaf has expired |
+//! | `former.crt`, `former.key` | the CA of the last tenant with these names, which is not used ([`TENANT`]) |
 //!
 //! Secrets that the signer creates have the annotation [`CA_ANNOTATION`]. All others are CAs that users provide:
 //! they are used as they are and never written. To replace such a CA, a user keeps both in `ca.crt` for a while.
@@ -41,6 +42,8 @@ pub struct IssuingCa {
     pub roots: Vec<Certificate>,
     /// The value of [`ALLOWED_NAMES`]; empty if the annotation is missing.
     pub allowed_names: String,
+    /// The value of [`TENANT`]; empty if the annotation is missing.
+    pub tenant: String,
     /// `None` for a user's own CA, which the signer never replaces.
     pub replacement_state: Option<CaReplacementState>,
 }
@@ -75,6 +78,9 @@ pub(crate) const NEXT_TRUSTED_SINCE: &str = "kraftlet.dev/next-trusted-since";
 /// No leaf of an earlier CA expires after this time.
 pub(crate) const OLD_UNTIL: &str = "kraftlet.dev/old-until";
 
+/// The `clusterId` and the uid of the namespace for which the CA signs, with a space between them.
+pub(crate) const TENANT: &str = "kraftlet.dev/tenant";
+
 pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
     check_format(secret)?;
     let SecretMetadata { name, labels, annotations, .. } = &secret.metadata;
@@ -92,6 +98,7 @@ pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
         ReportedError::new(error.reason(), format!("Secret {name} does not contain a usable CA")).with_source(&error)
     })?;
     let allowed_names = annotations.get(ALLOWED_NAMES).cloned().unwrap_or_default();
+    let tenant = annotations.get(TENANT).cloned().unwrap_or_default();
     let Some(original) = annotations.get(CA_ANNOTATION) else {
         let mut anchors = certificates(secret, "ca.crt")?;
         if anchors.is_empty() {
@@ -105,7 +112,7 @@ pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
             intermediates.push(certificate);
             intermediates.extend(chain.filter(|above| !above.is_self_issued()));
         }
-        return Ok(IssuingCa { ca, intermediates, anchors, roots, allowed_names, replacement_state: None });
+        return Ok(IssuingCa { ca, intermediates, anchors, roots, allowed_names, tenant, replacement_state: None });
     };
     // With a copied CA, a certificate for one cluster would be accepted by another.
     if original != name && original != CREATED_IN_FORMAT_1 {
@@ -134,6 +141,7 @@ pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
         anchors,
         roots: Vec::new(),
         allowed_names,
+        tenant,
         replacement_state: Some(state),
     })
 }

@@ -18,8 +18,9 @@ use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, generate_key, random_
 use crate::program::{InvolvedObject, NewEvent, ServingCertificate};
 use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
 use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE};
+use crate::signer::ca_tenant::{CaTenant, TenantStep, with_ca_of_new_tenant};
 use crate::signer::lost_cas::LostCas;
-use crate::signer::objects::{CaOwner, CaSecret, SecretKeys};
+use crate::signer::objects::{CaOwner, CaSecret, NamespaceObject, SecretKeys};
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
@@ -163,6 +164,36 @@ impl CaStore {
             (_, issuer) = self.replace(&ca_secret::with_time(secret, LEAVES_UNTIL, until)).await?;
         }
         Ok(self.insert_cached(owner, issuer))
+    }
+
+    /// To be called before [`Self::issuing_ca`] for a pod. Afterwards the CA is not that of a former tenant.
+    pub async fn admit_tenant(&self, owner: &CaOwner, cluster_id: &str) -> Result<(), SignerRefusal> {
+        let CaOwner::Cluster { namespace, .. } = owner else { return Ok(()) };
+        let read = async { self.api.get::<NamespaceObject>(&ApiResource::NAMESPACES.cluster_scoped(namespace)?).await };
+        let read = read.await.map_err(SignerRefusal::api_error("the namespace"));
+        let tenant =
+            CaTenant { cluster_id, namespace_uid: read.as_ref().ok().map(|found| found.metadata.uid.as_str()) };
+        let is_known = |(ca, read_at): &(Arc<IssuingCa>, Instant)| {
+            read_at.elapsed() < CACHE_TTL && tenant.next_step(ca) == TenantStep::Keep
+        };
+        if lock(&self.cache).get(owner).is_some_and(is_known) {
+            return Ok(());
+        }
+        let _lock = self.lock_owner(owner).await;
+        let (secret, issuer) = self.read_or_create(owner).await?;
+        match tenant.next_step(&issuer) {
+            TenantStep::Keep => return Ok(()),
+            TenantStep::Refuse => return read.map(drop),
+            TenantStep::Record => drop(self.replace(&tenant.recorded_in(secret)).await?),
+            TenantStep::ReplaceCa => {
+                self.replace(&tenant.recorded_in(with_ca_of_new_tenant(secret, &self.new_ca(owner)?))).await?;
+                let message = "the CA was that of another cluster in a former namespace; this one has a new CA";
+                tracing::warn!(reason = Reason::CaReplaced.name(), ca = %owner, "CA {owner}: {message}");
+                self.queue_ca_event(owner, EventType::Warning, Reason::CaReplaced, message);
+            }
+        }
+        lock(&self.cache).remove(owner);
+        Ok(())
     }
 
     /// Refuses if there is no such CA. [`Self::issuing_ca`] would create one, which no node trusts.

@@ -108,9 +108,10 @@ async fn issue(
     let public_key_info = key.public_key_info();
     let wanted =
         LeafRequest { public_key_info, common_name: &name, hosts: &[], lifetime, backdated_by: MAX_BACKDATED_BY };
-    let serial = random_serial()?;
+    let now = SystemTime::now();
+    let serial = random_serial()?.stamped("", now);
     service.check_leader()?;
-    let leaf = issuer.ca.sign(&wanted, serial, SystemTime::now())?;
+    let leaf = issuer.ca.sign(&wanted, serial, now)?;
     tracing::info!(
         reason = Reason::CertificateIssued.name(),
         cluster = %ca,

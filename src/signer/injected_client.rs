@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::base::Reason;
 use crate::cluster::{Cluster, Listener, host_port};
+use crate::kafka::ClusterId;
 use crate::kubernetes::{CLIENT_ANNOTATION, CLUSTER_ANNOTATION, PodMetadata, SettingsReference};
 use crate::signer::objects::{CaOwner, SignerPod};
 use crate::signer::pod_claim;
@@ -17,6 +18,7 @@ use crate::signer::refusal::{RefusalKind, SignerRefusal};
 #[derive(Debug)]
 pub(crate) struct PermittedClient {
     pub ca: CaOwner,
+    pub cluster_id: ClusterId,
     pub common_name: String,
     pub lifetime: Duration,
     pub bootstrap_servers: Vec<String>,
@@ -71,8 +73,10 @@ pub(crate) fn requested_settings(claim: &PodClaim, pod: &SignerPod) -> Result<Se
 pub(crate) fn not_allowed(claim: &PodClaim, settings: &SettingsReference) -> SignerRefusal {
     let PodClaim { namespace, service_account, .. } = claim;
     let message = format!(
-        "ConfigMap {settings} has no settings that allow this pod; want {{namespace: {namespace}, serviceAccount: \
-         {service_account}}} in their clients.allow"
+        "ConfigMap {}/{} does not exist, or has no settings that allow this pod; want {{namespace: {namespace}, \
+         serviceAccount: {service_account}}} in their clients.allow",
+        settings.namespace(namespace),
+        settings.name()
     );
     SignerRefusal::new(RefusalKind::Misconfigured, Reason::ClientNotAllowed, message)
 }
@@ -90,6 +94,7 @@ pub(crate) fn permit(
     let namespace = settings.namespace(&claim.namespace);
     Ok(PermittedClient {
         ca: CaOwner::Cluster { namespace: namespace.to_owned(), cluster: cluster.name.clone() },
+        cluster_id: cluster.cluster_id.clone(),
         common_name,
         lifetime: policy.lifetime,
         bootstrap_servers: bootstrap_servers(cluster, namespace, &policy.listener)?,

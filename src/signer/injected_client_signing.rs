@@ -37,6 +37,7 @@ async fn respond_to_pod(
 ) -> Result<SignerApiResponse, SignerRefusal> {
     let client = permitted_client(service, claim, from).await?;
     let key = csr.map(parse_key).transpose()?;
+    service.ca_store.admit_tenant(&client.ca, client.cluster_id.as_str()).await?;
     let lifetime = client.lifetime.min(service.max_client_lifetime);
     let serving_anchors = service.ca_store.serving_anchors().await?;
     let needed_for = if key.is_some() { lifetime } else { Duration::ZERO };
@@ -107,9 +108,10 @@ fn issue(
         lifetime,
         backdated_by: MAX_BACKDATED_BY,
     };
-    let serial = random_serial()?;
+    let now = SystemTime::now();
+    let serial = random_serial()?.stamped(&format!("{}/{}", claim.namespace, claim.pod), now);
     service.check_leader()?;
-    let leaf = issuer.ca.sign(&request, serial, SystemTime::now())?;
+    let leaf = issuer.ca.sign(&request, serial, now)?;
     tracing::info!(
         reason = Reason::CertificateIssued.name(),
         cluster = %client.ca,

@@ -284,7 +284,11 @@ impl SigningService {
     ) -> Result<ConfiguredCertificate, SignerRefusal> {
         let (name, config_map) = pod_claim::check_pod(claim, &pod)?;
         let cluster = self.settings(&claim.namespace, config_map).await?;
-        configured_certificate::configured_certificate(&cluster, pod, name, certificate, origin)
+        let wanted = configured_certificate::configured_certificate(&cluster, pod, name, certificate, origin)?;
+        let cluster_id = cluster.cluster_id.clone();
+        drop(cluster);
+        self.ca_store.admit_tenant(&wanted.ca, cluster_id.as_str()).await?;
+        Ok(wanted)
     }
 
     /// Signs a leaf for the key in `csr`. A kubelet's request has a `max_lifetime`.
@@ -313,17 +317,18 @@ impl SigningService {
         self.ca_store.policy(&issuer).check(wanted, lifetime)?;
         let (public_key_info, common_name, hosts) = (csr.public_key_info(), spec.common_name(), spec.hosts());
         let request = LeafRequest { public_key_info, common_name, hosts, lifetime, backdated_by };
-        let serial = random_serial()?;
+        let ObjectMeta { namespace, name, uid, .. } = &pod.metadata;
+        let now = SystemTime::now();
+        let serial = random_serial()?.stamped(&format!("{namespace}/{name}"), now);
         // Checked last, immediately before signing.
         self.check_leader()?;
-        let leaf = issuer.ca.sign(&request, serial, SystemTime::now())?;
+        let leaf = issuer.ca.sign(&request, serial, now)?;
         // The CA may expire earlier. A certificate that is not returned is not in the audit log.
         if leaf.validity().lifetime() < min_lifetime {
             return Err(too_short());
         }
         let names = hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
         let reason = Reason::CertificateIssued;
-        let ObjectMeta { namespace, name, uid, .. } = &pod.metadata;
         tracing::info!(
             reason = reason.name(),
             cluster = %ca,

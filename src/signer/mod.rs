@@ -15,6 +15,7 @@ mod configured_certificate;
 mod policy;
 mod ca_replacement;
 mod ca_secret;
+mod ca_tenant;
 mod ca_rotation_order;
 mod trust;
 mod ca_recovery;

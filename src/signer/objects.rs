@@ -79,6 +79,13 @@ pub(crate) struct SettingsData {
     pub settings: Option<String>,
 }
 
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct NamespaceObject {
+    #[serde(deserialize_with = "relevant_metadata")]
+    pub metadata: ObjectMeta,
+}
+
 /// A Secret in a list, without its values.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]

@@ -24,13 +24,13 @@ use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP}
 use crate::program::{response, text_response};
 use crate::webhook::disruptions::io::{DisruptionChecks, InjectionInputs};
 use crate::webhook::disruptions::request::Disruption;
-use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
 use crate::webhook::review_paths::{
     BINDING_PATH, CHECKED_ANNOTATION, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH,
 };
 use crate::webhook::zones::{ZoneCopier, is_binding};
+use crate::webhook::{memory_estimate, state_keeper};
 use crate::{cluster, inject, pki};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
@@ -131,6 +131,11 @@ impl Webhook {
         Ok(())
     }
 
+    /// Never returns. The records that it parses count as one large review.
+    pub async fn keep_state(&self) {
+        state_keeper::run(&self.api, async || self.review_memory.acquire_many(MAX_REVIEW_MEMORY as u32).await).await;
+    }
+
     /// If the signer has just been installed, the next refresh would be too late. An error is ignored here: without the
     /// CA the review is refused. The read counts as one of settings, because a flood of reviews would otherwise cause as
     /// many reads.
@@ -212,6 +217,10 @@ impl Webhook {
                 inject::plan_managed(&question, cluster, &config)
             }
         };
+        if let Ok(plan) = outcome {
+            let count_read = || self.count_read(&question.namespace, from);
+            outcome = state_keeper::check_records_kept(&self.api, &question, count_read).await.map(|()| plan);
+        }
         if let Some(change) = ScaleDown::of(&question)
             && let Ok(plan) = outcome
         {
@@ -518,25 +527,6 @@ mod tests {
         for (status, want) in [(500, false), (403, true), (404, true)] {
             let [is_allowed, ..] = review_scale(&start_with_response(status, json!({})).0, json!(5), json!(3)).await;
             assert_eq!(is_allowed, Some(json!(want)), "{status}");
-        }
-    }
-
-    #[tokio::test]
-    async fn review_needs_a_client_certificate_if_a_ca_is_set() {
-        let mut webhook = Arc::into_inner(start("").0).unwrap();
-        webhook.requires_certificate = true;
-        let webhook = Arc::new(webhook);
-        for (request, has_certificate, want) in [
-            (Request::post(REVIEW_PATH), false, StatusCode::FORBIDDEN),
-            (Request::post(EVICTION_PATH), false, StatusCode::FORBIDDEN),
-            (Request::post(GUARDED_EVICTION_PATH), false, StatusCode::FORBIDDEN),
-            // The body is empty.
-            (Request::post(REVIEW_PATH), true, StatusCode::BAD_REQUEST),
-            (Request::get("/livez"), false, StatusCode::OK),
-        ] {
-            let caller = HttpCaller { address: IpAddr::V4(Ipv4Addr::LOCALHOST), has_certificate };
-            let request = request.extension(caller).body(Bytes::new()).unwrap();
-            assert_eq!(Arc::clone(&webhook).handle(request).await.status(), want);
         }
     }
 

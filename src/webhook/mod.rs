@@ -8,6 +8,7 @@ mod metrics;
 mod check_slots;
 mod removal_checks;
 mod disruptions;
+mod state_keeper;
 mod io;
 mod serving_issuer;
 
@@ -114,7 +115,8 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
     let (serving, current) = watch::channel(first);
     let listener = program::listen_https(args.port).await?;
     tracing::info!(port = args.port, "the webhook is listening");
-    let answer = move |request| Arc::clone(&webhook).handle(request);
+    let reviewer = Arc::clone(&webhook);
+    let answer = move |request| Arc::clone(&reviewer).handle(request);
     let refresh = async {
         loop {
             sleep(REFRESH_INTERVAL).await;
@@ -128,6 +130,7 @@ async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
         tokio::select! {
             () = stop => {}
             () = refresh => {}
+            () = webhook.keep_state() => {}
         }
     })
     .await

@@ -156,7 +156,7 @@ async fn call(webhook: &Arc<Webhook>, request: Request<Bytes>) -> String {
     String::from_utf8(body.to_bytes().into()).unwrap()
 }
 
-async fn review(webhook: &Arc<Webhook>, request: Value) -> Value {
+pub(crate) async fn review(webhook: &Arc<Webhook>, request: Value) -> Value {
     review_at(webhook, REVIEW_PATH, request).await
 }
 

@@ -798,22 +798,6 @@ fn settings_are_validated_at_admission() {
     assert!(refusal.to_string().starts_with("ConfigMap events, cluster.yaml:1:1"), "{refusal}");
 }
 
-#[test]
-fn replacement_must_keep_the_keys_of_the_plugin() {
-    for (key, reason) in
-        [("recovery.json", Reason::RecoveryRecordMissing), ("revoked-certificates.json", Reason::RevocationsNotStored)]
-    {
-        let mut with_key = config_map(SETTINGS);
-        with_key["data"][key] = json!("{}");
-        let review = |now: &Value| inject::requested_injection(&admission_request("configmaps", now, &with_key));
-        let mut replacement = config_map(SETTINGS);
-        assert_eq!(review(&replacement).unwrap_err().reason(), reason);
-        assert_eq!(review(&with_key), Ok(InjectionRequest::NotRequested));
-        replacement["metadata"]["annotations"] = json!({"kraftlet.dev/accept": reason.name()});
-        assert_eq!(review(&replacement), Ok(InjectionRequest::NotRequested));
-    }
-}
-
 fn stateful_set(replicas: u32) -> Value {
     json!({
         "metadata": {"name": "events"},

@@ -66,6 +66,10 @@ mod restart;
 #[cfg(test)]
 mod revocation;
 #[cfg(test)]
+mod state;
+#[cfg(test)]
+mod marked_secrets;
+#[cfg(test)]
 mod simulation;
 #[cfg(test)]
 mod racks;

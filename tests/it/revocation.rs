@@ -19,6 +19,7 @@ use crate::kubectl::{PROXY_SCRIPT, cluster, run_plugin};
 use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
 
 const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events";
+const STATE: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-state";
 
 fn certificate(subject: &str, serial: &str) -> PresentedCertificate {
     PresentedCertificate {
@@ -31,7 +32,7 @@ fn certificate(subject: &str, serial: &str) -> PresentedCertificate {
     }
 }
 
-fn shop_revocation() -> Revocation {
+pub(crate) fn shop_revocation() -> Revocation {
     Revocation::of(&certificate("CN=shop", "1a"), SystemTime::now(), &BoundedText::new("ann"))
 }
 
@@ -88,7 +89,17 @@ fn check(proxied: &FakeCluster, line: &str, code: i32, wanted: &[&str]) -> Strin
 fn stored_serials(proxied: &FakeCluster) -> Vec<String> {
     let config_map = proxied.objects.get(CONFIG_MAP).unwrap();
     assert_eq!(config_map["data"]["cluster.yaml"], "settings");
-    let Some(text) = config_map["data"][REVOCATIONS_KEY].as_str() else { return Vec::new() };
+    let serials = serials_in(&config_map["data"][REVOCATIONS_KEY]);
+    assert_eq!(serials_in_state(proxied), serials);
+    serials
+}
+
+fn serials_in_state(proxied: &FakeCluster) -> Vec<String> {
+    serials_in(&proxied.objects.get(STATE).unwrap_or_default()["data"][format!("events.{REVOCATIONS_KEY}")])
+}
+
+fn serials_in(value: &Value) -> Vec<String> {
+    let Some(text) = value.as_str() else { return Vec::new() };
     RevocationList::parse(text.as_bytes()).unwrap().entries().map(|entry| entry.serial.to_string()).collect()
 }
 
@@ -113,7 +124,7 @@ fn clients_are_merged_and_their_names_stay_text() {
 #[test]
 fn revocation_is_stored_confirmed_and_recorded_once() {
     let proxied = confirming_cluster();
-    check(&proxied, "revoke --list", 0, &["2/2, not in the ConfigMap"]);
+    check(&proxied, "revoke --list", 0, &["2/2, not stored"]);
     check(&proxied, "revoke --principal User:CN=shop --dry-run", 0, &["would revoke: User:CN=shop, serial 1a"]);
     assert_eq!(stored_serials(&proxied), [""; 0]);
     let pod = json!({
@@ -128,6 +139,20 @@ fn revocation_is_stored_confirmed_and_recorded_once() {
     let events = proxied.objects.objects_below("/apis/events.k8s.io/v1/namespaces/prod/events");
     assert_eq!(Vec::from_iter(events.iter().map(|event| &event["reason"])), ["CertificateRevoked"]);
     assert!(!events[0].to_string().contains("shop"));
+}
+
+#[test]
+fn revocation_needs_no_settings_and_is_restored_from_the_nodes() {
+    let proxied = confirming_cluster();
+    let settings = proxied.objects.get(CONFIG_MAP).unwrap();
+    proxied.objects.remove(CONFIG_MAP);
+    check(&proxied, "revoke --principal User:CN=shop", 0, &["2 of 2 nodes", "note: of other CAs"]);
+    assert_eq!(serials_in_state(&proxied), ["1a"]);
+    proxied.objects.remove(STATE);
+    proxied.objects.put(CONFIG_MAP, settings);
+    check(&proxied, "revoke --list", 0, &["not stored", "run revoke --restore"]);
+    check(&proxied, "revoke --restore", 0, &["stored: 1 revocation", "2 of 2 nodes"]);
+    assert_eq!(stored_serials(&proxied), ["1a"]);
 }
 
 #[test]
@@ -151,6 +176,7 @@ fn refused_revocation_stores_nothing() {
     check(&proxied, "revoke --pod events-1", 2, &["still gives events-1 the same one"]);
     check(&proxied, "revoke --principal CN=events-node", 2, &["the subject of the nodes"]);
     check(&proxied, "revoke --principal CN=nobody", 2, &["[CertificateNotSeen]"]);
+    check(&proxied, "revoke --principal apps.web", 2, &["such as User:CN=apps.web"]);
     check(&proxied, "revoke --serial xyz", 64, &["hex digits"]);
     check(&proxied, "revoke --file /dev/null", 64, &["/dev/null"]);
     let without_engine = (503, json!({"reason": "EngineNotUsed", "message": "the agent is attached"}));
@@ -159,6 +185,21 @@ fn refused_revocation_stores_nothing() {
     }
     check(&proxied, "revoke --serial 1a", 2, &["no node can refuse a certificate", "attached"]);
     assert_eq!(stored_serials(&proxied), [""; 0]);
+}
+
+#[test]
+fn init_takes_the_list_of_the_state_if_the_settings_have_none_or_an_older_one() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    let undone_before = Revocation { is_undone: true, changed_at: SystemTime::UNIX_EPOCH, ..shop_revocation() };
+    fs::create_dir(cluster.path("kraftlet-state")).unwrap();
+    let in_state = cluster.path("kraftlet-state").join(REVOCATIONS_KEY);
+    fs::write(in_state, RevocationList::from(vec![shop_revocation()]).render()).unwrap();
+    for _ in 0..2 {
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+        assert!(fs::read_to_string(cluster.path("pods/demo-0/run/revoked.txt")).unwrap().contains("\n1a\n"));
+        fs::remove_dir_all(cluster.path("pods/demo-0/run")).unwrap();
+        fs::write(cluster.path(REVOCATIONS_KEY), RevocationList::from(vec![undone_before.clone()]).render()).unwrap();
+    }
 }
 
 #[test]

@@ -41,24 +41,24 @@ fn quorum_is_forming_only_if_the_metadata_log_is_empty() {
 const ACCEPTED_SETTINGS: &str = "pods/demo-0/run/accepted-settings.json";
 
 /// A node after `init`. The commands of the test find its agent with a copy of the first settings.
-fn initialized(cluster: LocalCluster) -> LocalCluster {
+pub(crate) fn initialized(cluster: LocalCluster) -> LocalCluster {
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     fs::copy(cluster.path("cluster.yaml"), cluster.path("first.yaml")).unwrap();
     cluster
 }
 
-fn single_node() -> LocalCluster {
+pub(crate) fn single_node() -> LocalCluster {
     LocalCluster::new(&["--replicas", "1"])
 }
 
-fn start_sidecar(cluster: &LocalCluster, variables: &[(&str, &str)]) -> RunningSidecar {
+pub(crate) fn start_sidecar(cluster: &LocalCluster, variables: &[(&str, &str)]) -> RunningSidecar {
     let log = fs::File::create(cluster.path("sidecar.log")).unwrap();
     let mut command = cluster.command(&["sidecar"], &[&[POD_VARIABLE], variables].concat());
     RunningSidecar(command.stderr(log).spawn().unwrap())
 }
 
 /// The status, as soon as it contains `text`.
-fn status_with(cluster: &LocalCluster, text: &str) -> Value {
+pub(crate) fn status_with(cluster: &LocalCluster, text: &str) -> Value {
     wait_for(&format!("a status with {text}"), || {
         let output = cluster.run(&["status", "--settings", "first.yaml", "--output", "json"], &[POD_VARIABLE]);
         let status = serde_json::from_slice::<Value>(&output.stdout).unwrap()["nodes"][0]["status"].take();

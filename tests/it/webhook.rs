@@ -11,10 +11,10 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use kraftlet::base::network;
-use kraftlet::base::network::{HandshakeLimiter, HttpPort, PortTls, SERVICE_RATES};
+use kraftlet::base::network::{HandshakeLimiter, HttpCaller, HttpPort, PortTls, SERVICE_RATES};
 use kraftlet::inject::InjectionConfig;
 use kraftlet::kubernetes::ApiClient;
-use kraftlet::webhook::{BOUNDS, REVIEW_PATH, Webhook, client_verifier};
+use kraftlet::webhook::{BOUNDS, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH, Webhook, client_verifier};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -195,4 +195,24 @@ fn client_ca_with_a_private_key_is_refused() {
     std::fs::write(&file, TestCa::new().pem() + &rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
     let error = client_verifier(file.path()).unwrap_err();
     assert!(error.contains("a private key in a file of public certificates"), "{error}");
+}
+
+#[tokio::test]
+async fn review_needs_a_client_certificate_if_a_ca_is_set() {
+    let api = ApiClient::new("127.0.0.1", "1", Path::new("/nowhere"), "kraftlet-system");
+    let mut webhook = Webhook::new(api, InjectionConfig::default());
+    webhook.requires_certificate = true;
+    let webhook = Arc::new(webhook);
+    for (request, has_certificate, want) in [
+        (Request::post(REVIEW_PATH), false, 403),
+        (Request::post(EVICTION_PATH), false, 403),
+        (Request::post(GUARDED_EVICTION_PATH), false, 403),
+        // The body is empty.
+        (Request::post(REVIEW_PATH), true, 400),
+        (Request::get("/livez"), false, 200),
+    ] {
+        let caller = HttpCaller { address: Ipv4Addr::LOCALHOST.into(), has_certificate };
+        let request = request.extension(caller).body(Bytes::new()).unwrap();
+        assert_eq!(Arc::clone(&webhook).handle(request).await.status(), want);
+    }
 }

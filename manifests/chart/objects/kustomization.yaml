@@ -11,5 +11,6 @@ resources:
 - signer-policy.yaml
 - signer.yaml
 - webhook-rbac.yaml
+- webhook-policy.yaml
 - webhook.yaml
 - webhook-configuration.yaml

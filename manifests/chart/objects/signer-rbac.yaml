@@ -17,6 +17,10 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get]
+# The uid of a namespace tells a new tenant from a former one with the same names.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get]
 # The settings of each cluster. The pod's annotation has the name of the ConfigMap.
 - apiGroups: [""]
   resources: [configmaps]

@@ -194,6 +194,7 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
     // The remedy of a condition is written for the agent's own pod.
     match reason.known() {
         Some(Reason::BrokerFrozen) => found.with_evidence(FROZEN_REMEDY).with_next(NextCommand::PlanRestart),
+        Some(Reason::RevocationsNotStored) => found.with_next(NextCommand::RestoreRevocations),
         _ if found.area == DoctorArea::Disk => found.with_next(NextCommand::Describe),
         _ => found.with_next(NextCommand::Status),
     }

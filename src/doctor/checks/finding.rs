@@ -80,6 +80,8 @@ pub enum NextCommand {
     Renew,
     /// Shows the clients and their failed handshakes.
     Clients,
+    /// Stores the revocations that only the agents have.
+    RestoreRevocations,
     /// Shows which features can be finalized, or what blocks that.
     Upgrade,
     /// Releases the registrations of removed controllers that have stopped.

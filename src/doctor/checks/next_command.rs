@@ -26,7 +26,7 @@ impl DoctorLocation {
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
         use NextCommand::{
             Check, Clients, ContainerLog, Date, Describe, Doctor, Events, Explain, Log, PlanRestart, Rebalance,
-            RecoverQuorum, Renew, Replace, Restart, RotateCa, Status, Unblock, Upgrade,
+            RecoverQuorum, Renew, Replace, Restart, RestoreRevocations, RotateCa, Status, Unblock, Upgrade,
         };
         let quoted = ShellQuoted(pod);
         match self {
@@ -46,6 +46,7 @@ impl DoctorLocation {
                     RecoverQuorum => format!("kubectl kraftlet recover-quorum{flag}"),
                     Unblock => format!("kubectl kraftlet upgrade{flag} --unblock"),
                     Rebalance => format!("kubectl kraftlet rebalance{flag} {quoted}"),
+                    RestoreRevocations => format!("kubectl kraftlet revoke{flag} --restore"),
                     PlanRestart => format!("kubectl kraftlet restart{flag} {quoted} --dry-run"),
                     Replace => format!("kubectl kraftlet replace{flag} {quoted}"),
                     RotateCa => format!("kubectl kraftlet rotate-ca{flag} --dry-run"),
@@ -60,7 +61,7 @@ impl DoctorLocation {
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
                 Status | Restart | Events | Log(_) | Clients | Upgrade | Unblock | Rebalance | RecoverQuorum
-                | PlanRestart | Replace | RotateCa | Check => {
+                | PlanRestart | Replace | RestoreRevocations | RotateCa | Check => {
                     format!("kraftlet status --all --settings {}", ShellQuoted(settings))
                 }
             },
@@ -72,6 +73,7 @@ impl DoctorLocation {
                 Unblock => format!("kubectl kraftlet upgrade{flags} --cluster {cluster} --unblock"),
                 Rebalance => format!("kubectl kraftlet rebalance{flags} --cluster {cluster} {quoted}"),
                 RecoverQuorum => format!("kubectl kraftlet recover-quorum{flags} --cluster {cluster}"),
+                RestoreRevocations => format!("kubectl kraftlet revoke{flags} --cluster {cluster} --restore"),
                 PlanRestart => format!("kubectl kraftlet restart{flags} --cluster {cluster} {quoted} --dry-run"),
                 Replace => format!("kubectl kraftlet replace{flags} --cluster {cluster} {quoted}"),
                 RotateCa => format!("kubectl kraftlet rotate-ca{flags} --cluster {cluster} --dry-run"),

@@ -12,8 +12,7 @@ pub fn check_settings(name: &str, text: Option<&str>, snapshots: &[&Snapshot]) -
     let object = CheckedObject::new(DoctorArea::Installation, format_args!("settings in ConfigMap {name}"));
     let Some(text) = text else {
         let cause = format!(
-            "the ConfigMap or its key {SETTINGS_KEY} does not exist, so no pod can be created again; apply it again, \
-             with the revocations and the record of a recovery if it had any"
+            "the ConfigMap or its key {SETTINGS_KEY} does not exist, so no pod can be created again; apply it again"
         );
         return Err(Box::new(object.critical(Reason::SettingsMissing, cause).with_next(NextCommand::Status)));
     };

@@ -2,39 +2,14 @@
 
 use serde_json::Value;
 
-use crate::access::REVOCATIONS_KEY;
-use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::inject::agent_containers;
-use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::{ACCEPT_ANNOTATION, SETTINGS_KEY, annotation_lists, list, object_name, text};
-use crate::recovery::RECOVERY_KEY;
-
-/// The keys that the plugin writes, each with the reason and the consequence of its loss.
-const PLUGIN_KEYS: [(&str, Reason, &str); 2] = [
-    (RECOVERY_KEY, Reason::RecoveryRecordMissing, "the recovered nodes would not start"),
-    (REVOCATIONS_KEY, Reason::RevocationsNotStored, "new pods would accept the revoked certificates"),
-];
+use crate::kubernetes::{SETTINGS_KEY, list, object_name, text};
+use crate::state::StateRecord;
 
 const MAX_NAMED_KEYS: usize = 4;
 
 const ADVICE: &str = "properties belong under `properties` in the settings, or in a volume at their propertiesFolder";
-
-/// Refuses a change that loses a key of the plugin, as a replacement of the ConfigMap from its source does.
-pub(crate) fn check_plugin_keys(config_map: &Value, before: &Value) -> Result<(), InjectionRefusal> {
-    let has_key = |object: &Value, key: &str| object.get("data").and_then(|data| data.get(key)).is_some();
-    for (key, reason, consequence) in PLUGIN_KEYS {
-        let is_accepted = annotation_lists(config_map, ACCEPT_ANNOTATION, reason.name());
-        if has_key(before, key) && !has_key(config_map, key) && !is_accepted {
-            let message = format!(
-                "the key {key} would be removed, and {consequence}; want `kubectl apply` instead of a replacement, or \
-                 the annotation {ACCEPT_ANNOTATION}: {reason} on the ConfigMap"
-            );
-            return Err(InjectionRefusal::new(reason, message));
-        }
-    }
-    Ok(())
-}
 
 /// A warning about the other keys, unless the pod has a volume of its own with this ConfigMap.
 pub(crate) fn unused_keys_warning(config_map: &Value, pod: &Value) -> Option<String> {
@@ -44,7 +19,7 @@ pub(crate) fn unused_keys_warning(config_map: &Value, pod: &Value) -> Option<Str
     if volumes.flat_map(sources_of).any(|source| text(source, "name") == Some(name)) {
         return None;
     }
-    let keys = named_keys(config_map, |key| PLUGIN_KEYS.iter().all(|(known, ..)| *known != key))?;
+    let keys = named_keys(config_map, |key| StateRecord::ALL.iter().all(|record| record.name() != key))?;
     Some(format!("ConfigMap {name} has {keys}, but only {SETTINGS_KEY} is read; {ADVICE}"))
 }
 

@@ -1,5 +1,6 @@
 //! The decisions of the commands, from pods and the status of their agents: the order of a rolling restart, the
-//! steps to scale a cluster, what a client needs, and the stages of a CA rotation. The commands observe and act.
+//! steps to scale a cluster, what a client needs, the stages of a CA rotation, and the limits of a revocation. The
+//! commands observe and act.
 
 pub(super) mod object_name;
 pub(super) mod pod_owner;
@@ -8,3 +9,4 @@ pub(super) mod scaling;
 pub(super) mod client_access;
 pub(super) mod client_evidence;
 pub(super) mod rotation_stage;
+pub(super) mod revocation_limits;

@@ -10,11 +10,11 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::base::error_chain;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
 use crate::health;
-use crate::health::{AgentMode, Snapshot};
+use crate::health::{AgentMode, LASTING_START_REFUSALS, Snapshot};
 use crate::kubernetes::{ApiError, list, text};
 use crate::quorum::{ControllerStatus, QuorumState};
 
@@ -108,9 +108,9 @@ pub(crate) fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
     snapshot.start_refusals().next().map(|condition| &condition.message)
 }
 
-/// Whether the settings themselves are refused, and not only a mounted certificate.
+/// Whether the settings or a record are the cause, and not only a mounted certificate.
 pub(crate) fn has_refused_settings(snapshot: &Snapshot) -> bool {
-    snapshot.conditions.iter().any(|condition| condition.reason == Reason::SettingsRefused)
+    snapshot.conditions.iter().any(|condition| LASTING_START_REFUSALS.iter().any(|reason| condition.reason == *reason))
 }
 
 /// Checks that a new pod has replaced the one with this uid, that it is ready, and that it reports a healthy quorum.

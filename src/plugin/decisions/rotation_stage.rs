@@ -301,6 +301,7 @@ mod tests {
             anchors: cas(trusted).into_iter().collect(),
             leaf_anchors: vec![ca(signing)],
             serials: vec!["a1".parse().unwrap()],
+            leaf: None,
             engine: ClientEngineState::Current,
             error: None,
         };

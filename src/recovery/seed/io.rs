@@ -95,8 +95,8 @@ impl NodeDisks {
     pub fn check_record_is_current(&self, record: &RecoveryRecord) -> Result<(), ReportedError> {
         let Some(note) = self.read_note()?.filter(|note| note.epoch() > record.epoch()) else { return Ok(()) };
         let message = format!(
-            "{} shows a recovery of the quorum that {RECOVERY_KEY} beside the settings lacks; restore that key of the \
-             ConfigMap; this disk has {}",
+            "{} shows a recovery of the quorum that no ConfigMap has; restore the key {RECOVERY_KEY} beside the \
+             settings; this disk has {}",
             self.metadata_log_dir.join(NOTE_FILE).display(),
             note.encode()
         );

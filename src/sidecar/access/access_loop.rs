@@ -8,6 +8,7 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use crate::access::RevocationList;
 use crate::agent_api::{AccessQuery, AccessRequest};
 use crate::base::reporting::HealthCondition;
 use crate::base::{Reason, ReportedError};
@@ -109,7 +110,8 @@ async fn refuse_all(context: &SidecarContext, settings: PathBuf, mut requests: m
     if let Some(inputs) = &context.inputs {
         let sources = RevocationFiles::new(&settings, &inputs.cluster, &inputs.node).read(&InstalledBundles::new());
         let now = SystemTime::now();
-        if !sources.crls.is_empty() || sources.list.is_ok_and(|list| list.active(now).next().is_some()) {
+        let list = RevocationList::from(Vec::from_iter(sources.lists.into_values().flatten().flat_map(Vec::from)));
+        if !sources.crls.is_empty() || list.active(now).next().is_some() {
             let message = format!("revoked certificates are accepted: {cause}");
             let condition = HealthCondition::without_deadline(Reason::RevocationNotInForce, &message, now);
             context.publisher.set_conditions(CONDITION_OWNER, [condition]);

@@ -9,7 +9,7 @@ use crate::access::{
     EngineClients, NodeCertificate, NodeRevocations, PresentedCertificate, Revocation, RevocationList,
     RevocationReport, SourceProblem,
 };
-use crate::base::reporting::{HealthCondition, rfc3339};
+use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use crate::base::{Reason, ReportedError, disk, error_chain};
 use crate::certificates::CertificateBundle;
 use crate::node;
@@ -98,7 +98,8 @@ impl Revoker {
 
     /// Applies an order.
     pub(super) fn change(&mut self, changes: &RevocationList) -> Result<(), ReportedError> {
-        let applied = self.revocations.list.merge(changes, SystemTime::now())?;
+        let now = SystemTime::now();
+        let applied = self.revocations.list.merge(&changes.as_of(now), now)?;
         applied.iter().for_each(log_change);
         self.read_bundles();
         self.write(!applied.is_empty());
@@ -123,6 +124,10 @@ impl Revoker {
             if problem.prevents_start() {
                 let message = format!("this pod cannot start again: {}", problem.message);
                 return HealthCondition::new(problem.reason, &message, now, now);
+            }
+            if problem.reason == Reason::RevocationsNotStored {
+                let remedy = Some(BoundedText::new("kubectl kraftlet revoke --restore"));
+                return HealthCondition { remedy, ..HealthCondition::new(problem.reason, &problem.message, now, now) };
             }
             HealthCondition::without_deadline(problem.reason, &problem.message, now)
         };
@@ -176,7 +181,7 @@ impl Revoker {
             let metadata = path.metadata().ok()?;
             Some((metadata.ino(), metadata.len(), metadata.modified().ok()?))
         };
-        let paths = [&self.settings, &self.files.list].into_iter().chain(self.files.crls.keys());
+        let paths = std::iter::once(&self.settings).chain(&self.files.lists).chain(self.files.crls.keys());
         let mut certificates = Vec::new();
         for certificate in &self.context.publisher.latest().certificates {
             certificates.extend(certificate.installed.as_ref().map(|leaf| leaf.fingerprint));
@@ -204,7 +209,6 @@ fn log_change(entry: &Revocation) {
 mod tests {
     use super::*;
     use crate::access::testing::certificate;
-    use crate::base::reporting::BoundedText;
     use crate::health::testing::full_snapshot;
     use crate::quorum::OwnListenerObservation;
     use crate::sidecar::snapshot_publisher::SnapshotPublisher;

@@ -3,6 +3,7 @@
 mod format;
 mod loss;
 mod migration;
+mod tenant;
 
 use std::time::SystemTime;
 

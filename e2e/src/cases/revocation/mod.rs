@@ -307,7 +307,7 @@ impl<'a> RevocationTest<'a> {
 
     /// The mounted list still has the revocation, which must not come back.
     fn undo(&self) -> Result<()> {
-        self.plugin("revoke --principal CN=late --undo", 0, &["accepted again", "in force on 3 of 3 nodes"])?;
+        self.plugin("revoke --principal CN=late --undo", 0, &["accepted again on 3 of 3 nodes"])?;
         self.cluster.pods().iter().try_for_each(|pod| self.expect("connect", "late", pod, "served"))
     }
 

@@ -1,0 +1,116 @@
+//! Reads and changes a record at the API server.
+
+use std::time::SystemTime;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use crate::base::ReportedError;
+use crate::cluster;
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ObjectMeta, SETTINGS_KEY};
+use crate::state::records::{ConfigMapData, FORMAT_ANNOTATION, STATE_CONFIG_MAP, StateRecord};
+
+/// A key of a ConfigMap in the namespace of `api`.
+#[derive(Debug)]
+pub struct RecordPlace<'a> {
+    api: &'a ApiClient,
+    pub config_map: &'a str,
+    key: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StoredConfigMap {
+    metadata: ObjectMeta,
+    data: ConfigMapData,
+}
+
+/// Another person, the webhook or a deployment tool may change the ConfigMap at the same time.
+const MAX_ATTEMPTS: usize = 5;
+
+impl<'a> RecordPlace<'a> {
+    pub fn in_state(api: &'a ApiClient, cluster: &str, record: StateRecord) -> Self {
+        Self { api, config_map: STATE_CONFIG_MAP, key: record.state_key(cluster) }
+    }
+
+    pub fn in_settings(api: &'a ApiClient, config_map: &'a str, record: StateRecord) -> Self {
+        Self { api, config_map, key: record.name().to_owned() }
+    }
+
+    /// `None` if the key or the ConfigMap does not exist.
+    pub async fn read(&self) -> Result<Option<String>, ReportedError> {
+        let found = find(self.api, self.config_map).await.map_err(|error| self.failure("read", &error))?;
+        Ok(found.and_then(|mut found| found.data.remove(&self.key)))
+    }
+
+    /// `change` gets the stored text, and returns the new one if it differs. Returns whether something was written.
+    pub async fn change(
+        &self,
+        change: impl Fn(Option<&str>) -> Result<Option<String>, ReportedError>,
+    ) -> Result<bool, ReportedError> {
+        let mut attempts = 1;
+        loop {
+            let found = find(self.api, self.config_map).await.map_err(|error| self.failure("read", &error))?;
+            let stored = found.as_ref().and_then(|found| found.data.get(&self.key));
+            let changed = change(stored.map(String::as_str)).map_err(|error| error.context(self.name()))?;
+            let Some(text) = changed else { return Ok(false) };
+            match self.write(found.map(|found| found.metadata.resource_version), &text).await {
+                Ok(()) => return Ok(true),
+                Err(error) if error.is_conflict() && attempts < MAX_ATTEMPTS => attempts += 1,
+                Err(error) => return Err(self.failure("change", &error)),
+            }
+        }
+    }
+
+    pub fn name(&self) -> String {
+        format!("ConfigMap {} key {}", self.config_map, self.key)
+    }
+
+    /// Only kraftlet's own ConfigMap is created.
+    async fn write(&self, version: Option<String>, text: &str) -> ApiResult<()> {
+        let path = ApiResource::CONFIG_MAPS.named(self.api.namespace(), self.config_map)?;
+        let data = json!({&self.key: text});
+        if version.is_some() || self.config_map != STATE_CONFIG_MAP {
+            return self.api.patch(&path, &json!({"metadata": {"resourceVersion": version}, "data": data})).await;
+        }
+        let (annotation, format) = FORMAT_ANNOTATION;
+        let labels = json!({"app.kubernetes.io/managed-by": "kraftlet"});
+        let metadata = json!({"name": STATE_CONFIG_MAP, "labels": labels, "annotations": {annotation: format}});
+        let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
+        self.api.create::<IgnoredAny>(&path.collection(), &object).await.map(drop)
+    }
+
+    fn failure(&self, verb: &str, error: &ApiError) -> ReportedError {
+        let may_pass = error.is_conflict() || (error.is_retryable() && !error.is_forbidden());
+        let message = format!("cannot {verb} ConfigMap {}", self.config_map);
+        ReportedError::new(error.reason(), message).with_source(error).retryable_if(may_pass)
+    }
+}
+
+/// Adds what only this ConfigMap of settings has to the state of its cluster. Returns the records that have changed.
+pub async fn copy_from_settings(api: &ApiClient, config_map: &str) -> Result<Vec<StateRecord>, ReportedError> {
+    let source = RecordPlace::in_settings(api, config_map, StateRecord::Revocations);
+    let data = find(api, config_map).await.map_err(|error| source.failure("read", &error))?.unwrap_or_default().data;
+    if StateRecord::ALL.iter().all(|record| !data.contains_key(record.name())) {
+        return Ok(Vec::new());
+    }
+    // Agents and doctor report settings that are invalid.
+    let Some(Ok(cluster)) = data.get(SETTINGS_KEY).map(|text| cluster::parse_settings(SETTINGS_KEY, text.as_bytes()))
+    else {
+        return Ok(Vec::new());
+    };
+    let mut changed = Vec::new();
+    for record in StateRecord::ALL {
+        let Some(copy) = data.get(record.name()) else { continue };
+        let merge = |stored: Option<&str>| record.merged(stored, copy, &cluster.cluster_id, SystemTime::now());
+        if RecordPlace::in_state(api, &cluster.name, record).change(merge).await? {
+            changed.push(record);
+        }
+    }
+    Ok(changed)
+}
+
+async fn find(api: &ApiClient, name: &str) -> ApiResult<Option<StoredConfigMap>> {
+    api.find(&ApiResource::CONFIG_MAPS.named(api.namespace(), name)?).await
+}

@@ -1,0 +1,108 @@
+//! The keys and files of the records, and what becomes of two copies of one.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use serde_json::{Value, json};
+
+use crate::access::{REVOCATIONS_KEY, RevocationList};
+use crate::base::{Reason, ReportedError};
+use crate::cluster::Cluster;
+use crate::kafka::ClusterId;
+use crate::recovery::{RECOVERY_KEY, RecoveryRecord};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StateRecord {
+    Revocations,
+    Recovery,
+}
+
+pub type ConfigMapData = BTreeMap<String, String>;
+
+/// One for all clusters of a namespace. With a fixed name, RBAC can grant write access to this ConfigMap alone.
+pub const STATE_CONFIG_MAP: &str = "kraftlet-state";
+
+/// The version of the names of the keys. Each record has a version of its own.
+pub(crate) const FORMAT_ANNOTATION: (&str, &str) = ("kraftlet.dev/state-format", "1");
+
+/// In the mount of the settings.
+const STATE_FOLDER: &str = "kraftlet-state";
+
+impl StateRecord {
+    pub const ALL: [Self; 2] = [Self::Revocations, Self::Recovery];
+
+    /// Its key in the ConfigMap of the settings, and the name of its files.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Revocations => REVOCATIONS_KEY,
+            Self::Recovery => RECOVERY_KEY,
+        }
+    }
+
+    /// Its key in [`STATE_CONFIG_MAP`].
+    pub fn state_key(self, cluster: &str) -> String {
+        format!("{cluster}.{}", self.name())
+    }
+
+    /// The copies that a pod with this settings file may have.
+    pub fn files(self, settings: &Path) -> [PathBuf; 2] {
+        [settings.with_file_name(STATE_FOLDER).join(self.name()), settings.with_file_name(self.name())]
+    }
+
+    pub fn reason_of_loss(self) -> Reason {
+        match self {
+            Self::Revocations => Reason::RevocationsNotStored,
+            Self::Recovery => Reason::RecoveryRecordMissing,
+        }
+    }
+
+    /// The text in place of `stored` that also has what `copy` has; `None` if `stored` lacks nothing.
+    pub(crate) fn merged(
+        self,
+        stored: Option<&str>,
+        copy: &str,
+        cluster_id: &ClusterId,
+        now: SystemTime,
+    ) -> Result<Option<String>, ReportedError> {
+        match self {
+            Self::Revocations => RevocationList::parse_for_change(copy.as_bytes())?.added_to(stored, now),
+            Self::Recovery => RecoveryRecord::decode(copy.as_bytes(), cluster_id)?.in_place_of(stored),
+        }
+    }
+
+    /// Whether `copy` has something that none of the `others` has. A text that cannot be read has nothing.
+    fn has_more(self, copy: &str, others: &[&str], cluster_id: &ClusterId, now: SystemTime) -> bool {
+        match self {
+            Self::Revocations => {
+                let parse = |text: &str| RevocationList::parse(text.as_bytes()).unwrap_or_default();
+                let kept = Vec::from_iter(others.iter().flat_map(|text| Vec::from(parse(text))));
+                RevocationList::from(kept).lacks(&parse(copy), now).any(|entry| !entry.is_undone)
+            }
+            Self::Recovery => {
+                let revision =
+                    |text: &str| RecoveryRecord::decode(text.as_bytes(), cluster_id).map_or(0, |one| one.revision);
+                revision(copy) > others.iter().map(|text| revision(text)).max().unwrap_or_default()
+            }
+        }
+    }
+}
+
+/// The source of a projected volume with the records of a cluster. Most clusters have none.
+pub fn volume_source(cluster: &str) -> Value {
+    let item = |record: StateRecord| json!({"key": record.state_key(cluster), "path": format!("{STATE_FOLDER}/{}", record.name())});
+    json!({"configMap": {"name": STATE_CONFIG_MAP, "optional": true, "items": StateRecord::ALL.map(item)}})
+}
+
+/// The records that would lose something if the pods had the settings `after` instead of `before`.
+pub fn lost_records(
+    cluster: &Cluster,
+    [before, after, state]: [&ConfigMapData; 3],
+    now: SystemTime,
+) -> impl Iterator<Item = StateRecord> {
+    StateRecord::ALL.into_iter().filter(move |record| {
+        let others = [after.get(record.name()), state.get(&record.state_key(&cluster.name))];
+        let others = Vec::from_iter(others.into_iter().flatten().map(String::as_str));
+        before.get(record.name()).is_some_and(|copy| record.has_more(copy, &others, &cluster.cluster_id, now))
+    })
+}
