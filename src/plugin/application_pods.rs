@@ -6,6 +6,7 @@ use clap::Args;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use crate::access::ClusterAccess;
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::error_chain;
 use crate::cluster::{ClientPolicy, ClusterPod};
@@ -15,7 +16,7 @@ use crate::kubernetes::{
     annotation, list, object_name, text,
 };
 use crate::on_call::parse_timeout;
-use crate::plugin::cluster_clients::collect_clients;
+use crate::plugin::cluster_clients::{collect_clients, collect_revocations};
 use crate::plugin::decisions::client_evidence::{ApplicationPod, ClientEvidence};
 use crate::plugin::session::{ClusterSession, RESPONSE_TIMEOUT};
 use crate::{agent_api, program};
@@ -39,19 +40,25 @@ pub(crate) async fn observe_clients(
     quiet_period: Duration,
 ) -> Result<ClientEvidence, ApiError> {
     // The nodes come first, so that the sidecars know every leaf that these have seen.
-    let seen = collect_clients(session, pods, orders_port).await;
+    let (seen, nodes) =
+        tokio::join!(collect_clients(session, pods, orders_port), collect_revocations(session, pods, orders_port));
+    let revoked = ClusterAccess { nodes, ..ClusterAccess::default() }.known_entries();
     let mut applications = Vec::new();
     for namespace in policy.map(ClientPolicy::namespaces).unwrap_or_default() {
         applications.extend(query_namespace(session, namespace).await?);
     }
     let now = seen.listed_at.unwrap_or_else(SystemTime::now);
-    Ok(ClientEvidence { seen, pods: applications, policy: policy.cloned(), quiet_period, now })
+    Ok(ClientEvidence { seen, revoked, pods: applications, policy: policy.cloned(), quiet_period, now })
 }
 
-/// Makes the sidecar of the pod `<namespace>/<name>` query the signer now.
-pub(crate) async fn order_refresh(session: &ClusterSession, pod: &str) -> Result<(), AgentError> {
-    let (namespace, name) = pod.split_once('/').unwrap_or_default();
-    agent_api::refresh_client_sidecar(&sidecar(session, namespace, name), Instant::now() + RESPONSE_TIMEOUT).await
+/// Makes the sidecars of these pods (`<namespace>/<name>`) query the signer now.
+pub(crate) async fn order_refresh(session: &ClusterSession, pods: &[&str]) -> Vec<Result<(), AgentError>> {
+    let order = |pod: &&str| {
+        let (namespace, name) = pod.split_once('/').unwrap_or_default();
+        let target = sidecar(session, namespace, name);
+        async move { agent_api::refresh_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await }
+    };
+    program::run_concurrently(MAX_CONCURRENT_QUERIES, Vec::from_iter(pods.iter().map(order))).await
 }
 
 /// What the sidecar of one pod reports, or why that is unknown.

@@ -31,6 +31,7 @@ mod application_pods;
 mod revoked_pod;
 mod revoke;
 mod rotation_observer;
+mod rotation_actions;
 mod rotate_ca;
 mod forget_old_trust;
 mod log_level;

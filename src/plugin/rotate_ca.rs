@@ -6,17 +6,17 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
+use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
-use crate::health::OrderKind;
-use crate::on_call;
 use crate::on_call::{parse_timeout, span};
 use crate::pki::Fingerprint;
-use crate::plugin::application_pods;
 use crate::plugin::application_pods::QuietPeriodArgs;
-use crate::plugin::decisions::client_evidence::RotationHold;
-use crate::plugin::decisions::rotation_stage::{RotationAction, RotationOverrides, RotationStage, next_step};
+use crate::plugin::decisions::client_evidence::{RotationHold, UNKNOWN_CLIENTS};
+use crate::plugin::decisions::rotation_stage::{
+    RotationAction, RotationOverrides, RotationStage, RotationStep, next_step,
+};
 use crate::plugin::progress::CommandProgress;
+use crate::plugin::rotation_actions::RotationActor;
 use crate::plugin::rotation_observer::{ObservedRotation, RotationObserver};
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::{CommandError, Exit};
@@ -29,7 +29,7 @@ use crate::program::{CommandError, Exit};
 
 The stages are: trust the next CA, issue certificates with it, remove the old CA. A stage ends when all nodes and \
 all applications with the sidecar have confirmed it, and no other client would be locked out. Until then, the \
-command names what it waits for. No pod restarts. After Ctrl-C or a timeout, run it again: it continues the rotation \
+command names what it waits for. The last stage ends the connections of the old CA. No pod restarts. After Ctrl-C or a timeout, run it again: it continues the rotation \
 that is in progress, and otherwise starts one.
 
 Required permissions: list pods; get and create pods/portforward, also in the namespaces of clients.allow; get \
@@ -58,19 +58,21 @@ struct Rotation<'a> {
     session: &'a ClusterSession,
     args: &'a KubectlRotateCaArgs,
     observer: RotationObserver<'a>,
-    overrides: RotationOverrides,
     progress: CommandProgress,
 }
 
 /// After an action. It doubles while nothing changes, because an observation queries every application.
-const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(500);
-const MAX_POLL_INTERVAL: Duration = Duration::from_secs(8);
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(4);
+
+/// What an action begins is usually done within this time, and is not worth a line.
+const SILENT_WAIT: Duration = Duration::from_secs(2);
+
+/// With `--lock-out`, how long a step waits for sidecars that respond.
+const SIDECAR_WAIT: Duration = Duration::from_secs(5);
 
 /// The signer permits a pod one request in twenty seconds.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
-
-/// As for `kubectl kraftlet renew`.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Further ones are only counted.
 const MAX_SHOWN_HOLDS: usize = 50;
@@ -85,10 +87,6 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(
             session: &session,
             args,
             observer: RotationObserver::new(&session, args.orders.port, args.quiet.quiet_period).await?,
-            overrides: RotationOverrides {
-                is_trusted_outside: args.trusted_outside,
-                locked_out: args.lock_out.clone(),
-            },
             progress: CommandProgress::new(operation, args.timeout, Reason::CaRotationTimedOut),
         };
         if args.dry_run { rotation.print_plan().await } else { rotation.run().await }
@@ -106,7 +104,7 @@ impl Rotation<'_> {
     async fn print_plan(&self) -> Result<(), CommandError> {
         let observed = self.observe().await?;
         let observation = &observed.observation;
-        let step = next_step(observation, &self.overrides);
+        let step = self.plan(&observed, false);
         self.print_earlier_rotation(step.stage, &observed);
         self.progress.print(&step.stage.to_string());
         step.actions.iter().for_each(|action| self.progress.print(&format!("  next: {action}")));
@@ -128,19 +126,17 @@ impl Rotation<'_> {
     async fn run(&self) -> Result<(), CommandError> {
         let deadline = Instant::now() + self.args.timeout;
         let mut stage = RotationStage::Idle;
-        let mut first_signing: Option<Fingerprint> = None;
         let mut printed_holds = Vec::new();
         let mut performed_at: BTreeMap<RotationAction, Instant> = BTreeMap::new();
         let mut interval = FIRST_POLL_INTERVAL;
         self.progress.bar.set_length(3);
         self.progress.print(UNKNOWABLE);
+        let mut observed = self.observe().await?;
+        let first_signing = observed.observation.signing;
+        self.print_earlier_rotation(self.plan(&observed, false).stage, &observed);
+        let mut acted_at = Instant::now();
         loop {
-            let observed = self.observe().await?;
-            let step = next_step(&observed.observation, &self.overrides);
-            if first_signing.is_none() {
-                first_signing = Some(observed.observation.signing);
-                self.print_earlier_rotation(step.stage, &observed);
-            }
+            let step = self.plan(&observed, acted_at.elapsed() < SIDECAR_WAIT);
             if step.stage == RotationStage::Idle && stage != RotationStage::Idle && step.holds.is_empty() {
                 self.print_result(first_signing, &observed);
                 return Ok(());
@@ -154,29 +150,29 @@ impl Rotation<'_> {
             if step.stage > stage {
                 stage = step.stage;
                 performed_at.clear();
+                printed_holds.clear();
                 self.progress.bar.set_position(stage.completed());
                 self.progress.print(&stage.to_string());
             }
             let is_due =
-                |action: &RotationAction| performed_at.get(action).is_none_or(|at| at.elapsed() > REPEAT_INTERVAL);
-            let due: Vec<RotationAction> = step.actions.into_iter().filter(is_due).collect();
-            interval = if due.is_empty() { (2 * interval).min(MAX_POLL_INTERVAL) } else { FIRST_POLL_INTERVAL };
+                |action: &&RotationAction| performed_at.get(*action).is_none_or(|at| at.elapsed() > REPEAT_INTERVAL);
+            let due = Vec::from_iter(step.actions.iter().filter(is_due).cloned());
             let is_late = Instant::now() >= deadline;
-            if (due.is_empty() || is_late) && step.holds != printed_holds {
-                self.print_holds("waits for", &step.holds);
-                self.print_advice(step.stage, &observed);
-                printed_holds.clone_from(&step.holds);
+            if is_late || due.is_empty() && acted_at.elapsed() > SILENT_WAIT {
+                self.print_new_holds(&step, &mut printed_holds);
             }
             if is_late {
                 return Err(self.timeout_error(stage, &step.holds));
             }
-            for action in due {
-                if self.perform(&action, &observed).await? {
-                    performed_at.insert(action, Instant::now());
-                }
+            interval = (2 * interval).min(MAX_POLL_INTERVAL);
+            if !due.is_empty() && self.actor(&observed).perform(&due).await? {
+                acted_at = Instant::now();
+                performed_at.extend(due.into_iter().map(|action| (action, acted_at)));
+                interval = FIRST_POLL_INTERVAL;
             }
             self.progress.bar.set_message(stage.to_string());
             sleep(interval).await;
+            observed = self.observe().await?;
         }
     }
 
@@ -184,40 +180,23 @@ impl Rotation<'_> {
         self.progress.retry_until("observing", async || self.observer.observe().await).await
     }
 
-    /// Returns false if the Secret has changed since it was observed.
-    async fn perform(&self, action: &RotationAction, observed: &ObservedRotation) -> Result<bool, CommandError> {
-        self.progress.print(&format!("  {action}"));
-        match action {
-            RotationAction::Signer(order) => {
-                match self.session.api.patch(&self.observer.secret_path, &order.patch(&observed.secret)).await {
-                    Err(error) if error.is_conflict() => return Ok(false),
-                    patched => patched.map_err(|error| self.progress.api_failure(&error))?,
-                }
-            }
-            RotationAction::Renew { pod, certificate } => {
-                self.order(pod, &OrderKind::Renew { certificate: Some(BoundedText::new(certificate)) }, observed)
-                    .await?;
-            }
-            RotationAction::Forget { pod, certificate } => {
-                self.order(pod, &OrderKind::ForgetOldTrust { certificate: BoundedText::new(certificate) }, observed)
-                    .await?;
-            }
-            // The pod holds the stage until it has the files, or is gone.
-            RotationAction::Refresh { pod } => {
-                if let Err(error) = application_pods::order_refresh(self.session, pod).await {
-                    self.progress.print(&format!("  {pod}: {}", error_chain(&error)));
-                }
-            }
-        }
-        Ok(true)
+    fn plan(&self, observed: &ObservedRotation, waits_for_sidecars: bool) -> RotationStep {
+        let overrides = RotationOverrides {
+            is_trusted_outside: self.args.trusted_outside,
+            locked_out: self.args.lock_out.clone(),
+            waits_for_sidecars,
+        };
+        next_step(&observed.observation, &overrides)
     }
 
-    /// A failure ends the command, so that it affects only one node.
-    async fn order(&self, pod: &str, order: &OrderKind, observed: &ObservedRotation) -> Result<(), CommandError> {
-        let Some(pod) = observed.pods.iter().find(|one| one.name() == pod) else { return Ok(()) };
-        let agent = self.session.orders_port(pod, self.args.orders.port);
-        let number = on_call::send(&agent, order).await?;
-        on_call::wait_until_done(&agent, number, ORDER_TIMEOUT, &self.progress.bar).await.map(drop)
+    fn actor<'a>(&'a self, observed: &'a ObservedRotation) -> RotationActor<'a> {
+        RotationActor {
+            session: self.session,
+            progress: &self.progress,
+            secret_path: &self.observer.secret_path,
+            orders_port: self.args.orders.port,
+            observed,
+        }
     }
 
     /// After stage 1, the CA that signs is already the new one of that rotation.
@@ -230,17 +209,32 @@ impl Rotation<'_> {
         }
     }
 
-    fn print_result(&self, first_signing: Option<Fingerprint>, observed: &ObservedRotation) {
+    fn print_result(&self, first_signing: Fingerprint, observed: &ObservedRotation) {
+        let ClusterSession { cluster, flags, .. } = self.session;
+        if !observed.keep_connections.is_empty() {
+            let pods = BoundedText::new(observed.keep_connections.join(", "));
+            self.progress.print(&format!(
+                "connections of the old CA stay open in {pods}, which have no engine of 0.3.0 or later; to end them: \
+                 kubectl kraftlet restart --cluster {cluster}{flags}"
+            ));
+        }
         let subject = observed.signing.subject();
-        let result = if first_signing == Some(observed.observation.signing) {
-            format!(
-                "the earlier rotation is complete, and the CA is still {subject}; back it up, or run the command \
-                 again to replace it"
-            )
+        let result = if first_signing == observed.observation.signing {
+            format!("the earlier rotation is complete, and the CA is now {subject}; back it up")
         } else {
             format!("the CA is now {subject}; back it up")
         };
         self.progress.print(&result);
+    }
+
+    fn print_new_holds(&self, step: &RotationStep, printed: &mut Vec<RotationHold>) {
+        let new = Vec::from_iter(step.holds.iter().filter(|hold| !printed.contains(hold)).cloned());
+        self.print_holds("waits for", &new);
+        let advice = self.advice(step.stage, &step.holds);
+        if let Some(advice) = advice.filter(|advice| Some(advice) != self.advice(step.stage, printed).as_ref()) {
+            self.progress.print(&format!("  {advice}"));
+        }
+        printed.clone_from(&step.holds);
     }
 
     fn print_holds(&self, verb: &str, holds: &[RotationHold]) {
@@ -252,25 +246,25 @@ impl Rotation<'_> {
         }
     }
 
-    fn print_advice(&self, stage: RotationStage, ObservedRotation { observation, .. }: &ObservedRotation) {
-        let clients = &observation.clients;
+    fn advice(&self, stage: RotationStage, holds: &[RotationHold]) -> Option<String> {
         let ClusterSession { cluster, flags, .. } = self.session;
-        let new_secret =
-            format!("a new Secret (kubectl kraftlet client NAME --cluster {cluster}{flags}) and a restart");
-        let is_unconfirmed =
-            || !self.args.trusted_outside && !clients.outside_clients(&observation.listeners).is_empty();
-        let advice = match stage {
-            RotationStage::Trust if observation.is_published && is_unconfirmed() => format!(
-                "Clients without the sidecar need {new_secret} within a day. Then run this command with --trusted-outside."
-            ),
-            RotationStage::Remove
-                if !observation.old.is_empty() && !clients.old_ca_users(&observation.old).is_empty() =>
-            {
-                format!("Clients without the sidecar need {new_secret}. To go on without one, add --lock-out CLIENT.")
+        let need = format!(
+            "Clients without the sidecar need a new Secret (kubectl kraftlet client NAME --cluster {cluster}{flags}) \
+             and a restart"
+        );
+        let has_outside_client = holds.iter().any(|hold| hold.needs_new_files);
+        match stage {
+            RotationStage::Trust if has_outside_client => {
+                Some(format!("{need} within a day. Then run this command with --trusted-outside."))
             }
-            RotationStage::Idle | RotationStage::Trust | RotationStage::Issue | RotationStage::Remove => return,
-        };
-        self.progress.print(&format!("  {advice}"));
+            RotationStage::Trust if holds.iter().any(|hold| hold.name == UNKNOWN_CLIENTS) => {
+                Some("If all clients have the sidecar or trust the next CA, add --trusted-outside.".to_owned())
+            }
+            RotationStage::Remove if has_outside_client => {
+                Some(format!("{need}. To go on without one, add --lock-out CLIENT."))
+            }
+            RotationStage::Idle | RotationStage::Trust | RotationStage::Issue | RotationStage::Remove => None,
+        }
     }
 
     fn timeout_error(&self, stage: RotationStage, holds: &[RotationHold]) -> CommandError {

@@ -8,6 +8,7 @@ use crate::certificates::AnchorFingerprints;
 use crate::cluster::{CertificateConfig, Cluster, ClusterPod, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
 use crate::kubernetes::{ApiResource, MODE_ANNOTATION, ResourcePath, TRUST_CONFIG_MAP};
+use crate::on_call::AgentResponse;
 use crate::pki;
 use crate::pki::Certificate;
 use crate::plugin::decisions::client_evidence::RotationHold;
@@ -17,6 +18,7 @@ use crate::plugin::session::ClusterSession;
 use crate::plugin::settings::SettingsConfigMap;
 use crate::plugin::{application_pods, signer};
 use crate::program::{CommandError, Exit};
+use crate::reload::LeafStatus;
 use crate::signer::{CaGenerations, CaSecret, parse_ca_secret};
 
 pub(crate) struct RotationObserver<'a> {
@@ -31,6 +33,8 @@ pub(crate) struct ObservedRotation {
     pub secret: CaSecret,
     pub signing: Certificate,
     pub pods: Vec<ClusterPod>,
+    /// The pods in which a connection outlasts the removal of its CA.
+    pub keep_connections: Vec<String>,
 }
 
 /// That of `manifests/install`.
@@ -70,7 +74,10 @@ impl<'a> RotationObserver<'a> {
             Exit::Retryable => StepError::NotYet(error.message()),
             Exit::ActionRequired | Exit::NotHealthy | Exit::Undetermined | Exit::Usage => StepError::Failed(error),
         })?;
-        let (stores, unknown_nodes) = self.observe_nodes(&settings, &pods, &cas).await;
+        let statuses = session.fetch_statuses(&pods).await;
+        let (stores, unknown_nodes) = observe_nodes(&settings, &pods, &statuses, &cas);
+        let keeping = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(keeps_connections));
+        let keep_connections = keeping.map(|(agent, _)| agent.name.clone()).collect();
         let policy = settings.clients.as_ref();
         let clients = application_pods::observe_clients(session, &pods, self.orders_port, policy, self.quiet_period);
         let listeners = settings
@@ -81,44 +88,53 @@ impl<'a> RotationObserver<'a> {
             signing: cas.signing.fingerprint(),
             next: cas.next.as_ref().map(Certificate::fingerprint),
             old: fingerprints(&cas.old),
-            is_published: !cas.is_preparing_next && fingerprints(&published) == fingerprints(cas.all()),
+            is_published: !cas.has_pending_step && fingerprints(&published) == fingerprints(cas.all()),
             stores,
             unknown_nodes,
             listeners: listeners.map(|listener| listener.name.clone()).collect(),
             clients: clients.await?,
         };
-        Ok(ObservedRotation { observation, secret, signing: cas.signing, pods })
+        Ok(ObservedRotation { observation, secret, signing: cas.signing, pods, keep_connections })
     }
+}
 
-    async fn observe_nodes(
-        &self,
-        settings: &Cluster,
-        pods: &[ClusterPod],
-        cas: &CaGenerations,
-    ) -> (Vec<NodeStore>, Vec<RotationHold>) {
-        let existing: BTreeSet<&str> = pods.iter().map(ClusterPod::name).collect();
-        let wanted = settings.pools.iter().flat_map(|pool| pool.pods()).map(|pod| pod.to_string());
-        let missing = wanted.filter(|pod| !existing.contains(pod.as_str()));
-        let mut unknown: Vec<_> = missing.map(|pod| RotationHold::new(pod, "the pod does not exist")).collect();
-        let mut stores = Vec::new();
-        for (pod, (_, response)) in pods.iter().zip(self.session.fetch_statuses(pods).await) {
-            match response {
-                Ok(snapshot) if snapshot.certificates.is_empty() && settings.agent_certificate().is_some() => {
-                    unknown.push(RotationHold::new(pod.name(), "its agent reports no certificate"));
-                }
-                Ok(snapshot) => {
-                    for certificate in &snapshot.certificates {
-                        match node_store(pod.name(), &snapshot, certificate, settings, cas) {
-                            Some(store) => stores.push(store),
-                            None => unknown.extend(earlier_settings_hold(pod.name(), certificate, settings, cas)),
-                        }
+fn observe_nodes(
+    settings: &Cluster,
+    pods: &[ClusterPod],
+    statuses: &[AgentResponse],
+    cas: &CaGenerations,
+) -> (Vec<NodeStore>, Vec<RotationHold>) {
+    let existing: BTreeSet<&str> = pods.iter().map(ClusterPod::name).collect();
+    let wanted = settings.pools.iter().flat_map(|pool| pool.pods()).map(|pod| pod.to_string());
+    let missing = wanted.filter(|pod| !existing.contains(pod.as_str()));
+    let mut unknown: Vec<_> = missing.map(|pod| RotationHold::new(pod, "the pod does not exist")).collect();
+    let mut stores = Vec::new();
+    for (pod, (_, response)) in pods.iter().zip(statuses) {
+        match (response, pod.not_ready_reason()) {
+            (Ok(snapshot), _) if snapshot.certificates.is_empty() && settings.agent_certificate().is_some() => {
+                unknown.push(RotationHold::new(pod.name(), "its agent reports no certificate"));
+            }
+            (Ok(snapshot), Some(cause)) if snapshot.channels.iter().all(|one| one.status == LeafStatus::Unknown) => {
+                unknown.push(RotationHold::new(pod.name(), format!("Kafka accepts no connections: {cause}")));
+            }
+            (Ok(snapshot), _) => {
+                for certificate in &snapshot.certificates {
+                    match node_store(pod.name(), snapshot, certificate, settings, cas) {
+                        Some(store) => stores.push(store),
+                        None => unknown.extend(earlier_settings_hold(pod.name(), certificate, settings, cas)),
                     }
                 }
-                Err(error) => unknown.push(RotationHold::new(pod.name(), error_chain(&error))),
             }
+            (Err(error), _) => unknown.push(RotationHold::new(pod.name(), error_chain(error))),
         }
-        (stores, unknown)
     }
+    (stores, unknown)
+}
+
+/// Only the engine ends connections, and only since 0.3.0.
+fn keeps_connections(snapshot: &Snapshot) -> bool {
+    let is_earlier = ["0.1.", "0.2."].iter().any(|release| snapshot.agent.version.as_str().starts_with(release));
+    is_earlier || snapshot.agent.reload != Some(ReloadSetting::Engine)
 }
 
 async fn read_settings(session: &ClusterSession, pods: &[ClusterPod]) -> Result<Cluster, CommandError> {

@@ -1,5 +1,8 @@
 //! The stage of a rotation in the Secret of a CA, and the annotations by which a person ends a stage early.
 
+use std::time::SystemTime;
+
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::pki::Certificate;
@@ -12,8 +15,8 @@ pub struct CaGenerations {
     pub signing: Certificate,
     pub next: Option<Certificate>,
     pub old: Vec<Certificate>,
-    /// Whether the signer still has to create the next CA, or to record that it has published it.
-    pub is_preparing_next: bool,
+    /// Whether the signer has not carried out an order yet, or has not recorded that it has published the next CA.
+    pub has_pending_step: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +37,9 @@ impl CaGenerations {
         let signing = anchors.next()?;
         let next = state.next.and_then(|_| anchors.next());
         let is_preparing_next = state.next.map_or(state.is_requested, |next| next.trusted_since.is_none());
-        Some(Self { signing, next, old: anchors.collect(), is_preparing_next })
+        let long_ago = LONG_AGO.parse::<Timestamp>().ok().map(SystemTime::from);
+        let is_ordered = [state.next.and_then(|next| next.trusted_since), state.old_until].contains(&long_ago);
+        Some(Self { signing, next, old: anchors.collect(), has_pending_step: is_preparing_next || is_ordered })
     }
 
     pub fn all(&self) -> impl Iterator<Item = &Certificate> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::access::{ClusterClients, ObservedClient, PresentedCertificate};
+use crate::access::{ClusterClients, FailureCause, ObservedClient, PresentedCertificate, RevocationList};
 use crate::certificates::AnchorFingerprints;
 use crate::cluster::ClientPolicy;
 use crate::health::{ClientEngineState, ClientSidecarStatus};
@@ -14,6 +14,7 @@ use crate::pki::MAX_BACKDATED_BY;
 #[derive(Debug, Clone)]
 pub(crate) struct ClientEvidence {
     pub seen: ClusterClients,
+    pub revoked: RevocationList,
     pub pods: Vec<ApplicationPod>,
     pub policy: Option<ClientPolicy>,
     /// How long a client counts as present after its last connection.
@@ -37,6 +38,8 @@ pub(crate) struct RotationHold {
     /// A pod, a principal, [`UNKNOWN_CLIENTS`] or the signer.
     pub name: String,
     pub cause: String,
+    /// Whether it is a client without the sidecar, to which a person must give new files.
+    pub needs_new_files: bool,
 }
 
 /// The name for the clients that the nodes may have missed.
@@ -57,9 +60,10 @@ impl ClientEvidence {
         };
         let hold = |client: &ObservedClient| {
             let cause = format!("it has no sidecar, so it is unknown whether it trusts the next CA{}", from(client));
-            RotationHold::new(client.principal(), cause)
+            self.hold_for(client, cause)
         };
-        let mut holds: Vec<RotationHold> = self.usable_clients().filter(is_outside).map(hold).collect();
+        let can_connect = |client: &&ObservedClient| !self.has_expired(client);
+        let mut holds = Vec::from_iter(self.usable_clients().filter(can_connect).filter(is_outside).map(hold));
         holds.sort();
         holds.dedup_by(|later, first| later.name == first.name);
         holds.extend(self.coverage_holds());
@@ -73,7 +77,7 @@ impl ClientEvidence {
         let is_unconfirmed = |status: &ClientSidecarStatus| {
             status.engine == ClientEngineState::NotUsed && self.seen.clients.iter().any(|one| is_from(one, status))
         };
-        let pods = self.pods.iter().filter(|pod| pod.status.as_ref().is_ok_and(is_unconfirmed));
+        let pods = self.served_pods().filter(|pod| pod.status.as_ref().is_ok_and(is_unconfirmed));
         pods.map(|pod| RotationHold::new(&pod.name, cause)).collect()
     }
 
@@ -88,14 +92,14 @@ impl ClientEvidence {
                 _ => "it is connected with a certificate of the old CA".to_owned(),
             };
             match self.pod_with(certificate) {
-                // Open connections survive the removal of a CA, and new ones have the present leaf.
+                // The removal ends its connections, and it opens new ones with the present leaf.
                 Some((_, status)) if status.engine == ClientEngineState::Current && has_left(status, old) => {}
                 Some((name, status)) if is_present || !self.has_returned(status, old) => {
                     holds.insert(RotationHold::new(name, format!("{usage}; want its Kafka clients created again")));
                 }
                 None if is_present || !self.is_of_sidecar(certificate) && !self.is_replaced(client, old) => {
                     let cause = format!("{usage} (serial {}){}", certificate.serial, from(client));
-                    holds.insert(RotationHold::new(client.principal(), cause));
+                    holds.insert(self.hold_for(client, cause));
                 }
                 Some(_) | None => {}
             }
@@ -103,11 +107,37 @@ impl ClientEvidence {
         holds.into_iter().chain(self.coverage_holds()).collect()
     }
 
-    /// Without the nodes themselves, and without clients that cannot connect again anyway.
+    /// Without the pods whose present certificate is revoked.
+    pub(crate) fn served_pods(&self) -> impl Iterator<Item = &ApplicationPod> {
+        let is_revoked = |status: &ClientSidecarStatus| status.leaf.as_ref().is_some_and(|leaf| self.is_revoked(leaf));
+        self.pods.iter().filter(move |pod| !pod.status.as_ref().is_ok_and(is_revoked))
+    }
+
+    /// Without the nodes themselves, and without clients that have no connection and cannot open one.
     fn usable_clients(&self) -> impl Iterator<Item = &ObservedClient> {
-        let has_expired =
-            |client: &ObservedClient| client.certificate.as_ref().is_some_and(|one| one.not_after < self.now);
-        self.seen.clients.iter().filter(move |client| !client.is_node && !has_expired(client))
+        self.seen.clients.iter().filter(|client| {
+            let is_revoked = client.certificate.as_ref().is_some_and(|one| self.is_revoked(one));
+            let is_gone = client.connections == 0 && self.has_expired(client);
+            !client.is_node && !is_revoked && !is_gone
+        })
+    }
+
+    fn has_expired(&self, client: &ObservedClient) -> bool {
+        client.certificate.as_ref().is_some_and(|one| one.not_after < self.now)
+    }
+
+    /// The entries of a CRL are not reported, but the handshakes that have failed because of them are.
+    fn is_revoked(&self, certificate: &PresentedCertificate) -> bool {
+        let is_same = |client: &&ObservedClient| client.certificate.as_ref() == Some(certificate);
+        let last_served_at = self.seen.clients.iter().filter(is_same).map(|client| client.last_handshake_at).max();
+        let mut refusals = self.seen.failures.iter().filter(|one| one.certificate.as_ref() == Some(certificate));
+        self.revoked.revokes(certificate, self.now)
+            || refusals.any(|one| one.cause == FailureCause::Revoked && Some(one.last_failed_at) > last_served_at)
+    }
+
+    fn hold_for(&self, client: &ObservedClient, cause: String) -> RotationHold {
+        let needs_new_files = !client.certificate.as_ref().is_some_and(|one| self.is_of_sidecar(one));
+        RotationHold { needs_new_files, ..RotationHold::new(client.principal(), cause) }
     }
 
     /// Whether the principal of a client that is gone has connected with another CA. If not, it may be a nightly job.
@@ -162,7 +192,7 @@ impl ClientEvidence {
 
 impl RotationHold {
     pub(crate) fn new(name: impl Into<String>, cause: impl Into<String>) -> Self {
-        Self { name: name.into(), cause: cause.into() }
+        Self { name: name.into(), cause: cause.into(), needs_new_files: false }
     }
 }
 

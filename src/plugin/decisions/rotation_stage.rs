@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use crate::base::reporting::BoundedText;
 use crate::certificates::AnchorFingerprints;
-use crate::health::{ClientEngineState, ClientSidecarStatus};
+use crate::health::{ClientEngineState, ClientSidecarStatus, OrderKind};
 use crate::pki::Fingerprint;
 use crate::plugin::decisions::client_evidence::{ClientEvidence, RotationHold};
 use crate::signer::CaRotationOrder;
@@ -55,6 +56,8 @@ pub(crate) struct RotationOverrides {
     pub is_trusted_outside: bool,
     /// The names of clients that hold no stage.
     pub locked_out: Vec<String>,
+    /// Whether sidecars that fetch their files hold the stage all the same. That takes them less than a second.
+    pub waits_for_sidecars: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,7 +102,7 @@ pub(crate) fn next_step(observed: &RotationObservation, overrides: &RotationOver
     let former = observed.stores.iter().flat_map(|store| &store.former);
     let old: AnchorFingerprints = observed.old.iter().chain(former).copied().collect();
     let stage = if !observed.is_published {
-        let cause = "it has not published the CAs of the Secret yet; kubectl kraftlet check shows whether it runs";
+        let cause = "it has not carried out the last step yet; kubectl kraftlet check shows whether it runs";
         planner.holds.push(RotationHold::new("signer", cause));
         if observed.next.is_some() || old.is_empty() { RotationStage::Trust } else { RotationStage::Remove }
     } else if let Some(next) = observed.next {
@@ -146,7 +149,8 @@ impl StagePlanner<'_> {
     fn issue(&mut self) -> bool {
         let signing = self.observed.signing;
         for store in &self.observed.stores {
-            if store.leaf_anchor != Some(signing) {
+            // An agent installs a leaf of the new CA only when it has seen that all nodes trust it.
+            if store.leaf_anchor != Some(signing) && self.observed.unknown_nodes.is_empty() {
                 self.actions.extend(store.renewal());
             }
             if store.leaf_anchor != Some(signing) || store.needed != Some(AnchorFingerprints::from([signing])) {
@@ -182,7 +186,7 @@ impl StagePlanner<'_> {
 
     fn check_applications(&mut self, cause: &str, has_files: impl Fn(&ClientSidecarStatus) -> bool) {
         let mut holds = Vec::new();
-        for pod in &self.observed.clients.pods {
+        for pod in self.observed.clients.served_pods() {
             let cause = match &pod.status {
                 Err(error) => format!("its sidecar does not confirm its files: {error}"),
                 Ok(status) if !has_files(status) => {
@@ -194,7 +198,12 @@ impl StagePlanner<'_> {
                 }
                 Ok(_) => continue,
             };
-            holds.push(RotationHold::new(&pod.name, cause));
+            let hold = RotationHold::new(&pod.name, cause);
+            if self.overrides.waits_for_sidecars && pod.status.as_ref().is_ok_and(|status| status.error.is_none()) {
+                self.holds.push(hold);
+            } else {
+                holds.push(hold);
+            }
         }
         self.hold_for_clients(holds);
     }
@@ -221,6 +230,21 @@ impl NodeStore {
 
     fn hold(&self, cause: &str) -> RotationHold {
         RotationHold::new(&self.pod, format!("{cause} (certificate {}: {})", self.certificate, self.state))
+    }
+}
+
+impl RotationAction {
+    /// The pod of the cluster that gets the order.
+    pub(crate) fn node_order(&self) -> Option<(&str, OrderKind)> {
+        match self {
+            Self::Renew { pod, certificate } => {
+                Some((pod, OrderKind::Renew { certificate: Some(BoundedText::new(certificate)) }))
+            }
+            Self::Forget { pod, certificate } => {
+                Some((pod, OrderKind::ForgetOldTrust { certificate: BoundedText::new(certificate) }))
+            }
+            Self::Signer(_) | Self::Refresh { .. } => None,
+        }
     }
 }
 
@@ -264,10 +288,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::access::testing::{DAY, at, certificate, client, cluster, node};
-    use crate::access::{CoverageGap, ObservedClient};
+    use crate::access::testing::{DAY, at, certificate, client, cluster, failure, node, revocation};
+    use crate::access::{CoverageGap, FailedHandshakes, FailureCause, ObservedClient, RevocationList};
     use crate::base::Reason;
-    use crate::base::reporting::BoundedText;
     use crate::cluster::parse_settings;
     use crate::plugin::decisions::client_evidence::ApplicationPod;
 
@@ -301,7 +324,7 @@ mod tests {
             anchors: cas(trusted).into_iter().collect(),
             leaf_anchors: vec![ca(signing)],
             serials: vec!["a1".parse().unwrap()],
-            leaf: None,
+            leaf: Some(certificate("CN=shop.web", "a1")),
             engine: ClientEngineState::Current,
             error: None,
         };
@@ -310,6 +333,7 @@ mod tests {
             certificates: {node: {source: {signer: {}}}}, clients: {allow: [{namespace: shop, serviceAccount: '*'}]}}";
         let clients = ClientEvidence {
             seen: cluster(vec![Ok(node(Vec::new()))]),
+            revoked: RevocationList::default(),
             pods: vec![ApplicationPod { name: "shop/web".to_owned(), status: Ok(status) }],
             policy: parse_settings("cluster.yaml", settings.as_bytes()).unwrap().clients,
             quiet_period: Duration::from_secs(600),
@@ -444,7 +468,7 @@ mod tests {
         check(&observed, SIGN);
         let observed = with_clients(observed, &[seen("CN=shop.web", "a1", "old", 9000)]);
         check(&observed, "Trust: wait for shop/web");
-        let trusted = RotationOverrides { is_trusted_outside: true, locked_out: Vec::new() };
+        let trusted = RotationOverrides { is_trusted_outside: true, ..Default::default() };
         assert_eq!(summary(&observed, &trusted), SIGN);
     }
 
@@ -464,7 +488,9 @@ mod tests {
             // A nightly job has not shown a new certificate.
             (vec![old(9000)], held),
             (vec![ObservedClient { anchors: Vec::new(), ..new }], held),
-            (vec![expired], REMOVE),
+            // The removal would end a connection that it cannot open again.
+            (vec![expired.clone()], held),
+            (vec![ObservedClient { connections: 0, ..expired }], REMOVE),
             (vec![ended_job], REMOVE),
             (vec![seen("CN=shop.job", "c1", "old", 601)], "Remove: wait for User:CN=shop.job"),
         ] {
@@ -506,10 +532,36 @@ mod tests {
     }
 
     #[test]
+    fn revoked_client_holds_no_stage() {
+        for (observed, want) in [(all_trust_next(), SIGN), (all_use_new(), REMOVE)] {
+            let mut observed = with_clients(observed, &[seen("CN=shop", "b1", "old", 9)]);
+            let mut in_crl = observed.clone();
+            observed.clients.revoked = vec![revocation("b1", 0), revocation("a1", 0)].into();
+            application(&mut observed).anchors.clear();
+            check(&observed, want);
+            let refused = failure(&certificate("CN=shop", "b1"));
+            in_crl.clients.seen.failures =
+                vec![FailedHandshakes { cause: FailureCause::Revoked, last_failed_at: at(NOW), ..refused }];
+            check(&in_crl, want);
+        }
+    }
+
+    #[test]
+    fn sidecar_that_responds_gets_its_files_before_a_lock_out() {
+        let mut observed = all_trust_next();
+        application(&mut observed).anchors.clear();
+        let mut overrides =
+            RotationOverrides { locked_out: vec!["all".to_owned()], waits_for_sidecars: true, ..Default::default() };
+        assert_eq!(summary(&observed, &overrides), "Trust: shop/web: update the files; wait for shop/web");
+        overrides.waits_for_sidecars = false;
+        assert!(summary(&observed, &overrides).ends_with("signer: issue certificates with the next CA"));
+    }
+
+    #[test]
     fn person_overrules_clients_but_no_node() {
         let clients = [seen("CN=shop", "b1", "old", 0), seen("CN=bank", "b2", "old", 0)];
-        let trusted = RotationOverrides { is_trusted_outside: true, locked_out: Vec::new() };
-        let lock_out = |name: &str| RotationOverrides { is_trusted_outside: false, locked_out: vec![name.to_owned()] };
+        let trusted = RotationOverrides { is_trusted_outside: true, ..Default::default() };
+        let lock_out = |name: &str| RotationOverrides { locked_out: vec![name.to_owned()], ..Default::default() };
         assert_eq!(summary(&with_clients(all_trust_next(), &clients), &trusted), SIGN);
         let mut last = with_clients(all_use_new(), &clients);
         assert_eq!(summary(&last, &trusted), "Remove: wait for User:CN=bank; wait for User:CN=shop");
