@@ -72,7 +72,8 @@ build() {
 seeds_of() {
     local tests="$REPO_DIR/tests"
     case "$1" in
-        checkpoint) find "$tests/golden" -name '*.checkpoint' ;;
+        chain) find "$tests/fixtures/chains" -type f ;;
+        checkpoint | log_segment) find "$tests/golden" -name '*.checkpoint' ;;
         jks) find "$tests/fixtures/stores" -name '*.jks' ;;
         meta_properties) find "$tests/golden" -name meta.properties ;;
         pem) find "$tests/fixtures" -name '*.pem' -o -name '*.crt' -o -name '*.key' ;;
