@@ -153,7 +153,10 @@ impl NodeRevocations {
             !entry.is_undone && (is_overdue(entry, now) || self.once_mounted.get(entry) == Some(entry))
         };
         let count = mounted.lacks(&self.list, now).filter(is_lost).count();
-        let message = format!("no ConfigMap has {count} of this node's revocations, so a new pod would not have them");
+        let message = format!(
+            "no ConfigMap has {count} of this node's revocations, so a new pod would not have them; kubectl kraftlet \
+             revoke --restore stores them"
+        );
         (count > 0).then_some(SourceProblem { reason: Reason::RevocationsNotStored, message, has_fallback: true })
     }
 }
