@@ -3,7 +3,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{ChildStdin, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
@@ -23,11 +23,23 @@ pub struct ConnectionClient {
 impl ConnectionClient {
     /// `options` for the JVM take precedence over those of the release.
     pub fn start(release: &KafkaRelease, log: &Path, options: &str) -> Result<Self> {
-        // Few cases need this program, so Java compiles it when it starts.
-        let source = repository().join("e2e/java/src/ConnectionClient.java");
-        let mut command = release.program(&source.display().to_string());
-        command.env("_JAVA_OPTIONS", options).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(append_to(log)?);
-        let process = ChildProcess::spawn("the connection client", &mut command, log)?;
+        Self::spawn(Self::command(release).env("_JAVA_OPTIONS", options), log)
+    }
+
+    /// `launcher` runs the program that follows it, for example in another network namespace.
+    pub fn start_with(mut launcher: Command, release: &KafkaRelease, log: &Path) -> Result<Self> {
+        let java = Self::command(release);
+        Self::spawn(launcher.arg(java.get_program()).args(java.get_args()), log)
+    }
+
+    /// Few cases need this program, so Java compiles it when it starts.
+    fn command(release: &KafkaRelease) -> Command {
+        release.program(&repository().join("e2e/java/src/ConnectionClient.java").display().to_string())
+    }
+
+    fn spawn(command: &mut Command, log: &Path) -> Result<Self> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(append_to(log)?);
+        let process = ChildProcess::spawn("the connection client", command, log)?;
         let (input, output) = process.streams();
         let (input, output) = input.zip(output).context("the connection client was started without pipes")?;
         let (sender, lines) = channel();

@@ -44,6 +44,7 @@ pub mod yaml_forms;
 pub mod java_client;
 pub mod kraftlet_client;
 pub mod connection_client;
+pub mod engine_handshake;
 pub mod cluster;
 pub mod api_stand_in;
 pub mod workload;

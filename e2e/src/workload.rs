@@ -21,9 +21,6 @@ use crate::wait;
 
 pub const TOPIC: &str = "load";
 
-/// In the folder of the cluster. It has the time and the latency of each acknowledged record.
-pub const LATENCY_FILE: &str = "load.latencies.tsv";
-
 /// The certificate of the clients, and the next CA of the nodes.
 #[derive(Debug)]
 pub struct ClientIdentities {
@@ -61,7 +58,6 @@ impl ClientIdentities {
         let keystore = self.folder.join("clients/pods/clients-0/run/tls/node/keystore.pem");
         text.push_str(&format!("ssl.keystore.type=PEM\nssl.keystore.location={}\n", keystore.display()));
         text.push_str(&format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", truststore.display()));
-        text.push_str(&format!("latency.file={}\n", self.folder.join(LATENCY_FILE).display()));
         let properties = self.folder.join("load.properties");
         fs::write(&properties, text)?;
         Ok(properties)

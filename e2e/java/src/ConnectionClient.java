@@ -3,6 +3,7 @@ import java.io.DataInputStream;
 import java.io.FileReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -34,6 +35,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  *
  * <pre>
  * connect             whether a request on a new connection is served
+ * probe               the same, or `unreachable` if the node does not accept a connection
  * hold                opens a connection, a session and a socket without a handshake, for `use`
  * use                 whether a request is served on each of them
  * create TOPIC COUNT  creates a topic with one partition and this number of replicas
@@ -49,6 +51,8 @@ public final class ConnectionClient {
     private static final byte[] REQUEST =
         ByteBuffer.allocate(14).putInt(10).putShort((short) 18).putShort((short) 0).putInt(1).putShort((short) -1).array();
     private static final int TIMEOUT_MS = 60_000;
+    /** The address of a deleted pod does not respond at all. */
+    private static final int PROBE_TIMEOUT_MS = 2_000;
     private static final int RECORD_BYTES = 1000;
 
     /** What `hold` has opened, and the clients of the benchmark, by properties file and address. */
@@ -90,6 +94,7 @@ public final class ConnectionClient {
     private String run(String[] words) throws Exception {
         switch (words[0]) {
             case "connect": return attempt(context(), socket());
+            case "probe": return probe();
             case "use": return use(HELD.remove(key));
             case "seen": return String.join(" ", SEEN);
             case "hold": hold(); break;
@@ -103,6 +108,14 @@ public final class ConnectionClient {
             default: throw new IllegalArgumentException(words[0]);
         }
         return "done";
+    }
+
+    private String probe() {
+        try {
+            return attempt(context(), socket(PROBE_TIMEOUT_MS));
+        } catch (IOException down) {
+            return "unreachable";
+        }
     }
 
     private void hold() throws Exception {
@@ -240,9 +253,14 @@ public final class ConnectionClient {
     }
 
     private Socket socket() throws IOException {
+        return socket(TIMEOUT_MS);
+    }
+
+    private Socket socket(int timeoutMs) throws IOException {
         String[] hostAndPort = address.split(":");
-        Socket socket = new Socket(hostAndPort[0], Integer.parseInt(hostAndPort[1]));
-        socket.setSoTimeout(TIMEOUT_MS);
+        Socket socket = new Socket();
+        socket.connect(new InetSocketAddress(hostAndPort[0], Integer.parseInt(hostAndPort[1])), timeoutMs);
+        socket.setSoTimeout(timeoutMs);
         socket.setTcpNoDelay(true);
         return socket;
     }

@@ -57,8 +57,7 @@ import org.apache.kafka.common.serialization.IntegerSerializer;
  * One producer for each partition (acks=all, idempotent) sends the numbers 0, 1, 2 …, and a consumer reads them. Each
  * second, a prober opens a new connection to every broker, with a full TLS handshake and one request. Another thread
  * queries the leader of the quorum. EVENT_LOG gets a line with all counters each second, and a line for each event, such
- * as an error or a new leaf. If CLIENT_PROPERTIES has the key `latency.file`, that file gets a line for each acknowledged
- * record: when it was sent, a tab, and the microseconds until its acknowledgement.
+ * as an error or a new leaf.
  *
  * After SIGTERM, the program waits until all sent records are acknowledged and received. Then it prints the totals: on
  * each line a name, a tab and a value. Exit code 0: no request or authentication failed, no connection was refused, and
@@ -80,7 +79,6 @@ public final class LoadClient {
     private final String topic;
     private final long pauseNs;
     private final PrintStream eventLog;
-    private final PrintStream latencyLog;
     private final CountDownLatch stopping = new CountDownLatch(1);
     private final List<KafkaProducer<Integer, Integer>> producers = new ArrayList<>();
     private final List<Sequence> sequences = new ArrayList<>();
@@ -183,8 +181,6 @@ public final class LoadClient {
         this.topic = topic;
         this.pauseNs = TimeUnit.SECONDS.toNanos(PARTITIONS) / recordsPerSecond;
         this.eventLog = new PrintStream(Path.of(eventLogFile).toFile());
-        String latencyFile = (String) properties.remove("latency.file");
-        this.latencyLog = latencyFile == null ? new PrintStream(OutputStream.nullOutputStream()) : new PrintStream(latencyFile);
         // Clients reconnect quickly to a broker that has restarted.
         properties.put("reconnect.backoff.max.ms", "500");
     }
@@ -267,12 +263,10 @@ public final class LoadClient {
         int leaderId = -1;
         while (!stopping.await(pauseNs, TimeUnit.NANOSECONDS)) {
             int number = sequence.next();
-            Instant sentAt = Instant.now();
             producers.get(partition).send(new ProducerRecord<>(topic, partition, partition, number), (at, problem) -> {
                 if (problem == null) {
                     sequence.acknowledge(number);
                     acknowledgedGap.mark();
-                    latencyLog.println(sentAt + "\t" + ChronoUnit.MICROS.between(sentAt, Instant.now()));
                 } else {
                     failed.incrementAndGet();
                     event("failed\trecord " + partition + "/" + number + "\t" + problem);

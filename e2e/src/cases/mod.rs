@@ -17,6 +17,8 @@ pub mod upgrade;
 pub mod logins;
 pub mod certificates;
 pub mod certificate_oracle;
+pub mod crl_oracle;
+pub mod old_clients;
 pub mod expired_leaf;
 pub mod doctor;
 pub mod why_ended;
@@ -42,7 +44,6 @@ pub mod install;
 pub mod release;
 pub mod kubernetes;
 pub mod benchmarks;
-pub mod rotation_benchmark;
 pub mod watching_benchmark;
 pub mod engine_benchmark;
 pub mod drain_benchmark;
@@ -90,6 +91,8 @@ pub fn all() -> Vec<TestCase> {
         property_oracle::cases(),
         certificates::cases(),
         certificate_oracle::cases(),
+        crl_oracle::cases(),
+        old_clients::cases(),
         formation::cases(),
         golden_files::cases(),
         attacks::cases(),
@@ -97,7 +100,6 @@ pub fn all() -> Vec<TestCase> {
         scripts::bare_machine_cases(),
         release::cases(),
         benchmarks::cases(),
-        rotation_benchmark::cases(),
         inject_benchmark::cases(),
         watching_benchmark::cases(),
         engine_benchmark::cases(),

@@ -33,8 +33,7 @@ impl KafkaPods<'_> {
         command.args(["new-cluster", "--name", "events", "--mode", mode, "--quorum", "dynamic", "-o", "all"]);
         let manifests = output_of(command.args(["--cpu", "100m", "--memory", "1Gi", "--storage", DISK_SIZE]))?;
         let manifests = manifests.replace("image: apache/", "imagePullPolicy: Never\n        image: localhost/apache/");
-        let account = format!("{{namespace: {}, serviceAccount: {APPLICATION}}}", self.namespace);
-        let manifests = with_setting(&manifests, &format!("clients: {{allow: [{account}]}}"));
+        let manifests = self.with_application_allowed(&manifests);
         let manifests = edit(with_setting(&manifests, SESSION_TIMEOUT));
         let policy = repository().join("manifests/examples").join(mode).join("network-policy.yaml");
         self.apply(&format!("{manifests}---\n{}", fs::read_to_string(policy)?))?;
@@ -44,28 +43,38 @@ impl KafkaPods<'_> {
         self.apply(&settings.replace("formed: false", "formed: true"))
     }
 
+    pub fn with_application_allowed(&self, manifests: &str) -> String {
+        let account = format!("{{namespace: {}, serviceAccount: {APPLICATION}}}", self.namespace);
+        with_setting(manifests, &format!("clients: {{allow: [{account}]}}"))
+    }
+
     /// Starts a pod with the sidecar for applications on the machine of the control plane. It may do anything in Kafka.
     pub fn start_application(&self, command: &[&str]) -> Result<()> {
         let principal = format!("User:CN={}.{APPLICATION}", self.namespace);
         let acls = format!("--add --operation All --cluster --topic '*' --allow-principal {principal}");
         self.run_tool(&format!("{}-0", self.brokers), "acls", &acls)?;
-        self.kubectl(&["create", "serviceaccount", APPLICATION])?;
+        self.start_pod_with_sidecar(APPLICATION, command)
+    }
+
+    /// Its container and its service account have the same name.
+    pub fn start_pod_with_sidecar(&self, name: &str, command: &[&str]) -> Result<()> {
+        self.kubectl(&["create", "serviceaccount", name])?;
         let container = json!({
-            "name": APPLICATION, "command": command,
+            "name": name, "command": command,
             "image": format!("localhost/apache/kafka:{KAFKA_VERSION}"), "imagePullPolicy": "Never",
             "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
         });
         let pod = json!({
             "apiVersion": "v1", "kind": "Pod",
-            "metadata": {"name": APPLICATION, "annotations": {"kraftlet.dev/client": "events"}},
+            "metadata": {"name": name, "annotations": {"kraftlet.dev/client": "events"}},
             "spec": {
                 "nodeName": FIRST_MACHINE, "restartPolicy": "Never", "containers": [container],
-                "serviceAccountName": APPLICATION, "automountServiceAccountToken": false,
+                "serviceAccountName": name, "automountServiceAccountToken": false,
                 "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
             },
         });
         self.apply(&pod.to_string())?;
-        self.kubectl(&["wait", "pod", APPLICATION, "--for=condition=Ready", "--timeout=300s"]).map(drop)
+        self.kubectl(&["wait", "pod", name, "--for=condition=Ready", "--timeout=300s"]).map(drop)
     }
 
     /// Runs a command in the application's container, and returns its standard output.

@@ -12,6 +12,7 @@ mod disruptions;
 mod drain;
 mod fleet;
 mod guides;
+mod incident;
 mod machines;
 mod mounts;
 mod overload;
@@ -20,6 +21,7 @@ mod pod_certificates;
 mod power_failure;
 mod production;
 mod random_faults;
+mod rotation_benchmark;
 mod scale;
 mod signer;
 mod upgrade;
@@ -27,7 +29,7 @@ mod vault;
 
 use anyhow::Result;
 
-use crate::harness::case::{TestCase, WHOLE_MACHINE};
+use crate::harness::case::{CARGO, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::stand_ins::BITNAMI_PODS;
 use crate::kubernetes::{BuildProfile, KubernetesSetup, MemoryUse};
@@ -54,6 +56,7 @@ pub fn cases() -> Vec<TestCase> {
         with_history(case(DEV, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
         with_history(case(DEV, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
         case(DEV, "disruptions", COMBINED_PODS, disruptions::run),
+        case(DEV, "incident", COMBINED_PODS, incident::run),
         case(USUAL, "chart", &[], chart::run),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
@@ -73,6 +76,11 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "cert-manager", COMBINED_PODS, cert_manager::certificate_requests).needs([GO]),
         case(USUAL, "cert-manager-vault", vault::PODS, vault::run).needs([GO, Prerequisite::Conda(vault::VAULT)]),
         case(USUAL, "cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).needs([GO]),
+        TestCase {
+            name: "bench/rotation".to_owned(),
+            tag: CaseTag::Bench,
+            ..case(USUAL, "rotation", machines::PODS, rotation_benchmark::run).exclusive(CARGO)
+        },
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
         TestCase {
             name: "faults/pods".to_owned(),

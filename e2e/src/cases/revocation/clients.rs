@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 
 use crate::cluster::TestCluster;
 use crate::cluster::files::replace_file;
+use crate::engine_handshake::pem_properties;
 use crate::openssl::{KeyFormat, LeafValidity, OpensslPki};
 use crate::process::{ChildProcess, append_to, output_of};
 
@@ -46,13 +47,7 @@ impl ClientPki {
     pub(super) fn write_properties(&self, name: &str, keystore: String) -> Result<()> {
         let file = self.pki.file(&format!("{name}.pem"));
         fs::write(&file, keystore)?;
-        let text = format!(
-            "security.protocol=SSL\nssl.keystore.type=PEM\nssl.keystore.location={}\n\
-             ssl.truststore.type=PEM\nssl.truststore.location={}\n",
-            file.display(),
-            self.nodes_ca.display()
-        );
-        Ok(fs::write(self.properties(name), text)?)
+        Ok(fs::write(self.properties(name), pem_properties(&file, &self.nodes_ca))?)
     }
 
     pub(super) fn properties(&self, name: &str) -> PathBuf {
