@@ -136,7 +136,7 @@ pub fn parse_settings(config_map: &Value) -> SettingsResult {
 }
 
 /// Checks settings. Values that are already stored on the disks cannot change from those `before`, if there are any.
-fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRefusal> {
+pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRefusal> {
     let now = parse_settings(config_map)?;
     let Ok(before) = parse_settings(before) else { return Ok(()) };
     if now.cluster_id != before.cluster_id {

@@ -115,7 +115,8 @@ pub fn render_review(uid: &str, outcome: &Result<InjectionPlan, InjectionRefusal
             let message = format!("kraftlet: {refusal}");
             // Programs that drain machines repeat an eviction only after 429, the code of a PodDisruptionBudget.
             let is_disruption = matches!(refusal.reason(), Reason::DisruptionUnsafe | Reason::DisruptionUnchecked);
-            let code = if is_disruption { 429 } else { 422 };
+            // Tools with a "force" option take 422 for an immutable field, and answer it by deleting the object.
+            let code = if is_disruption { 429 } else { 400 };
             response["status"] = json!({"code": code, "reason": refusal.reason(), "message": message});
         }
     }

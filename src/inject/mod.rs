@@ -37,7 +37,7 @@ mod manifest_index;
 mod manifests;
 
 pub use admission::{
-    SettingsResult, check_voters, parse_settings, plan_attached, plan_managed, plan_pod, plan_template,
+    SettingsResult, check_settings, check_voters, parse_settings, plan_attached, plan_managed, plan_pod, plan_template,
     plan_unrequested, requested_injection, settings_missing, settings_text,
 };
 pub use admission_policy::admission_policies;

@@ -183,8 +183,8 @@ impl PoolScaling {
         let patch =
             json!({"metadata": {"resourceVersion": metadata.resource_version}, "spec": {"replicas": self.replicas}});
         match self.session.api.patch(&self.scale_path()?, &patch).await {
-            // The webhook queries the agents too, and may succeed later.
-            Err(ApiError::Rejected { code: 422, message }) => Err(message.into()),
+            // The webhook queries the agents too, and may succeed later. Before 0.3.0 it refuses with 422.
+            Err(ApiError::Rejected { code: 400 | 422, message }) => Err(message.into()),
             result => Ok(result?),
         }
     }

@@ -219,7 +219,7 @@ impl Webhook {
         };
         if let Ok(plan) = outcome {
             let count_read = || self.count_read(&question.namespace, from);
-            outcome = state_keeper::check_records_kept(&self.api, &question, count_read).await.map(|()| plan);
+            outcome = state_keeper::check_replaced_settings(&self.api, &question, count_read).await.map(|()| plan);
         }
         if let Some(change) = ScaleDown::of(&question)
             && let Ok(plan) = outcome

@@ -52,9 +52,9 @@ pub(crate) async fn run<Permit>(api: &ApiClient, reserve_memory: impl AsyncFn() 
     }
 }
 
-/// Refuses to replace or to leave a ConfigMap of settings while only that has a record. `count_read` is called before
-/// the API server is.
-pub(crate) async fn check_records_kept(
+/// Refuses to replace or to leave a ConfigMap of settings while only that has a record. A StatefulSet that names another
+/// ConfigMap changes its settings, so these get the checks of such a change. `count_read` is called before the API server is.
+pub(crate) async fn check_replaced_settings(
     api: &ApiClient,
     request: &AdmissionRequest,
     count_read: impl Fn() -> Result<(), InjectionRefusal>,
@@ -72,6 +72,9 @@ pub(crate) async fn check_records_kept(
             ("statefulsets", Some(old), Some(new)) if old != new => {
                 stored = [read(old).await?, read(new).await?];
                 let [before, after] = &stored;
+                if !after.is_null() {
+                    inject::check_settings(after, before)?;
+                }
                 (before, after)
             }
             _ => return Ok(()),

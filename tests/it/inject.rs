@@ -935,7 +935,7 @@ fn review_response_has_the_format_of_kubernetes() {
     assert_eq!(
         output["response"],
         json!({"uid": "u-1", "allowed": false,
-               "status": {"code": 422, "reason": "MountMissing", "message": "kraftlet: a message"}})
+               "status": {"code": 400, "reason": "MountMissing", "message": "kraftlet: a message"}})
     );
     for bytes in [
         &b""[..],

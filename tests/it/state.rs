@@ -75,6 +75,18 @@ async fn record_that_only_the_settings_have_is_not_lost() {
 }
 
 #[tokio::test]
+async fn settings_with_a_new_name_are_checked_against_the_former_ones() {
+    let objects = cluster("unused", "");
+    objects.edit(&format!("{CONFIG_MAPS}/events-v2"), |map| {
+        map["data"]["cluster.yaml"] =
+            json!(map["data"]["cluster.yaml"].as_str().unwrap().replace("replicas: 3", "replicas: 5"));
+    });
+    let [_, renaming] = losing_changes(&objects);
+    let response = review(&replica(&objects), renaming).await;
+    assert_eq!((&response["status"]["reason"], &response["status"]["code"]), (&json!("VotersChanged"), &json!(400)));
+}
+
+#[tokio::test]
 async fn older_copy_of_the_list_is_a_loss() {
     let [(key, text, reason), _] = records();
     let objects = cluster(key, &text);
