@@ -43,6 +43,7 @@ reasons! {
     PodMetadataInvalid,
     PropertiesInvalid,
     PropertiesTooLarge,
+    PropertiesUnused,
     RenewPointOutOfRange,
     ReplicationCannotBeMet,
     RunFolderLocked,

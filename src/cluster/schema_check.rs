@@ -139,7 +139,9 @@ fn scalar_fits(text: &str, plain: bool, schema: &Json) -> bool {
     let is_in_bounds = || text.parse::<i128>().is_ok_and(|number| bounds(schema).contains(&number));
     allows(schema, "string")
         || (allows(schema, "integer") && plain && is_in_bounds())
-        || (allows(schema, "boolean") && plain && matches!(text, "true" | "false"))
+        || (allows(schema, "boolean")
+            && plain
+            && matches!(text, "true" | "True" | "TRUE" | "false" | "False" | "FALSE"))
 }
 
 fn display_name(path: &str) -> String {

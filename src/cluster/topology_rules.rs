@@ -49,6 +49,7 @@ pub(crate) fn check_replication(check: &mut PropertyCheck<'_>) {
 /// The findings that need no properties. `namespace` is used if the settings have none.
 pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> Vec<PropertyFinding> {
     let mut findings = shared_addresses(cluster, namespace);
+    findings.extend(unused_properties(cluster));
     let newer = cluster.kafka_version.newer_release_warning();
     findings.extend(newer.map(|message| PropertyFinding::warning(Reason::KafkaNewerThanKraftlet, &message)));
     let agent_ports = [cluster.agent.port, cluster.agent.orders_port];
@@ -71,6 +72,19 @@ pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> V
         findings.extend(message.map(|message| PropertyFinding::warning(Reason::TextSuspicious, &message)));
     }
     findings
+}
+
+/// `properties.broker` is not for combined nodes, although these are brokers too.
+fn unused_properties(cluster: &Cluster) -> impl Iterator<Item = PropertyFinding> {
+    let has_pool = |group: &str| group == "all" || cluster.pools.iter().any(|pool| pool.roles.short_name() == group);
+    let groups = cluster.properties.by_name().into_iter();
+    groups.filter(move |(group, properties)| !properties.is_empty() && !has_pool(group)).map(|(group, _)| {
+        let message = format!(
+            "properties.{group} has no effect, because no pool has exactly that role, so Kafka uses its defaults; want \
+             them under properties.all"
+        );
+        PropertyFinding::warning(Reason::PropertiesUnused, &message)
+    })
 }
 
 /// Kafka compares principals exactly. openssl prints subjects with blanks.

@@ -65,6 +65,18 @@ fn jaas_lines_are_checked_without_printing_them() {
 }
 
 #[test]
+fn properties_for_a_role_without_a_pool_are_a_warning() {
+    check("properties: {broker: {log.retention.hours: 720}}\n", "", &[("warning", "properties.broker has no effect")]);
+    check("properties: {combined: {log.retention.hours: 720}}\n", "", &[]);
+}
+
+#[test]
+fn boolean_may_have_the_case_that_yaml_permits() {
+    check("strictProperties: False\n", "log.retention.hour=1", &[("warning", "did you mean")]);
+    check("strictProperties: TRUE\n", "log.retention.hour=1", &[("error", "did you mean")]);
+}
+
+#[test]
 fn super_user_that_cannot_match_is_a_warning() {
     for user in ["user:admin", "User:CN=admin, O=acme", "User:CN = admin"] {
         check(&format!("superUsers: ['{user}']\n"), "", &[("warning", "will match no client")]);
