@@ -134,9 +134,23 @@ fn check(draft: &mut AdoptionDraft<'_>, set: &RunningStatefulSet, kafka: &KafkaC
             .notes
             .push(format!("the variables in envFrom of {name} are not checked; remove those that set properties"));
     }
-    if annotation(object, "meta.helm.sh/release-name").is_some() {
-        draft.notes.push(format!("{name} belongs to a Helm release; helm upgrade would undo the changes"));
-    }
+    draft.notes.extend(deployment_tool_notes(object));
+}
+
+/// Each of these tools marks its objects.
+fn deployment_tool_notes(set: &Value) -> impl Iterator<Item = String> {
+    const TOOLS: [(&str, &str); 5] = [
+        ("meta.helm.sh/release-name", "belongs to a Helm release; helm upgrade would undo the changes"),
+        ("argocd.argoproj.io/tracking-id", ARGO_CD),
+        ("argocd.argoproj.io/instance", ARGO_CD),
+        ("kustomize.toolkit.fluxcd.io/name", FLUX),
+        ("helm.toolkit.fluxcd.io/name", FLUX),
+    ];
+    const ARGO_CD: &str = "is managed by Argo CD, whose sync would undo the changes; turn off its automated sync first";
+    const FLUX: &str = "is managed by Flux, which would undo the changes by itself; suspend it first";
+    let has_label = |key: &str| set.pointer("/metadata/labels").is_some_and(|labels| labels.get(key).is_some());
+    let found = TOOLS.into_iter().filter(move |(key, _)| annotation(set, key).is_some() || has_label(key));
+    found.map(|(_, note)| format!("{} {note}", object_name(set)))
 }
 
 /// The variables that set properties, which are in the settings now, and those that only the image's entry point reads.

@@ -87,6 +87,19 @@ fn value_of_a_property_that_kafka_does_not_define_is_not_printed() {
 }
 
 #[test]
+fn tool_that_would_undo_the_adoption_is_named() {
+    for (place, key, tool) in [
+        ("annotations", "argocd.argoproj.io/tracking-id", "Argo CD"),
+        ("labels", "kustomize.toolkit.fluxcd.io/name", "Flux"),
+    ] {
+        let mut set = bitnami_with_tls("keystore.jks");
+        set.object["metadata"][place][key] = "kafka".into();
+        let (_, _, report) = adopt(cluster_folder(&set).path(), "events-controller");
+        assert!(report.contains(&format!("events-controller is managed by {tool}")), "{report}");
+    }
+}
+
+#[test]
 fn incomplete_adoption_writes_files_only_on_request() {
     let root = cluster_folder(&bitnami_with_tls("legacy.p12"));
     for (flag, is_written) in [("", false), (" --accept-incomplete", true)] {
