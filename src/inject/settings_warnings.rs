@@ -16,6 +16,8 @@ use crate::kubernetes::text;
 /// The API server passes on at most 4096 characters of warnings.
 const MAX_WARNINGS: usize = 16;
 
+const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+
 /// For the settings alone. Pools with the same roles have the same properties.
 pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Vec<String> {
     let mut roles = BTreeSet::new();
@@ -43,6 +45,25 @@ pub(crate) fn of_template(template: &Value, cluster: &Cluster, pool: &Pool, name
         UnseenInputs::beside(&environment)
     };
     let mut warnings = cluster::pool_warnings(cluster, pool, namespace.unwrap_or("default"), lines, unseen);
+    warnings.extend(oauth_url_warning(&kafka, cluster, pool));
     warnings.truncate(MAX_WARNINGS);
     warnings
+}
+
+/// Kafka 4 reads keys only from addresses that a system property of the JVM lists, and otherwise does not start.
+fn oauth_url_warning(kafka: &KafkaContainer<'_>, cluster: &Cluster, pool: &Pool) -> Option<String> {
+    let lines = cluster::properties_from_settings(&cluster.properties, pool.roles);
+    let line = lines.iter().find(|line| line.key.ends_with("sasl.oauthbearer.jwks.endpoint.url"))?;
+    let has_unseen_variable = kafka
+        .list("env")
+        .iter()
+        .any(|one| one.get("valueFrom").is_some() && text(one, "name").is_some_and(|name| name.contains("_OPT")));
+    let may_be_allowed =
+        kafka.container.to_string().contains(ALLOWED_URLS) || has_unseen_variable || !kafka.list("envFrom").is_empty();
+    (cluster.kafka_version.is_at_least(4, 0) && pool.roles.is_broker() && !may_be_allowed).then(|| {
+        format!(
+            "Kafka will not start with {}; want -D{ALLOWED_URLS}=<that address> in the variable KAFKA_OPTS",
+            line.key
+        )
+    })
 }

@@ -286,3 +286,15 @@ fn template_that_inject_does_not_know_is_reported() {
         }
     }
 }
+
+#[test]
+fn address_of_oauth_keys_must_be_allowed_in_the_jvm() {
+    let url = "https://idp.example.com/keys";
+    let settings = format!("    properties: {{all: {{sasl.oauthbearer.jwks.endpoint.url: '{url}'}}}}");
+    let manifest = with(&[(SETTINGS, &settings)]);
+    check(&manifest, &["want -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="]);
+    check(
+        &manifest.replace("-Xmx256m", &format!("-Xmx256m -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")),
+        &[],
+    );
+}
