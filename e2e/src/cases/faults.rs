@@ -13,7 +13,7 @@ use crate::faults::history::Event;
 use crate::faults::outages::SILENCE_UNKNOWN_FOR;
 use crate::faults::processes::system::ProcessSystem;
 use crate::faults::seeds::{RunLength, conclude, for_each_seed, run_seed};
-use crate::faults::steps::Step::{Begin, Heal, Pause, Strike};
+use crate::faults::steps::Step::{Begin, Heal, Mend, Pause, Strike};
 use crate::faults::steps::{Container, Direction, Fault, Work};
 use crate::faults::system::SystemUnderTest;
 use crate::faults::timeline::timeline;
@@ -66,6 +66,7 @@ pub fn cases() -> Vec<TestCase> {
         scripted("tls-after-clock-step", COMBINED, tls_after_clock_step),
         scripted("locked-directory", COMBINED, locked_directory),
         scripted("cut-off-broker", COMBINED, cut_off_broker),
+        scripted("returning-broker", DEDICATED, returning_broker),
         scripted("vote-of-a-new-disk", COMBINED, vote_of_a_new_disk),
     ]
 }
@@ -184,6 +185,13 @@ fn cut_off_broker(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mu
 fn vote_of_a_new_disk(_: &CaseContext<'_>, _: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
     let pod = follower(driver)?;
     driver.execute([Strike(Fault::LostDisk { pod })])
+}
+
+/// The partitions need the returning broker as soon as it is in sync, which its agent learns later.
+fn returning_broker(_: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    wait_until_stoppable(system, "demo-broker-0")?;
+    driver.execute([Strike(kill("demo-broker-0")), Strike(kill("demo-broker-2")), Pause(EXPOSURE)])?;
+    driver.execute([Mend(kill("demo-broker-0")), Pause(2 * EXPOSURE)])
 }
 
 fn kill(pod: &str) -> Fault {

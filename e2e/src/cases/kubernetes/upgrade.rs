@@ -13,11 +13,15 @@ use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine, with_anonymous_clients};
 use crate::kubernetes::{SYSTEM_NAMESPACE, images};
 use crate::testbed::earlier_release::EarlierRelease;
+use crate::wait;
 
 /// The image of an earlier release, in the registry of the upgrade guide.
 const OLD_IMAGE: &str = "registry.example.com/kraftlet:earlier";
 
 const GUIDE: &str = "how-to/upgrade-kraftlet.md";
+
+/// No client has them. The first is revoked before the upgrade, and the second beside the old agents.
+const REVOKED_SERIALS: [&str; 2] = ["1111222233334444", "5555666677778888"];
 
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
@@ -37,22 +41,60 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     reader.run(&format!("kubectl apply -f old/manifests/namespaces.yaml\n{install} --wait\n"), "")?;
     start_cluster(kafka, &release)?;
     let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
+    let has_revocations = commit == "f922f7e";
+    if has_revocations {
+        reader
+            .run(&format!("{} --kubernetes revoke --serial {}", release.kraftlet.display(), REVOKED_SERIALS[0]), "")?;
+    }
 
     let (upgrade, rollback) = split_page(GUIDE, "## Roll back")?;
     let (servers, agents) = upgrade.split_once("## 3. ").unwrap_or((&upgrade, ""));
     ensure!(!agents.is_empty(), "{GUIDE} has no third step");
     reader.follow_text(servers)?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
+    if has_revocations {
+        revoke_beside_old_agents(kafka)?;
+    }
     reader.follow_text(agents)?;
+    if has_revocations {
+        prepare_rollback(kafka)?;
+    }
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     // The guide shows the image of one earlier release. The reader's plugin stays the new one.
     reader.follow_text(&Regex::new(r"registry\.example\.com/kraftlet:\S+")?.replace_all(&rollback, OLD_IMAGE))?;
     expect_renewals(kafka, &ca, "the old signer and the old agents")?;
+    if has_revocations {
+        expect_revoked(kafka, "the old agents after the rollback")?;
+    }
 
     reader.follow("how-to/uninstall.md")?;
     kafka.cluster.install(kafka.context)?;
     expect_renewals(kafka, &ca, "the signer of a new installation and the old agents")?;
     kafka.stop_clients()
+}
+
+fn revoke_beside_old_agents(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.context.eventually("the webhook has copied the revocation to the state", || {
+        let state = kafka.field("configmap", "kraftlet-state", "{.data}")?;
+        wait::holds(state.contains(REVOKED_SERIALS[0]), || state)
+    })?;
+    kafka.expect_plugin_succeeds(&["revoke", "--serial", REVOKED_SERIALS[1]])?;
+    expect_revoked(kafka, "the old agents")
+}
+
+/// A tool has replaced the settings, so only the state has the list.
+fn prepare_rollback(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.kubectl(&["patch", "configmap", "events", "-p", r#"{"data": {"revoked-certificates.json": null}}"#])?;
+    expect_revoked(kafka, "the new agents")?;
+    kafka.expect_plugin_succeeds(&["revoke", "--restore"]).map(drop)
+}
+
+fn expect_revoked(kafka: &KafkaPods<'_>, agents: &str) -> Result<()> {
+    kafka.context.eventually(&format!("{agents} refuse both certificates"), || {
+        let listed = kafka.expect_plugin_succeeds(&["revoke", "--list"])?.stdout;
+        let is_in_force = |serial| listed.lines().any(|line| line.contains(serial) && line.trim_end().ends_with("3/3"));
+        wait::holds(REVOKED_SERIALS.into_iter().all(is_in_force), || listed.clone())
+    })
 }
 
 /// The signer of this release kept its Secrets in its own namespace, in their first format.
