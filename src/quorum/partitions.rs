@@ -31,6 +31,8 @@ pub struct BrokerPartitions {
     recoverable_under_min_isr: PartitionSample,
     would_fall_under_min_isr: PartitionSample,
     out_of_sync: PartitionSample,
+    /// Those of `out_of_sync` that have too few replicas in sync, and one to copy from.
+    awaiting_this_replica: PartitionSample,
     single_replica: PartitionSample,
     no_spare_replica: PartitionSample,
     /// The partitions that can do without this broker: by how many of their other in-sync replicas may fail too, and by the
@@ -66,6 +68,7 @@ impl BrokerPartitions {
             recoverable_under_min_isr: empty(),
             would_fall_under_min_isr: empty(),
             out_of_sync: empty(),
+            awaiting_this_replica: empty(),
             single_replica: empty(),
             no_spare_replica: empty(),
             by_margin: BTreeMap::new(),
@@ -99,6 +102,9 @@ impl BrokerPartitions {
         // Kafka never requires more replicas than the partition has (`Partition.effectiveMinIsr`).
         if isr < min_insync.min(replicas) {
             self.under_min_isr.add(topic, partition.index);
+            if isr > 0 && !partition.isr.contains(&self.broker) {
+                self.awaiting_this_replica.add(topic, partition.index);
+            }
         }
         // Without a spare replica, a stop ends the writes anyway, but one replica must remain.
         let needed = if replicas <= min_insync { 1 } else { min_insync };
@@ -137,6 +143,12 @@ impl BrokerPartitions {
             self.would_fall_under_min_isr.finding(Reason::PartitionsAtMinIsr, &would_fall),
         ];
         findings.into_iter().flatten().collect()
+    }
+
+    /// Why a broker that is catching up must not stop. Its replicas may be in sync, and needed, before the next observation.
+    pub(crate) fn catch_up_blocker(&self) -> Option<StopFinding> {
+        let effect = format!("too few replicas in sync until the one on broker {} has caught up", self.broker);
+        self.awaiting_this_replica.finding(Reason::PartitionsUnderMinIsr, &effect)
     }
 
     /// Why the broker must not stop although Kafka lists enough replicas as in sync. With several unavailable brokers, it

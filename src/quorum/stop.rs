@@ -7,7 +7,7 @@
 //! * A voter waits until a majority is caught up without it. A quorum of one or two voters never reaches that, so
 //!   there is a note and no wait, unless the settings have more controllers that are about to get a vote.
 //! * A broker waits until its partitions can do without it ([`crate::quorum::partitions`]), and one that leaves the
-//!   cluster until it has none.
+//!   cluster until it has none. For five minutes it also waits for its replicas of partitions that are below their minimum.
 //! * A peer counts for neither unless it can be reached by its name ([`crate::quorum::peer_links`]).
 //! * During an election both wait. It takes seconds.
 //! * A quorum that lacks a majority of running voters, is wedged, or has had no leader for a minute gets no worse if
@@ -75,6 +75,9 @@ pub const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(30);
 
 /// How long an announcement takes to reach every peer. Agents query each other every second, within a second.
 const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(3);
+
+/// A replica that is out of sync for longer may be stuck, and a restart of its broker may repair it.
+const MAX_CATCH_UP_TIME: Duration = Duration::from_mins(5);
 
 impl StopInputs<'_> {
     /// The blockers are sorted: the quorum, its partitions, its peers. The caller adds when the node was released.
@@ -253,7 +256,8 @@ impl StopInputs<'_> {
                 (config.is_draining && isr.count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message));
             let mut blockers = isr.blockers();
             if blockers.is_empty() {
-                blockers.extend(isr.spare_blocker(self.links));
+                let catch_up_blocker = || self.may_catch_up().then(|| isr.catch_up_blocker()).flatten();
+                blockers.extend(isr.spare_blocker(self.links).or_else(catch_up_blocker));
             }
             blockers.extend(draining);
             return blockers;
@@ -261,6 +265,12 @@ impl StopInputs<'_> {
         let longest = format_seconds(MAX_OBSERVATION_AGE);
         let message = format!("no broker has reported the in-sync replicas in the last {longest}");
         vec![StopFinding::new(Reason::IsrNotObserved, message)]
+    }
+
+    /// Whether the broker has begun to serve, or partitions to lack replicas, only a short time ago.
+    fn may_catch_up(&self) -> bool {
+        let serves_since = self.evaluator.broker.as_ref().map(|broker| broker.since);
+        serves_since.max(self.evaluator.under_min_isr_since).is_some_and(|since| self.age(since) < MAX_CATCH_UP_TIME)
     }
 
     fn peer_blocker(&self) -> Option<StopFinding> {

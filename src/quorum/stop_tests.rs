@@ -182,6 +182,19 @@ fn broker_stops_if_its_partitions_do_not_need_it() {
 }
 
 #[test]
+fn broker_waits_for_its_replica_of_a_partition_below_the_minimum() {
+    let mut evaluator = observed(node_config(101), &quorum(QuorumState::Healthy, 99, "lcc"));
+    evaluator.broker = Some(BrokerEvaluation { since: at(NOW - 1), ..broker(BrokerStatus::Unfenced) });
+    for (others, want) in [(&[102][..], &["PartitionsUnderMinIsr"][..]), (&[102, 103], &[]), (&[], &[])] {
+        evaluator.partitions = Some(in_sync(others));
+        assert_eq!(reasons(&stop_inputs(&evaluator)).0, want, "{others:?}");
+    }
+    evaluator.partitions = Some(in_sync(&[102]));
+    evaluator.broker = Some(BrokerEvaluation { since: at(NOW - 300), ..broker(BrokerStatus::Unfenced) });
+    assert_eq!(reasons(&stop_inputs(&evaluator)).0, [""; 0]);
+}
+
+#[test]
 fn agent_that_cannot_observe_the_quorum_keeps_known_blockers() {
     let mut evaluator = observed(node_config(101), &quorum(QuorumState::Unknown, 99, "css"));
     evaluator.quorum_obstacle = Some("no login".to_owned());
