@@ -17,8 +17,8 @@ use crate::sidecar::tls::renewal_executor::RenewalExecutor;
 pub(crate) struct OpenOrders {
     renewals: Vec<Rc<OrderProgress>>,
     anchor_removals: Vec<Rc<OrderProgress>>,
-    /// Whether the truststore had a CA that these orders remove.
-    has_found_old_ca: bool,
+    /// The CAs of the truststore that these orders remove.
+    old_cas: AnchorFingerprints,
 }
 
 /// People give one order at a time, but orders accumulate while a renewal waits for peers.
@@ -74,29 +74,40 @@ impl OpenOrders {
             self.renewals.retain(|_| order_state == OrderState::Running);
         }
         match &*executor.forgotten_anchors.borrow() {
-            Some(remaining) => self.has_found_old_ca |= !remaining.is_empty(),
+            Some(remaining) => self.old_cas.extend(remaining),
             None => self.end_anchor_removals(executor, state),
         }
     }
 
-    /// The truststore has none of the CAs any more. The orders end when Kafka has loaded it, or is not running.
+    /// The CAs were removed from the truststore. The orders end when Kafka has loaded it, or is not running.
     fn end_anchor_removals(&mut self, executor: &RenewalExecutor, state: &RenewalState) {
-        let (reason, message) = if !self.has_found_old_ca {
+        let is_restored = || {
+            let installed = executor.installed();
+            installed.is_ok_and(|bundle| bundle.anchors().iter().any(|ca| self.old_cas.contains(&ca.fingerprint())))
+        };
+        let (order_state, reason, message) = if self.old_cas.is_empty() {
             let message = "no CA was removed, because the source names all of them; if it has changed in the last \
                            ten minutes, renew the certificate and try again";
-            (Reason::TrustAnchorsCurrent, message)
+            (OrderState::Done, Reason::TrustAnchorsCurrent, message)
+        } else if is_restored() {
+            (
+                OrderState::Failed,
+                Reason::OldCaRetained,
+                "the old CA is in the truststore again; the agent's log has the cause",
+            )
         } else if state.has_verified_truststore() {
             let message = match executor.context.reload {
                 ReloadSetting::Engine => "the old CA is no longer trusted, and its connections are ended",
                 ReloadSetting::AdminApi => "the old CA is no longer trusted; its connections last until Kafka restarts",
             };
-            (Reason::OldCaRemoved, message)
+            (OrderState::Done, Reason::OldCaRemoved, message)
         } else if state.open_error().is_some_and(|error| error.reason == Reason::ListenerUnreachable) {
-            (Reason::OldCaRemoved, "the old CA is no longer in the truststore, which Kafka loads when it starts")
+            let message = "the old CA is no longer in the truststore, which Kafka loads when it starts";
+            (OrderState::Done, Reason::OldCaRemoved, message)
         } else {
             return;
         };
-        self.has_found_old_ca = false;
-        self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Done, reason, message));
+        self.old_cas.clear();
+        self.anchor_removals.drain(..).for_each(|one| one.report(order_state, reason, message));
     }
 }
