@@ -60,7 +60,7 @@ struct RevocationDocument {
     entries: RevocationList,
 }
 
-/// The key in the ConfigMap, and so the name of the file beside the settings.
+/// The name of the list in the ConfigMaps and their mounts.
 pub const REVOCATIONS_KEY: &str = "revoked-certificates.json";
 
 const FORMAT_VERSION: u32 = 1;

@@ -74,7 +74,7 @@ struct FormatVersion {
     format_version: u32,
 }
 
-/// The key in the ConfigMap, and so the name of the file beside the settings.
+/// The name of the record in the ConfigMaps and their mounts.
 pub const RECOVERY_KEY: &str = "recovery.json";
 
 /// The limit of a ConfigMap.
