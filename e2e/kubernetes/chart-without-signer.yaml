@@ -107,6 +107,20 @@ rules:
   verbs:
   - get
 - apiGroups:
+  - ""
+  resources:
+  - configmaps
+  verbs:
+  - create
+- apiGroups:
+  - ""
+  resourceNames:
+  - kraftlet-state
+  resources:
+  - configmaps
+  verbs:
+  - patch
+- apiGroups:
   - apps
   resources:
   - statefulsets
@@ -504,6 +518,50 @@ webhooks:
     scope: Namespaced
   sideEffects: NoneOnDryRun
   timeoutSeconds: 10
+---
+# Source: kraftlet/templates/objects.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/instance: kraftlet
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: kraftlet
+    app.kubernetes.io/version: 0.3.0
+  name: kraftlet-webhook
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.userInfo.username == 'system:serviceaccount:kraftlet-system:kraftlet-webhook'
+    name: is-the-webhook
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - configmaps
+  validations:
+  - expression: object.metadata.name == 'kraftlet-state'
+    message: the webhook may create only the ConfigMap kraftlet-state
+---
+# Source: kraftlet/templates/objects.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: kraftlet
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: kraftlet
+    app.kubernetes.io/version: 0.3.0
+  name: kraftlet-webhook
+spec:
+  policyName: kraftlet-webhook
+  validationActions:
+  - Deny
 ---
 # Source: kraftlet/templates/objects.yaml
 apiVersion: admissionregistration.k8s.io/v1
