@@ -11,6 +11,7 @@ use crate::quorum::node_config::{DAMPING, NodeConfig};
 use crate::quorum::observation::{BrokerObservation, ListenerState};
 use crate::quorum::status::{BrokerEvaluation, BrokerStatus, QuorumState};
 use crate::quorum::timeline::{Timeline, TimelineMark, ValueSince, format_seconds, update_since};
+use crate::quorum::voters::LeaderReport;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct BrokerStatusEvaluator {
@@ -160,7 +161,7 @@ impl BrokerStatusEvaluator {
     /// Whether this broker fetches from the leader, as a voter or an observer. Nothing is known if no leader responds,
     /// or if this broker may not have had time for a first fetch.
     fn leader_contact(&mut self, history: &QuorumHistory, config: &NodeConfig) -> BrokerEvidence {
-        let Some(report) = history.current_report().filter(|_| history.leaderless_since.is_none()) else {
+        let Some(report) = present_leader_report(history) else {
             self.unlisted_since = None;
             return BrokerEvidence::Nothing;
         };
@@ -189,9 +190,16 @@ impl BrokerStatusEvaluator {
     }
 }
 
+fn present_leader_report(history: &QuorumHistory) -> Option<&LeaderReport> {
+    if history.leaderless_since.is_some() {
+        return None;
+    }
+    history.current_report()
+}
+
 /// By the report of the present leader, which has this node as a voter or as an observer.
 fn last_fetch_ago(history: &QuorumHistory, config: &NodeConfig) -> Option<Duration> {
-    let report = history.current_report().filter(|_| history.leaderless_since.is_none())?;
+    let report = present_leader_report(history)?;
     report.own_observer.as_ref().or_else(|| report.voter(config.node_id))?.last_fetch_ago
 }
 
