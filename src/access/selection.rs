@@ -110,7 +110,7 @@ impl ClusterAccess {
             }
             RevocationTarget::Application(pod) => {
                 let mut entries = of_clients(&|client| pod.has_used(client));
-                // The sidecar is in the hands of whoever controls the pod, so it cannot name another pod's certificate.
+                // A compromised sidecar could report another pod's leaf, so the leaf counts only if this pod received it.
                 entries.extend(pod.leaf.iter().filter(|leaf| pod.has_received(leaf)).map(entry));
                 let unseen = pod.unstamped_serials().filter(|serial| !self.has_seen(serial));
                 entries.extend(unseen.filter_map(|serial| self.entry_of_serial(serial, user, now).ok()));
@@ -236,8 +236,7 @@ impl ClusterAccess {
         user: &BoundedText,
         now: SystemTime,
     ) -> Result<Revocation, ReportedError> {
-        let of_nodes = self.node_certificates().flat_map(|(_, one)| std::iter::once(&one.leaf).chain(&one.issuers));
-        let seen = self.seen_certificates().chain(of_nodes);
+        let seen = self.known_certificates();
         let mut found =
             Vec::from_iter(seen.filter(|one| one.serial == *serial).map(|one| Revocation::of(one, now, user)));
         if found.is_empty() {
@@ -335,8 +334,13 @@ impl ClusterAccess {
     }
 
     fn has_seen(&self, serial: &SerialNumber) -> bool {
+        self.known_certificates().any(|one| one.serial == *serial)
+    }
+
+    /// Those of the clients, and the nodes' own ones with their issuers.
+    fn known_certificates(&self) -> impl Iterator<Item = &PresentedCertificate> {
         let of_nodes = self.node_certificates().flat_map(|(_, one)| std::iter::once(&one.leaf).chain(&one.issuers));
-        self.seen_certificates().chain(of_nodes).any(|one| one.serial == *serial)
+        self.seen_certificates().chain(of_nodes)
     }
 
     fn seen_certificates(&self) -> impl Iterator<Item = &PresentedCertificate> + Clone {
