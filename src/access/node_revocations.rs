@@ -138,8 +138,8 @@ impl NodeRevocations {
         ignored.first().map_or(Ok(()), |cause| Err(ReportedError::new(Reason::CrlIgnored, cause)))
     }
 
-    /// The command stores an undoing before it sends it. One that no mount confirms has come from someone who may only
-    /// forward the port. Returns the revocations that are in force again.
+    /// Cancels each undo that has not appeared in the mounted list in time. `revoke --undo` stores it before it sends it,
+    /// so such an undo was sent only to the agent's port. Returns the revocations that are in force again.
     fn end_unstored_undoings(&mut self, mounted: &RevocationList, now: SystemTime) -> Vec<Revocation> {
         let is_overruled =
             |entry: &&Revocation| self.list.get(entry).is_some_and(|own| own.is_undone && is_overdue(own, now));

@@ -1,4 +1,4 @@
-//! What a revocation does not reach, and who can still get a certificate after it.
+//! Notes for the output of `revoke`: certificates that stay valid, and applications that can get a new one.
 
 use std::collections::BTreeSet;
 
