@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds programs from their Go modules if they are not in the cache, and prints their folder. `kubernetes` is the release that
-# conda-forge does not have; `cert-manager` is its controllers with their CRDs; `network-policies` enforces NetworkPolicies.
+# conda-forge does not have; `cert-manager` is its controllers with their CRDs; `network-policies` enforces NetworkPolicies;
+# `flux-apply` applies manifests as Flux does.
 set -euo pipefail
 # shellcheck source=../lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
@@ -31,8 +32,8 @@ build_cert_manager() {
     chmod -R u+w "$1/crds"
 }
 
-build_network_policies() {
-    retry go mod download >&2 || die 1 "the Go modules of kube-router could not be fetched"
+build_program() {
+    retry go mod download >&2 || die 1 "the Go modules of $(basename "$PWD") could not be fetched"
     go_build -ldflags "-s -w" -o "$1/" .
 }
 
@@ -59,6 +60,6 @@ build_once() {
 case "${1-}" in
     kubernetes) build_once kubernetes module build_kubernetes ;;
     cert-manager) build_once cert-manager cert-manager build_cert_manager ;;
-    network-policies) build_once network-policies network-policies build_network_policies ;;
-    *) die 64 "usage: e2e/kubernetes/build.sh kubernetes|cert-manager|network-policies" ;;
+    network-policies | flux-apply) build_once "$1" "$1" build_program ;;
+    *) die 64 "usage: e2e/kubernetes/build.sh kubernetes|cert-manager|network-policies|flux-apply" ;;
 esac
