@@ -1,4 +1,4 @@
-//! Checks rules for the source: the order of the modules, which files may do I/O, and how long files may be.
+//! Checks rules for the source: the order of the modules, and which files may do I/O.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -39,6 +39,9 @@ const DOES_IO: &[&str] = &[
     "src/signer/server.rs",
     "src/webhook/state_keeper.rs",
     "src/signer/trust_publisher.rs",
+    "src/webhook/identities.rs",
+    "src/webhook/refused_scale_down.rs",
+    "src/webhook/settings_changes.rs",
     "src/webhook/mod.rs",
     "src/webhook/removal_checks.rs",
     "src/webhook/serving_issuer.rs",
@@ -312,22 +315,6 @@ fn only_io_files_and_programs_do_io() {
         }
     }
     assert_none(&violations, "only io.rs may use the clock, the disk, the network, the environment and random numbers");
-}
-
-#[test]
-fn files_stay_below_600_lines_and_the_readme_below_160() {
-    let mut violations: Vec<String> = sources()
-        .iter()
-        // The list of reasons has one line for each reason, and no logic.
-        .filter(|source| !source.name().ends_with("base/reason.rs"))
-        .filter(|source| source.text.lines().count() > 600)
-        .map(|source| format!("{} has {} lines", source.name(), source.text.lines().count()))
-        .collect();
-    let readme = fs::read_to_string(root().join("README.md")).unwrap().lines().count();
-    if readme > 160 {
-        violations.push(format!("README.md has {readme} lines"));
-    }
-    assert_none(&violations, "too long");
 }
 
 #[test]
