@@ -43,6 +43,10 @@ pub struct RunningNode {
     pub(crate) disks: Vec<(String, Result<MetaProperties, ReportedError>)>,
     pub(crate) kafka_version: Option<KafkaVersion>,
     pub(crate) has_jaas_file: bool,
+    /// The folder whose `libs` has Kafka's jars.
+    pub(crate) kafka_folder: Option<String>,
+    /// The names of the system properties and agents of the JVM that Kafka's own scripts do not set.
+    pub(crate) own_jvm_options: Vec<String>,
 }
 
 /// The JVM of a Kafka node. Its arguments may contain passwords.
@@ -53,6 +57,16 @@ pub struct KafkaProcess {
     /// The lines that `--override` adds to the properties.
     overrides: Zeroizing<String>,
 }
+
+/// The beginnings of the system properties that `kafka-run-class.sh` sets, and of one that is an obstacle of its own.
+const SCRIPT_OPTIONS: [&str; 6] = [
+    "-Dkafka.logs.dir",
+    "-Dlog4j",
+    "-Dcom.sun.management.jmxremote",
+    "-Djava.awt.headless",
+    "-Djava.rmi.server",
+    "-Djava.security.auth.login.config",
+];
 
 /// A JSON pointer into a pod or a machine.
 const ZONE_LABEL: &str = "/metadata/labels/topology.kubernetes.io~1zone";
@@ -81,6 +95,21 @@ impl KafkaProcess {
     fn kafka_version(&self) -> Option<KafkaVersion> {
         let mut files = self.jvm_arguments.iter().flat_map(|word| word.split([':', '/']));
         files.find_map(|file| file.strip_prefix("kafka-clients-")?.strip_suffix(".jar")?.parse().ok())
+    }
+
+    fn kafka_folder(&self) -> Option<String> {
+        let mut paths = self.jvm_arguments.iter().flat_map(|word| word.split(':')).filter(|path| path.starts_with('/'));
+        let (folder, _) =
+            paths.find_map(|path| path.split_once("/libs/kafka-clients-").or(path.split_once("/libs/*")))?;
+        Some(folder.trim_end_matches("/bin/..").to_owned())
+    }
+
+    /// Without their values, which may be passwords.
+    fn own_options(&self) -> Vec<String> {
+        let options =
+            self.jvm_arguments.iter().filter(|word| word.starts_with("-D") || word.starts_with("-javaagent:"));
+        let names = options.filter_map(|option| option.split('=').next());
+        names.filter(|name| !SCRIPT_OPTIONS.iter().any(|start| name.starts_with(start))).map(str::to_owned).collect()
     }
 }
 
@@ -121,6 +150,8 @@ impl RunningNode {
             disks,
             kafka_version: process.kafka_version().or_else(of_image),
             has_jaas_file: process.jvm_arguments.iter().any(is_jaas_file),
+            kafka_folder: process.kafka_folder(),
+            own_jvm_options: process.own_options(),
         })
     }
 

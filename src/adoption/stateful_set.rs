@@ -59,6 +59,17 @@ pub(crate) fn adopt(
             kafka.list("env").iter().filter(|one| text(one, "name").is_none_or(|name| !variables.contains(&name)));
         container.insert("env".to_owned(), kept.cloned().collect());
     }
+    if kafka.known_profile().is_none()
+        && let Some(folder) = set.nodes.first().and_then(|node| node.kafka_folder.as_ref())
+    {
+        let script = format!("{folder}/bin/kafka-server-start.sh");
+        changes.push(format!("container {} starts Kafka with {script}, beside the jars of its JVM", kafka.name));
+        container.insert(
+            "command".to_owned(),
+            json!([script, format!("{}/server.properties", cluster.templates.run_folder)]),
+        );
+    }
+    draft.notes.extend(lost_jvm_options(set, &container));
     let mut template = running.clone();
     if !draft.secret_files.is_empty() {
         let name = draft.secret_name();
@@ -135,6 +146,21 @@ fn check(draft: &mut AdoptionDraft<'_>, set: &RunningStatefulSet, kafka: &KafkaC
             .push(format!("the variables in envFrom of {name} are not checked; remove those that set properties"));
     }
     draft.notes.extend(deployment_tool_notes(object));
+}
+
+/// The options of the running JVM that no remaining variable has. The removed command, or the image's entry point, has
+/// set them.
+fn lost_jvm_options(set: &RunningStatefulSet, container: &Map<String, Value>) -> Option<String> {
+    let variables = container.get("env").map(Value::to_string).unwrap_or_default();
+    let options = set.nodes.first()?.own_jvm_options.iter().map(String::as_str);
+    let lost = Vec::from_iter(options.filter(|option| !variables.contains(option)));
+    (!lost.is_empty()).then(|| {
+        format!(
+            "Kafka in {} will run without {}; to keep them, add them to the variable KAFKA_OPTS",
+            object_name(&set.object),
+            lost.join(", ")
+        )
+    })
 }
 
 /// Each of these tools marks its objects.

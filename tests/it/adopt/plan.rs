@@ -15,7 +15,11 @@ use kraftlet::certificates::SmallFileError;
 use crate::adopt::{CLUSTER_ID, PROCESS, RunningSet, bitnami_with_tls, service, store};
 
 fn running(sets: &[RunningSet]) -> RunningCluster {
-    let process = KafkaProcess::parse(PROCESS).unwrap();
+    running_as(PROCESS, sets)
+}
+
+fn running_as(process: &[u8], sets: &[RunningSet]) -> RunningCluster {
+    let process = KafkaProcess::parse(process).unwrap();
     let running_set = |set: &RunningSet| {
         let node = |ordinal| {
             let mut read = |path: &Path| {
@@ -283,4 +287,23 @@ fn what_cannot_be_carried_over_is_named() {
     let mut without_service = running(&[RunningSet::hand_made()]);
     without_service.stateful_sets[0].service = None;
     check_obstacle(&without_service, "publishNotReadyAddresses");
+}
+
+#[test]
+fn image_of_an_own_registry_starts_with_the_script_beside_its_jars() {
+    let mut set = RunningSet::hand_made();
+    set.object["spec"]["template"]["spec"]["containers"][0]["image"] =
+        json!("registry.example.com/platform/kafka:4.3.1");
+    let process = "/ java -Dkafka.logs.dir=/logs -Dsite.token=hunter2 -javaagent:/jmx.jar=9404 \
+                   -cp /srv/kafka/bin/../libs/kafka-clients-4.3.1.jar kafka.Kafka /server.properties ";
+    let file = String::from_utf8_lossy(PROCESS)
+        .split('\0')
+        .skip_while(|word| *word != "kafka.Kafka")
+        .nth(1)
+        .map(str::to_owned);
+    let process = process.replace("/server.properties", &file.unwrap()).replace(' ', "\0");
+    let plan = check(&running_as(process.as_bytes(), &[set]), &["will run without -Dsite.token, -javaagent:/jmx.jar;"]);
+    let command = &object(&plan.stateful_sets)["spec"]["template"]["spec"]["containers"][0]["command"];
+    assert_eq!(*command, json!(["/srv/kafka/bin/kafka-server-start.sh", "/run/kraftlet/server.properties"]));
+    assert!(!printed(&plan).contains("hunter2"));
 }
