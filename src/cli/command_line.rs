@@ -1,10 +1,12 @@
 //! The subcommands of `kraftlet`, their output and their exit codes.
 
+use std::ffi::OsString;
 use std::io;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::error::{ContextKind, ContextValue};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
@@ -84,6 +86,9 @@ enum CliCommand {
     Kubectl(KubectlCommandLine),
 }
 
+/// The commands that the plugin has too, because the archive of a release has the binary only under that name.
+const OFFLINE_COMMANDS: [&str; 6] = ["new-cluster", "inject", "uninject", "schema", "cluster-id", "engine-jar"];
+
 /// Kubernetes shows the content of this file in `kubectl describe pod` (terminationMessagePath).
 const TERMINATION_LOG: &str = "/dev/termination-log";
 
@@ -95,11 +100,7 @@ pub fn main() -> ExitCode {
     if let Some(candidates) = plugin::complete(std::env::args_os()) {
         return print(&candidates).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
-    let parsed = match plugin::kubectl_arguments(std::env::args_os().collect()) {
-        Some(arguments) => KubectlCommandLine::try_parse_from(arguments).map(CliCommand::Kubectl),
-        None => CommandLine::try_parse().map(|line| line.command),
-    };
-    let command = match parsed {
+    let command = match parse(std::env::args_os().collect()) {
         Ok(command) => command,
         Err(error) => {
             let _ = error.print();
@@ -117,6 +118,29 @@ pub fn main() -> ExitCode {
         write_termination_log(&failure);
     }
     ExitCode::from(failure.exit().code())
+}
+
+/// Parses the command line of `kraftlet` or of `kubectl kraftlet`.
+fn parse(arguments: Vec<OsString>) -> Result<CliCommand, clap::Error> {
+    let Some(arguments) = plugin::kubectl_arguments(arguments.clone()) else {
+        return CommandLine::try_parse_from(arguments).map(|line| line.command).map_err(with_plugin_tip);
+    };
+    if arguments.get(1).is_some_and(|name| OFFLINE_COMMANDS.iter().any(|offline| name == offline)) {
+        let matches = CommandLine::command().bin_name("kubectl kraftlet").try_get_matches_from(arguments)?;
+        return CommandLine::from_arg_matches(&matches).map(|line| line.command);
+    }
+    KubectlCommandLine::try_parse_from(arguments).map(CliCommand::Kubectl)
+}
+
+fn with_plugin_tip(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
+        && KubectlCommandLine::command().find_subcommand(name).is_some()
+    {
+        let tip = format!("this is a command of the plugin: kubectl kraftlet {name}");
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
 }
 
 fn print(text: &str) -> Result<(), CommandError> {
@@ -216,6 +240,28 @@ fn write_termination_log(failure: &CommandError) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse_line(line: &str) -> Result<CliCommand, String> {
+        parse(line.split(' ').map(OsString::from).collect()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn plugin_has_the_commands_that_need_no_cluster() {
+        for name in OFFLINE_COMMANDS {
+            let help = parse_line(&format!("kubectl-kraftlet {name} --help")).unwrap_err();
+            assert!(help.contains(&format!("Usage: kubectl kraftlet {name}")), "{help}");
+        }
+        assert!(matches!(parse_line("kubectl-kraftlet new-cluster -o all"), Ok(CliCommand::NewCluster(_))));
+        assert!(matches!(parse_line("kubectl-kraftlet restart --all"), Ok(CliCommand::Kubectl(_))));
+        assert!(parse_line("kubectl-kraftlet restart --all events-0").is_err());
+        assert!(parse_line("kubectl-kraftlet init").is_err());
+    }
+
+    #[test]
+    fn command_of_the_plugin_is_named_as_such() {
+        let error = parse_line("kraftlet restart").unwrap_err();
+        assert!(error.contains("tip: this is a command of the plugin: kubectl kraftlet restart"), "{error}");
+    }
 
     #[test]
     fn only_the_programs_of_pods_need_linux() {

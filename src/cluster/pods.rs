@@ -151,7 +151,10 @@ pub fn choose_cluster(
     chosen.ok_or_else(|| match wanted {
         _ if existing.is_empty() => {
             let label = CLUSTER_ANNOTATION;
-            format!("namespace {namespace} has no pod with the label {label}; want the namespace of a Kafka cluster")
+            format!(
+                "namespace {namespace} has no pod with the label {label}; select another one with -n. kubectl kraftlet \
+                 status -A lists all clusters"
+            )
         }
         Some(wanted) => format!("namespace {namespace} has no pod of cluster {wanted}; it has pods of {existing}"),
         None => format!("namespace {namespace} has the clusters {existing}; want one of them with --cluster"),
@@ -366,8 +369,8 @@ mod tests {
         check(&two, Some("logs"), Ok("logs: logs-0"));
         check(&two, None, Err("namespace prod has the clusters events, logs; want one of them with --cluster"));
         check(&two, Some("x"), Err("namespace prod has no pod of cluster x; it has pods of events, logs"));
-        let none =
-            "namespace prod has no pod with the label kraftlet.dev/cluster; want the namespace of a Kafka cluster";
+        let none = "namespace prod has no pod with the label kraftlet.dev/cluster; select another one with -n. kubectl kraftlet \
+             status -A lists all clusters";
         check(&[], None, Err(none));
         check(&[], Some("events"), Err(none));
         let hostile = [("x; rm -r .", "x-0"), ("events", "events-0"), ("events", "events-1\u{1b}[2J")];

@@ -55,6 +55,9 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
 pub(crate) struct KubectlRestartArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
+    /// Restart all pods, as without a selection
+    #[arg(long = "all", conflicts_with_all = ["names", "selector"])]
+    _all: bool,
     /// Restart only pods that need it for new settings, a new certificate, or a changed StatefulSet with OnDelete
     #[arg(long)]
     only_pending: bool,

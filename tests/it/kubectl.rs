@@ -323,7 +323,8 @@ fn status_of_all_namespaces_has_a_row_for_each_cluster() {
 
 #[test]
 fn unknown_cluster_is_wrong_usage_only_if_it_was_named() {
-    let none = "error: namespace prod has no pod with the label kraftlet.dev/cluster; want the namespace of a Kafka cluster \
+    let none = "error: namespace prod has no pod with the label kraftlet.dev/cluster; select another one with -n. \
+                kubectl kraftlet status -A lists all clusters \
                 [ClusterNotFound]\n";
     let other = "error: namespace prod has no pod of cluster x; it has pods of events [ClusterNotFound]\n";
     for (proxied, line, code, want) in [
