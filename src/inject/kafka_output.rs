@@ -11,10 +11,14 @@ use crate::cluster;
 use crate::cluster::ImageProfile;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_user::PodUser;
-use crate::kubernetes::{has_named, list, text};
+use crate::kubernetes::{annotation, has_named, list, text};
 
 pub(crate) const LOG_VOLUME: &str = "kraftlet-logs";
 pub(crate) const TMP_VOLUME: &str = "kraftlet-tmp";
+
+/// cluster-autoscaler removes no machine with a pod that has an `emptyDir` on disk, unless this annotation lists the
+/// volume (`HasBlockingLocalStorage`).
+pub(crate) const EVICTABLE_ANNOTATION: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 
 /// The folder of all log files (kafka-run-class.sh).
 const LOG_DIR: &str = "LOG_DIR";
@@ -28,25 +32,50 @@ const SERVER_ARGUMENTS: &str = "-name kafkaServer -loggc";
 
 /// Gives Kafka writable folders and makes it log to the console, except for what the pod configures itself.
 pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &str) {
+    let mut volumes = Vec::new();
     let is_read_only = kafka.container.pointer("/securityContext/readOnlyRootFilesystem") == Some(&Value::Bool(true));
     // The libraries for zstd and snappy unpack their native code there when the first such batch arrives.
     if is_read_only && !is_mounted(kafka, "/tmp") {
         add_empty_dir(kafka, TMP_VOLUME, "/tmp");
+        volumes.push(TMP_VOLUME);
     }
-    let Some(profile) = kafka.known_profile() else { return };
+    volumes.extend(add_log(kafka, user, run_folder, is_read_only));
+    if !volumes.is_empty() {
+        let listed = annotation(kafka.patch.pod, EVICTABLE_ANNOTATION).unwrap_or_default();
+        let mut names = Vec::from_iter(listed.split_terminator(',').filter(|name| !volumes.contains(name)));
+        names.extend(volumes);
+        kafka.patch.set("/metadata/annotations", EVICTABLE_ANNOTATION, json!(names.join(",")));
+    }
+}
+
+/// Returns the name of the volume, if it adds one.
+fn add_log(
+    kafka: &mut KafkaContainer<'_>,
+    user: PodUser,
+    run_folder: &str,
+    is_read_only: bool,
+) -> Option<&'static str> {
+    let profile = kafka.known_profile()?;
     let folder = profile.log_folder();
     if has_named(kafka.list("env"), LOG_DIR) || is_mounted(kafka, folder) {
-        return;
+        return None;
     }
     // Admission does not see the names of these variables, and those of `env` would replace them.
     let may_have_own_variables = !kafka.list("envFrom").is_empty();
-    if !may_have_own_variables || is_read_only || !user.is(profile.user_id()) {
+    let needs_volume = !may_have_own_variables || is_read_only || !user.is(profile.user_id());
+    if needs_volume {
         add_empty_dir(kafka, LOG_VOLUME, folder);
         kafka.patch.push(&kafka.pointer, "env", json!({"name": LOG_DIR, "value": folder}));
     }
     if !may_have_own_variables && !configures_log4j(kafka, profile) {
         kafka.patch.push(&kafka.pointer, "env", console_variable(run_folder));
     }
+    needs_volume.then_some(LOG_VOLUME)
+}
+
+/// The value of [`EVICTABLE_ANNOTATION`] before [`add`].
+pub(crate) fn without_own_volumes(listed: &str) -> String {
+    Vec::from_iter(listed.split(',').filter(|name| ![LOG_VOLUME, TMP_VOLUME].contains(name))).join(",")
 }
 
 /// Whether [`add`] has added this mount to Kafka's container.

@@ -12,6 +12,7 @@ use crate::agent_api::PRESTOP_PATH;
 use crate::cluster;
 use crate::inject::kafka_changes::CLASS_PATH;
 use crate::inject::kafka_container::KafkaContainer;
+use crate::inject::kafka_output::EVICTABLE_ANNOTATION;
 use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
@@ -33,6 +34,13 @@ pub(crate) fn plan(pod: &Value) -> Result<Option<RemovalPlan>, InjectionRefusal>
     }
     let mut plan = RemovalPlan::default();
     plan.removed.push(format!("/metadata/annotations/{}", escaped(INJECTED_ANNOTATION)));
+    if let Some(listed) = annotation(pod, EVICTABLE_ANNOTATION) {
+        let path = format!("/metadata/annotations/{}", escaped(EVICTABLE_ANNOTATION));
+        match kafka_output::without_own_volumes(listed) {
+            rest if rest.is_empty() => plan.removed.push(path),
+            rest => plan.operations.push(PatchOperation { path, value: json!(rest) }),
+        }
+    }
     let is_agent = |name: &str| AGENT_CONTAINERS.contains(&name);
     let (spec, kafka) = (pod.get("spec"), KafkaContainer::find(pod)?);
     plan.remove_items("/spec/initContainers", list(spec, "initContainers"), |one| is_agent(name(one)));

@@ -62,6 +62,8 @@ fn read_only_root_gets_writable_folders() {
         let volume = find(&pod["spec"]["volumes"], "name", mount["name"].as_str().unwrap());
         assert_eq!((&mount["readOnly"], &volume["emptyDir"]), (&Value::Null, &json!({})), "{folder}");
     }
+    let evictable = &pod["metadata"]["annotations"]["cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"];
+    assert_eq!(evictable, "kraftlet-tmp,kraftlet-logs");
     let own_tmp = injected(&with_mount(&fixture("read-only-root"), "/tmp/"));
     assert!(!own_tmp.contains("kraftlet-tmp") && !injected(&fixture("openshift-no-user")).contains("kraftlet-tmp"));
 }
