@@ -633,6 +633,21 @@ tests:
         description: The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The log of the webhook has its namespace.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
+- name: a single refused change is no alert, but one that is repeated every ten minutes is
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_webhook_reviews_total{job="kraftlet-system", component="webhook", pod="webhook-a", resource="statefulsets", reason="NodeNotDrained"}', values: "0x5 1x55 2x9 3x9 4x9 5x9 6x9 7x9"}
+  alert_rule_test:
+  - {alertname: KraftletWebhookRefusesChanges, eval_time: 50m}
+  - alertname: KraftletWebhookRefusesChanges
+    eval_time: 120m
+    exp_alerts:
+    - exp_labels: {reason: NodeNotDrained, severity: warning}
+      exp_annotations:
+        summary: The kraftlet webhook refuses a change with NodeNotDrained
+        description: The webhook has refused settings or a StatefulSet for 30 minutes. A commit does not arrive. The log of the webhook has its namespace.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletwebhookrefuseschanges
 - name: one pod is refused by both replicas in turn, and another one only for ten minutes
   interval: 1m
   input_series:

@@ -416,6 +416,17 @@ groups:
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
 
+  - alert: KraftletWebhookRefusesChanges
+    expr: sum by (reason) (rate(kraftlet_webhook_reviews_total{resource=~"statefulsets|configmaps", reason!="Admitted"}[20m])) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The kraftlet webhook refuses a change with {{ $labels.reason }}
+      description: >-
+        The webhook has refused settings or a StatefulSet for 30 minutes. A commit does not arrive. The log of the webhook has its namespace.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookrefuseschanges
+
   - alert: KraftletDisruptionBlocked
     expr: time() - max by (pod_namespace, pod_name) (kraftlet_webhook_disruption_refused_timestamp_seconds) < 300
     for: 30m

@@ -22,9 +22,11 @@ use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError, error_chain, network};
 use crate::health;
 use crate::health::{
-    CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus, DocumentError, MAX_BYTES, OrderAcceptedBody,
-    OrderKind, OrderStatus, PeerCertificate, PeerStatus, Probe, SCALE_DOWN_PATH, ScaleDownBody, Snapshot, StopReport,
+    CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus, DocumentError, FormationReport, MAX_BYTES,
+    OrderAcceptedBody, OrderKind, OrderStatus, PeerCertificate, PeerStatus, Probe, SCALE_DOWN_PATH, ScaleDownBody,
+    Snapshot, StopReport,
 };
+use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
 use crate::quorum::{PeerShutdownPhase, REMEDIES};
 use crate::recovery::{RecoveryRequest, RecoveryResponse};
@@ -70,6 +72,9 @@ const MAX_REMOVAL_BYTES: usize = 4096;
 
 /// About ten messages, each also under its deprecated key, and the brokers of a rack.
 const MAX_STOP_REPORT_BYTES: usize = 32 * 1024;
+
+/// The report of a stop, and the voters.
+const MAX_PEER_BYTES: usize = 2 * MAX_STOP_REPORT_BYTES;
 
 impl AgentError {
     pub fn reason(&self) -> Reason {
@@ -151,6 +156,12 @@ pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Resul
     }
 }
 
+/// Reads from the read port of an agent whether its cluster has formed.
+pub async fn fetch_formation(target: &AgentTarget, deadline: Instant) -> Result<FormationReport, AgentError> {
+    let request = AgentRequest { prefers_minimal: true, max_bytes: MAX_PEER_BYTES, ..AgentRequest::get("/v1/status") };
+    fetch(target, request, health::parse_formation, deadline).await
+}
+
 /// Reads from the read port of another agent what matters in a CA rotation.
 pub async fn fetch_peer_certificates(
     target: &AgentTarget,
@@ -189,6 +200,17 @@ pub async fn check_safe_to_remove(
         None => AgentRequest::get(Probe::SafeToRemove.path()),
     };
     fetch_verdict(target, AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..request }, health::parse_stop, deadline).await
+}
+
+/// Queries the agent of the first broker whether a node can be removed whose own agent does not run.
+pub async fn check_other_safe_to_remove(
+    target: &AgentTarget,
+    node_id: NodeId,
+    deadline: Instant,
+) -> Result<Result<(), BoundedText>, AgentError> {
+    let path = format!("{}?node={node_id}", Probe::SafeToRemove.path());
+    let request = AgentRequest { max_bytes: MAX_REMOVAL_BYTES, ..AgentRequest::get(&path) };
+    fetch_verdict(target, request, health::parse_stop, deadline).await
 }
 
 /// Reads the status of the sidecar in the pod of an application.

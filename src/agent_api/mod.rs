@@ -13,9 +13,10 @@ mod server;
 pub use address::{AgentListenAddresses, host_names, listen_addresses, local_read_address, read_address};
 pub use agent_target::AgentTarget;
 pub use client::{
-    AgentError, ask_for_recovery, check_liveness, check_safe_to_remove, check_safe_to_stop, fetch_client_sidecar,
-    fetch_clients, fetch_order_status, fetch_peer_certificates, fetch_peer_status, fetch_revocations, fetch_status,
-    fetch_stop_report, refresh_client_sidecar, send_order, send_revocations,
+    AgentError, ask_for_recovery, check_liveness, check_other_safe_to_remove, check_safe_to_remove, check_safe_to_stop,
+    fetch_client_sidecar, fetch_clients, fetch_formation, fetch_order_status, fetch_peer_certificates,
+    fetch_peer_status, fetch_revocations, fetch_status, fetch_stop_report, refresh_client_sidecar, send_order,
+    send_revocations,
 };
 pub use cluster_health::{MissingPods, disagreements, evaluate_cluster, healthy_for, missing_pods_unknown, reports};
 pub use page::cluster_page::{PodResponse, render_cluster_page};

@@ -199,6 +199,11 @@ pub(crate) fn is_verbose(query: Option<&str>) -> bool {
     names.filter_map(|part| part.split('=').next()).any(|name| name == "verbose")
 }
 
+/// The value of `?node=`, which makes `/v1/safe-to-remove` report on another node.
+pub(crate) fn other_node(query: Option<&str>) -> Option<&str> {
+    query?.split('&').find_map(|part| part.strip_prefix("node="))
+}
+
 fn order_number(path: &str) -> Option<u64> {
     let digits = path.strip_prefix(ORDERS_PATH)?;
     if digits.bytes().all(|byte| byte.is_ascii_digit()) { digits.parse().ok() } else { None }

@@ -148,6 +148,10 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
     let AgentServerContext { snapshots, host_names, .. } = &server.context;
     match routes::route(port, host_names, &head.method, head.uri.path(), &head.headers) {
         Ok(HttpRoute::Probe(Probe::SafeToStop)) if !check_peers(&server.context).await => peers_unchecked(&server),
+        Ok(HttpRoute::Probe(Probe::SafeToRemove)) => match routes::other_node(head.uri.query()) {
+            Some(node_id) => other_removal_response(&snapshots.borrow(), node_id),
+            None => probe_response(&server, Probe::SafeToRemove, false),
+        },
         Ok(HttpRoute::Probe(probe)) => probe_response(&server, probe, routes::is_verbose(head.uri.query())),
         Ok(HttpRoute::Prestop) => prestop_response(&server.context).await,
         Ok(HttpRoute::DeprecatedPrestop) => {
@@ -238,6 +242,19 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     };
     server.probe_durations.get_or_create(&[("path", probe.path())]).observe(began.elapsed().as_secs_f64());
     answer
+}
+
+fn other_removal_response(snapshot: &Snapshot, node_id: &str) -> HttpResponse {
+    let node_id = match node_id.parse() {
+        Ok(node_id) => node_id,
+        Err(error) => return refusal_response(StatusCode::BAD_REQUEST, Reason::OrderInvalid, error),
+    };
+    let result = health::other_safe_to_remove(snapshot, node_id, steady_now());
+    let (status, message) = match result.failed().next() {
+        Some(check) => (StatusCode::SERVICE_UNAVAILABLE, check.message.as_str().to_owned()),
+        None => (StatusCode::OK, format!("node {node_id} is safe to remove")),
+    };
+    response(status, "application/json", health::render_removal(result.passes(), &message))
 }
 
 /// The webhook refuses the stop of a pod that could not start again. It is no blocker, because no preStop hook should wait

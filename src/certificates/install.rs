@@ -159,7 +159,10 @@ pub fn reusable_bundle(
 
 /// The settings allow only common names that the subject repeats without escapes.
 fn matches_spec(leaf: &Certificate, spec: &LeafSpec) -> bool {
-    let found: BTreeSet<String> = leaf.host_names().into_iter().collect();
+    let mut found: BTreeSet<String> = leaf.host_names().into_iter().collect();
+    for host in spec.optional_hosts() {
+        found.remove(&host.to_string());
+    }
     let wanted: BTreeSet<String> = spec.hosts().iter().map(Host::to_string).collect();
     let has_subject = leaf.subject().strip_prefix("CN=").unwrap_or(leaf.subject()) == spec.common_name();
     (found == wanted && *leaf.key_kind() == spec.key_algorithm().kind() && has_subject)

@@ -13,6 +13,8 @@ use crate::{cluster, pki};
 pub struct LeafSpec {
     common_name: String,
     hosts: Vec<Host>,
+    /// The names of Services, which a CA of kraftlet adds if it may.
+    optional_hosts: Vec<Host>,
     key_algorithm: KeyAlgorithm,
     lifetime: Duration,
     /// For a certificate with only external names: the same with the names that all other certificates have.
@@ -22,7 +24,7 @@ pub struct LeafSpec {
 }
 
 impl LeafSpec {
-    /// The specification according to the settings. The agent requests it, and the signer issues exactly this.
+    /// The specification according to the settings. Agent and signer both derive it.
     pub fn for_node(
         cluster: &Cluster,
         node: &ClusterNode,
@@ -30,7 +32,12 @@ impl LeafSpec {
     ) -> Result<Self, ReportedError> {
         let hosts = cluster::certificate_names(cluster, node, certificate)
             .map_err(|error| ReportedError::new(error.reason(), error))?;
-        let usual = Self::new(&certificate.common_name, hosts, certificate.key_algorithm, certificate.lifetime)?;
+        let mut usual = Self::new(&certificate.common_name, hosts, certificate.key_algorithm, certificate.lifetime)?;
+        for host in cluster::service_names(cluster, node, certificate) {
+            if !usual.hosts.contains(&host) && !usual.optional_hosts.contains(&host) {
+                usual.optional_hosts.push(host);
+            }
+        }
         let Some(external) = cluster::external_names(cluster, node, certificate) else { return Ok(usual) };
         let mut spec = Self::new(&usual.common_name, external, usual.key_algorithm, usual.lifetime)?;
         let mut names = spec.hosts.iter().map(Host::to_string);
@@ -66,7 +73,15 @@ impl LeafSpec {
             return Err(ReportedError::new(Reason::CertificateHostsMissing, message));
         }
         let common_name = common_name.to_owned();
-        Ok(Self { common_name, hosts, key_algorithm, lifetime, with_internal_names: None, further_anchors: Vec::new() })
+        Ok(Self {
+            common_name,
+            hosts,
+            optional_hosts: Vec::new(),
+            key_algorithm,
+            lifetime,
+            with_internal_names: None,
+            further_anchors: Vec::new(),
+        })
     }
 
     /// Adds the CAs in this PEM text to the trust anchors of the source.
@@ -92,6 +107,24 @@ impl LeafSpec {
     /// The subject alternative names, without duplicates.
     pub fn hosts(&self) -> &[Host] {
         &self.hosts
+    }
+
+    pub fn optional_hosts(&self) -> &[Host] {
+        &self.optional_hosts
+    }
+
+    /// The names of a leaf below these CAs. One name outside their constraints would make the whole leaf invalid, so
+    /// such CAs get no optional ones.
+    pub fn hosts_below<'a>(
+        &self,
+        mut cas: impl Iterator<Item = &'a Certificate>,
+        is_permitted: impl Fn(&Host) -> bool,
+    ) -> Vec<Host> {
+        let mut hosts = self.hosts.clone();
+        if !cas.any(Certificate::has_name_constraints) {
+            hosts.extend(self.optional_hosts.iter().filter(|host| is_permitted(host)).cloned());
+        }
+        hosts
     }
 
     pub fn key_algorithm(&self) -> KeyAlgorithm {

@@ -59,22 +59,22 @@ pub(crate) struct NewClusterArgs {
     #[arg(short, long, value_enum, default_value_t = NewClusterOutput::Settings, conflicts_with = "local")]
     output: NewClusterOutput,
     /// The size of each node's disk, with --output statefulset or all
-    #[arg(long, default_value = "10Gi", value_name = "QUANTITY", value_parser = parse_bytes)]
+    #[arg(long, default_value = DEFAULT_STORAGE, value_name = "QUANTITY", value_parser = parse_bytes)]
     storage: String,
     /// The size of each dedicated controller's disk, if it is not that of --storage
     #[arg(long, value_name = "QUANTITY", value_parser = parse_bytes)]
     controller_storage: Option<String>,
     /// The memory of each broker or combined node, half of it for the heap. Dedicated controllers get at most 2Gi
-    #[arg(long, default_value = "4Gi", value_name = "QUANTITY", value_parser = parse_memory)]
+    #[arg(long, default_value = DEFAULT_MEMORY, value_name = "QUANTITY", value_parser = parse_memory)]
     memory: String,
     /// The CPU request of each node
-    #[arg(long, default_value = "500m", value_name = "QUANTITY", value_parser = parse_cpu)]
+    #[arg(long, default_value = DEFAULT_CPU, value_name = "QUANTITY", value_parser = parse_cpu)]
     cpu: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum NewClusterOutput {
-    /// The file cluster.yaml
+    /// The file cluster.yaml, which is no object of Kubernetes
     Settings,
     /// The ConfigMap with that file
     Configmap,
@@ -126,6 +126,10 @@ enum NewClusterReload {
 
 /// The smallest quorum that survives the failure of a voter.
 const DEFAULT_CONTROLLERS: u32 = 3;
+
+const DEFAULT_STORAGE: &str = "10Gi";
+const DEFAULT_MEMORY: &str = "4Gi";
+const DEFAULT_CPU: &str = "500m";
 
 /// The first node id of dedicated controllers. It leaves room for 1000 brokers. KubeDB uses the same number.
 const FIRST_CONTROLLER_ID: u32 = 1000;
@@ -184,6 +188,9 @@ pub(crate) fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
     if let Some(warning) = cluster.kafka_version.newer_release_warning() {
         print_note(format!("warning: {warning}"));
     }
+    for warning in cluster::design_warnings(&cluster) {
+        print_note(format_args!("warning: {warning}"));
+    }
     if matches!(args.output, NewClusterOutput::Statefulset | NewClusterOutput::All) {
         cluster_manifests::check_names(&cluster)
             .map_err(|message| CommandError::new(Exit::Usage, Reason::SettingsInvalid, message))?;
@@ -227,9 +234,27 @@ impl NewClusterArgs {
         }
         let is_issued = self.local.is_some() || source.is_some_and(|source| source != NewClusterSource::Secret);
         if self.lifetime.is_some() && !is_issued {
-            let message =
-                "--lifetime has no effect on certificates that another tool issues; want another --source, or --local";
+            let message = match source {
+                Some(_) => "--lifetime has no effect on the certificate in your Secret; want another --source",
+                None => {
+                    "--lifetime has no effect, because these settings take certificates from a mounted folder; add -o \
+                     all or --source signer for kraftlet's signer, or --local"
+                }
+            };
             return Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message));
+        }
+        let size_flags = [
+            ("--storage", self.storage != DEFAULT_STORAGE),
+            ("--controller-storage", self.controller_storage.is_some()),
+            ("--memory", self.memory != DEFAULT_MEMORY),
+            ("--cpu", self.cpu != DEFAULT_CPU),
+        ];
+        for (flag, is_given) in size_flags {
+            if is_given && matches!(self.output, NewClusterOutput::Settings | NewClusterOutput::Configmap) {
+                print_note(format_args!(
+                    "warning: {flag} has no effect, because no StatefulSet is printed; add -o all"
+                ));
+            }
         }
         Ok(())
     }

@@ -26,7 +26,8 @@ pub fn advertised_names(
     Ok(hosts)
 }
 
-/// All names: the advertised ones, then the pod's own name, then the additional names of the settings.
+/// All names: the advertised ones, the pod's own name, the additional names of the settings, and the full name of
+/// the bootstrap Service.
 pub fn certificate_names(
     cluster: &Cluster,
     node: &ClusterNode,
@@ -36,7 +37,56 @@ pub fn certificate_names(
     for template in std::iter::once(&cluster.templates.host).chain(&certificate.names) {
         hosts.push(cluster.render(template, node)?.parse::<Host>()?);
     }
+    if let Some(service) = &cluster.bootstrap_service
+        && let Some(namespace) = &node.namespace
+        && serves_clients(cluster, node, certificate)
+    {
+        hosts.push(full_name(cluster, service, namespace).parse::<Host>()?);
+    }
     Ok(hosts)
+}
+
+/// All names under which clients may reach `node` through a Service, also the short ones. Other issuers may have a
+/// policy against them, so they are not among the [`certificate_names`].
+pub fn service_names(cluster: &Cluster, node: &ClusterNode, certificate: &CertificateConfig) -> Vec<Host> {
+    let Some(namespace) = &node.namespace else { return Vec::new() };
+    if !serves_clients(cluster, node, certificate) {
+        return Vec::new();
+    }
+    let mut services = Vec::from_iter(&cluster.bootstrap_service);
+    if cluster.templates.host.to_string().contains("{service}") {
+        services.push(&node.pool.service);
+    }
+    let names = services.into_iter().flat_map(|service| {
+        let in_namespace = format!("{service}.{namespace}");
+        [full_name(cluster, service, namespace), format!("{in_namespace}.svc"), in_namespace, service.clone()]
+    });
+    names.filter_map(|name| name.parse().ok()).collect()
+}
+
+/// `host:port` of the bootstrap Service for the clients of `listener`. `None` if the brokers advertise another address
+/// than that of their pods, or if kraftlet does not request the certificate, which then may lack the name.
+pub fn bootstrap_address(cluster: &Cluster, listener: &Listener, namespace: &str) -> Option<String> {
+    let service = cluster.bootstrap_service.as_ref()?;
+    let is_from_elsewhere = |certificate: &CertificateConfig| {
+        matches!(certificate.source, ConfiguredSource::Mounted(_) | ConfiguredSource::Secret(_))
+    };
+    if listener.advertised_host != cluster.templates.host
+        || cluster.certificate(listener).is_some_and(is_from_elsewhere)
+    {
+        return None;
+    }
+    let namespace = cluster.namespace.as_deref().unwrap_or(namespace);
+    Some(format!("{}:{}", full_name(cluster, service, namespace), listener.port))
+}
+
+fn full_name(cluster: &Cluster, service: &str, namespace: &str) -> String {
+    format!("{service}.{namespace}.svc.{}", cluster.cluster_domain)
+}
+
+fn serves_clients(cluster: &Cluster, node: &ClusterNode, certificate: &CertificateConfig) -> bool {
+    let mut listeners = cluster.listeners_of(node).filter(|listener| listener.is_for_clients());
+    listeners.any(|listener| listener.certificate.as_ref() == Some(&certificate.name))
 }
 
 /// The names of a certificate from cert-manager that only clients outside Kubernetes see; `None` for any other, and if

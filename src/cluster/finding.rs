@@ -134,6 +134,11 @@ fn hidden_cause(line: &str) -> Option<String> {
     if line.trim_start_matches(' ').starts_with('\t') {
         return Some("a tab in its indentation, where YAML only allows spaces".to_owned());
     }
+    let value = line.split_once(": {").map(|(_, value)| value);
+    let variable = value.and_then(|value| value.split_once('}')).map(|(variable, _)| variable);
+    if variable.is_some_and(|variable| !variable.is_empty() && !variable.contains([':', ' '])) {
+        return Some("a value that begins with {, which needs quotes".to_owned());
+    }
     typography::stray_character(line.split(" #").next()?)
 }
 

@@ -1,5 +1,6 @@
-//! Reads the settings file and the files it names.
+//! Reads the settings file and the files it names, and makes the random ids of a new cluster.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -9,6 +10,9 @@ use zeroize::Zeroizing;
 
 use crate::base::disk::SymlinkHandling;
 use crate::base::{Reason, ReportedError, disk};
+use crate::cluster::identity::ClusterIdentity;
+use crate::cluster::model::Cluster;
+use crate::kafka;
 
 /// A ConfigMap or a Secret holds at most 1 MiB, and the engine's jar is smaller.
 const MAX_BYTES: u64 = 1024 * 1024;
@@ -62,4 +66,13 @@ pub fn read_folder(folder: &Path) -> Result<Vec<FolderFile>, ReportedError> {
     paths.retain(|path| !path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".")));
     paths.sort();
     paths.into_iter().map(|path| read_file(&path).map(|bytes| (path, bytes))).collect()
+}
+
+/// New ids for a cluster that has never run.
+pub fn random_identity(cluster: &Cluster) -> Result<ClusterIdentity, ReportedError> {
+    let mut initial_controllers = BTreeMap::new();
+    for node_id in cluster.controller_ids() {
+        initial_controllers.insert(node_id, kafka::random_directory_id()?);
+    }
+    Ok(ClusterIdentity::of_new_cluster(kafka::random_cluster_id()?, initial_controllers))
 }

@@ -14,6 +14,7 @@ mod pool;
 mod listener;
 mod certificate;
 mod client_policy;
+mod identity;
 mod model;
 mod certificate_names;
 mod property_line;
@@ -40,16 +41,19 @@ pub(crate) mod testing;
 
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
-pub use certificate_names::{advertised_names, certificate_names, external_names, node_specific_name};
+pub use certificate_names::{
+    advertised_names, bootstrap_address, certificate_names, external_names, node_specific_name, service_names,
+};
 pub use client_policy::ClientPolicy;
 pub use derived_properties::{RenderContext, client_lines, derived_lines, host_port, super_users};
 pub use dynamic_configs::{ConfigComparison, ConfigTool, config_number, overridden_keys};
+pub use identity::{ClusterIdentity, IDENTITY_KEY};
 pub use image::console_log::{CONSOLE_LOG_FILES, console_log_options};
 pub use image::entry_point::{
     entry_point_environment, properties_from_variables, used_by_init, variables_without_effect,
 };
 pub use image::profile::ImageProfile;
-pub use io::{read_file, read_folder, read_no_follow, read_standard_input};
+pub use io::{random_identity, read_file, read_folder, read_no_follow, read_standard_input};
 pub use kafka_rules::{ignored_properties, rejected_properties, rule_violations};
 pub use listener::Listener;
 pub use listener_settings::{ClientAuth, SecurityProtocol};
@@ -85,4 +89,5 @@ pub use ssl_engine::{
     report_path,
 };
 pub use template::{Template, TemplateError, TemplateVariable};
+pub use topology_rules::design_warnings;
 pub use typography::stray_character;

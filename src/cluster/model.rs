@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use crate::base::{Reason, ReportedError};
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
+use crate::cluster::identity::{ClusterIdentity, IDENTITY_KEY};
 use crate::cluster::listener::Listener;
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::{
@@ -22,7 +23,10 @@ use crate::pki::Host;
 #[derive(Debug, Clone)]
 pub struct Cluster {
     pub name: String,
-    pub cluster_id: ClusterId,
+    /// `None` if the settings have none, until [`Self::with_identity`] adds that of the record.
+    pub cluster_id: Option<ClusterId>,
+    /// The record from which `cluster_id`, `formed` and the initial voters are, if they are not from the settings.
+    pub identity: Option<ClusterIdentity>,
     pub kafka_version: KafkaVersion,
     /// The metadata version of a new cluster.
     pub metadata_version: MetadataVersion,
@@ -41,6 +45,8 @@ pub struct Cluster {
     /// If set, it replaces the namespace of the pod.
     pub namespace: Option<String>,
     pub cluster_domain: String,
+    /// The Service of the ready brokers.
+    pub bootstrap_service: Option<String>,
     /// Whether the quorum has had a leader.
     pub formed: bool,
     pub format_empty_disk_of: Vec<String>,
@@ -88,6 +94,40 @@ pub struct ClusterNode {
 }
 
 impl Cluster {
+    /// The cluster with the values of its record. Settings with a `clusterId` use no record.
+    pub fn with_identity(mut self, identity: ClusterIdentity) -> Result<Self, ReportedError> {
+        if self.cluster_id.is_some() {
+            return Ok(self);
+        }
+        if self.quorum != QuorumVoters::Static && !identity.formed {
+            // Nodes that are formatted with different voters could form two quorums.
+            let controllers = Vec::from_iter(self.controller_ids());
+            let has_all = identity.initial_controllers.keys().all(|node_id| controllers.contains(node_id));
+            if !has_all || identity.initial_controllers.is_empty() {
+                let message = "the cluster has not formed, and the settings lack one of the controllers that it was \
+                               installed with; restore them, or install it anew (docs/deploy-from-git.md)";
+                return Err(ReportedError::new(Reason::SettingsInvalid, message));
+            }
+            self.quorum = QuorumVoters::Dynamic(identity.initial_controllers.clone());
+        }
+        self.cluster_id = Some(identity.cluster_id.clone());
+        self.formed = identity.formed;
+        self.identity = Some(identity);
+        Ok(self)
+    }
+
+    /// The id of the settings, or that of [`Self::with_identity`].
+    pub fn required_id(&self) -> Result<&ClusterId, ReportedError> {
+        self.cluster_id.as_ref().ok_or_else(|| {
+            let message = format!(
+                "`clusterId` is missing in the settings, and ConfigMap kraftlet-state has no {}.{IDENTITY_KEY}, which \
+                 the webhook writes; without the webhook, want a clusterId from `kraftlet cluster-id`",
+                self.name
+            );
+            ReportedError::new(Reason::SettingsInvalid, message)
+        })
+    }
+
     /// The node that runs in a pod, or why the pod is not a node of this cluster.
     pub fn node(&self, facts: &PodMetadata) -> Result<ClusterNode, ReportedError> {
         let pod = &facts.name;
@@ -137,6 +177,11 @@ impl Cluster {
             kubernetes_node: Some("machine".to_owned()),
             ..node
         })
+    }
+
+    pub fn controller_ids(&self) -> impl Iterator<Item = NodeId> {
+        let pools = self.pools.iter().filter(|pool| pool.roles.is_controller());
+        pools.flat_map(Pool::nodes).map(|(_, node_id)| node_id)
     }
 
     /// The pool with `maxReplicas`.

@@ -179,6 +179,29 @@ mod tests {
     }
 
     #[test]
+    fn facts_of_a_running_cluster_need_its_id() {
+        let without_id = format!("{HEAD}{POOL}").replace("clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n", "");
+        assert_eq!(findings(&format!("{without_id}quorum: {{type: dynamic}}")), [] as [&str; 0]);
+        assert_eq!(findings(&format!("{without_id}clusterId:")), ["7:1 `clusterId` is empty; want a string"]);
+        assert_eq!(
+            findings(&format!("{without_id}formed: true")),
+            ["7:1 `formed` needs `clusterId`; without that, kraftlet records it in its state"]
+        );
+    }
+
+    #[test]
+    fn common_mistakes_show_the_right_form() {
+        for (line, want) in [
+            ("quorum: dynamic", "`quorum` is \"dynamic\"; want a mapping, such as {type: dynamic}"),
+            ("certificates: {node: {source: signer}}", "want a mapping, such as {signer: {}}"),
+            ("host: {pod}.example.com", "line 8 has a value that begins with {, which needs quotes"),
+        ] {
+            let found = findings(&format!("{HEAD}{POOL}{line}\n"));
+            assert!(found[0].ends_with(want), "{found:?}");
+        }
+    }
+
+    #[test]
     fn a_template_has_the_values_of_its_node() {
         let cluster = parse_settings("f", format!("{HEAD}{POOL}").as_bytes()).unwrap();
         let facts = PodMetadata {
@@ -226,7 +249,8 @@ mod tests {
         assert_eq!(
             findings(&format!("{HEAD}{POOL}{listeners}")),
             [
-                "8:1 0 listeners are for brokers; want exactly one",
+                "8:1 0 listeners are for brokers; want exactly one. `listeners` replaces the defaults, so also list \
+                 {name: CONTROLLER, port: 9093, for: [controllers]} and {name: INTERNAL, port: 9091, for: [brokers]}",
                 "8:1 no listener is for controllers; want one",
                 "10:4 two listeners are called A",
                 r#"10:41 no certificate is called "web"; want a name from `certificates`"#,

@@ -49,10 +49,25 @@ impl<'a> SchemaCheck<'a> {
             }
             YamlValue::Scalar { text, plain } if !is_null(node) && scalar_fits(text, *plain, schema) => {}
             _ => {
-                let (found, wanted) = (describe_value(node), describe_expected_value(schema));
-                self.add_finding(node.position, format!("{} is {found}; want {wanted}", display_name(path)));
+                let found = describe_value(node);
+                let wanted = describe_expected_value(schema);
+                let example = self.example(node, schema).map(|text| format!(", such as {text}")).unwrap_or_default();
+                self.add_finding(node.position, format!("{} is {found}; want {wanted}{example}", display_name(path)));
             }
         }
+    }
+
+    /// The mapping that a single word may stand for: the word is one of its keys, or a choice of one.
+    fn example(&self, node: &YamlNode, schema: &'a Json) -> Option<String> {
+        let YamlValue::Scalar { text, .. } = &node.kind else { return None };
+        schema.get("properties")?.as_object()?.iter().find_map(|(key, field)| {
+            let field = self.resolve(field);
+            if key == text && allows(field, "object") {
+                let content = if field.get("required").is_some() { "…" } else { "" };
+                return Some(format!("{{{key}: {{{content}}}}}"));
+            }
+            enum_values(field)?.contains(&text.as_str()).then(|| format!("{{{key}: {text}}}"))
+        })
     }
 
     fn check_mapping(&mut self, entries: &[YamlEntry], schema: &'a Json, position: TextPosition, path: &str) {
@@ -224,7 +239,7 @@ mod tests {
                 r#"1:13 `apiVersion` is "kraftlet.dev/v2"; want kraftlet.dev/v1"#,
                 "3:7 `name` is a list; want a string",
                 r#"5:9 `formed` is "yes"; want true or false"#,
-                "6:1 unknown key `repliacs`; known here: agent, apiVersion, authorizer, bindHost, certificates, clients, \
+                "6:1 unknown key `repliacs`; known here: agent, apiVersion, authorizer, bindHost, bootstrapService, certificates, clients, \
                  clusterDomain, clusterId, formed, host, kafkaVersion, kind, listeners, membership, metadataVersion, name, namespace, pools, \
                  properties, propertiesFolder, quorum, reload, runFolder, scramUsers, service, storage, strictProperties, \
                  superUsers",
@@ -234,7 +249,6 @@ mod tests {
                 "12:3 duplicate key `replicas`",
                 r#"14:19 `listeners[0].port` is "70000"; want a whole number from 0 to 65535"#,
                 r#"14:31 `listeners[0].for` is "clients"; want a list"#,
-                "1:1 `clusterId` is missing",
             ]
         );
     }

@@ -32,7 +32,9 @@ pub(crate) struct ClusterSettings {
     /// The name of the cluster. It is in the nodes' certificates, and is the default name of the headless Service.
     pub name: String,
     /// The cluster id, for example from `kraftlet cluster-id`. The id of an existing cluster cannot be changed.
-    pub cluster_id: String,
+    /// Without it, the webhook makes the ids of a new cluster and records when it has formed, in kraftlet's state.
+    #[serde(default)]
+    pub cluster_id: Option<String>,
     /// The Kafka release that runs, for example 4.4.0.
     pub kafka_version: String,
     /// The metadata version of a new cluster, for example 4.3 or 4.3-IV0; by default the newest of `kafkaVersion`.
@@ -60,6 +62,10 @@ pub(crate) struct ClusterSettings {
     /// The headless Service of the pods; by default it has the cluster's name.
     #[serde(default)]
     pub service: Option<String>,
+    /// A Service of the ready brokers. Its name is in the certificates that kraftlet requests, and is the address in
+    /// the files of clients.
+    #[serde(default)]
+    pub bootstrap_service: Option<String>,
     /// The DNS domain of the Kubernetes cluster.
     #[serde(default = "default_cluster_domain")]
     pub cluster_domain: String,

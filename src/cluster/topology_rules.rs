@@ -1,6 +1,7 @@
 //! Warnings about settings with which every node starts, but the cluster as a whole does not work.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::base::Reason;
 use crate::cluster::derived_properties::host_port;
@@ -21,6 +22,9 @@ const REPLICATION_FACTORS: [(&str, &str, &str); 4] = [
         "share.coordinator.state.topic.min.isr",
     ),
 ];
+
+/// The default of the signer's `--max-leaf-lifetime`.
+const SIGNER_MAX_LIFETIME: Duration = Duration::from_hours(90 * 24);
 
 /// Templates are linear in the ordinal, so the first brokers show a mistake. The webhook has no time for ten thousand.
 const MAX_COMPARED_BROKERS: usize = 256;
@@ -70,6 +74,26 @@ pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> V
         let message =
             typography::stray_character(name).map(|found| format!("the name {name} in the settings has {found}"));
         findings.extend(message.map(|message| PropertyFinding::warning(Reason::TextSuspicious, &message)));
+    }
+    findings
+}
+
+/// Choices that are valid, and most likely not intended.
+pub fn design_warnings(cluster: &Cluster) -> Vec<PropertyFinding> {
+    let mut findings = Vec::new();
+    if cluster.controller_ids().count() == 2 {
+        let message =
+            "with two controllers, the cluster stops if either fails, and during each restart; want one or three";
+        findings.push(PropertyFinding::warning(Reason::QuorumNotRedundant, message));
+    }
+    let of_signer = cluster.certificates.values().filter(|certificate| certificate.is_from_signer());
+    for certificate in of_signer.filter(|certificate| certificate.lifetime > SIGNER_MAX_LIFETIME) {
+        let message = format!(
+            "certificate {}: by default the signer refuses a lifetime above 90d, and the pods then stay in Init; want a \
+             shorter one, or a higher --max-leaf-lifetime of the signer",
+            certificate.name
+        );
+        findings.push(PropertyFinding::warning(Reason::LifetimeNotPermitted, &message));
     }
     findings
 }

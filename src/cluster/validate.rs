@@ -17,11 +17,14 @@ use crate::cluster::template::Template;
 use crate::kafka::{ClusterId, DirectoryId, KafkaVersion, MetadataVersion, NodeId};
 use crate::kubernetes::{PodName, is_dns_name};
 
+const DEFAULT_LISTENERS_HINT: &str = ". `listeners` replaces the defaults, so also list {name: CONTROLLER, port: 9093, \
+    for: [controllers]} and {name: INTERNAL, port: 9091, for: [brokers]}";
+
 /// The cluster, or the findings, up to [`MAX_FINDINGS`]. `schema_check` has already limited the length of each list,
 /// so entries may be compared with each other here. `root` is the tree of the same settings.
 pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Cluster, Vec<SettingsFinding>> {
     let mut validator = SettingsValidator { settings: &settings, root, findings: Vec::new() };
-    let cluster_id = validator.parse::<ClusterId>(&["clusterId"], &settings.cluster_id);
+    let cluster_id = validator.cluster_id();
     let versions = validator.versions();
     let pools = validator.pools();
     let host = validator.parse::<Template>(&["host"], &settings.host);
@@ -35,36 +38,36 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
     validator.check_scram_users(versions.map(|(_, metadata)| metadata));
     validator.check_properties();
     let findings = validator.findings;
-    match (cluster_id, versions, templates) {
-        (Some(cluster_id), Some((kafka_version, metadata_version)), Some(templates)) if findings.is_empty() => {
-            Ok(Cluster {
-                cluster_id,
-                kafka_version,
-                metadata_version,
-                has_chosen_metadata_version: (settings.metadata_version.as_ref())
-                    .is_some_and(|text| !kafka_version.may_have_metadata_version(text)),
-                quorum,
-                pools,
-                listeners,
-                certificates,
-                clients,
-                templates,
-                name: settings.name,
-                namespace: settings.namespace,
-                cluster_domain: settings.cluster_domain,
-                formed: settings.formed,
-                membership: settings.membership,
-                authorizer: settings.authorizer,
-                super_users: settings.super_users,
-                scram_users: settings.scram_users,
-                properties: settings.properties,
-                properties_folder: settings.properties_folder,
-                strict_properties: settings.strict_properties,
-                reload: settings.reload,
-                agent: settings.agent,
-                format_empty_disk_of: settings.storage.format_empty_disk_of,
-            })
-        }
+    match (versions, templates) {
+        (Some((kafka_version, metadata_version)), Some(templates)) if findings.is_empty() => Ok(Cluster {
+            cluster_id,
+            identity: None,
+            kafka_version,
+            metadata_version,
+            has_chosen_metadata_version: (settings.metadata_version.as_ref())
+                .is_some_and(|text| !kafka_version.may_have_metadata_version(text)),
+            quorum,
+            pools,
+            listeners,
+            certificates,
+            clients,
+            templates,
+            name: settings.name,
+            namespace: settings.namespace,
+            cluster_domain: settings.cluster_domain,
+            bootstrap_service: settings.bootstrap_service,
+            formed: settings.formed,
+            membership: settings.membership,
+            authorizer: settings.authorizer,
+            super_users: settings.super_users,
+            scram_users: settings.scram_users,
+            properties: settings.properties,
+            properties_folder: settings.properties_folder,
+            strict_properties: settings.strict_properties,
+            reload: settings.reload,
+            agent: settings.agent,
+            format_empty_disk_of: settings.storage.format_empty_disk_of,
+        }),
         _ => Err(findings),
     }
 }
@@ -97,6 +100,26 @@ impl SettingsValidator<'_> {
             self.add_finding(&[list, name, key], message);
         }
         entry.ok()
+    }
+
+    fn cluster_id(&mut self) -> Option<ClusterId> {
+        let settings = self.settings;
+        if let Some(text) = &settings.cluster_id {
+            return self.parse(&["clusterId"], text);
+        }
+        // An empty value is most likely a variable that was not replaced.
+        if self.root.child("clusterId").is_some() {
+            self.add_finding(&["clusterId"], "`clusterId` is empty; want a string");
+            return None;
+        }
+        let want = "needs `clusterId`; without that, kraftlet records it in its state";
+        if settings.formed {
+            self.add_finding(&["formed"], format!("`formed` {want}"));
+        }
+        if !settings.quorum.initial_controllers.is_empty() {
+            self.add_finding(&["quorum", "initialControllers"], format!("`initialControllers` {want}"));
+        }
+        None
     }
 
     fn versions(&mut self) -> Option<(KafkaVersion, MetadataVersion)> {
@@ -174,12 +197,14 @@ impl SettingsValidator<'_> {
             listeners.push(listener);
         }
         if listeners.len() == self.settings.listeners.len() {
-            if !listeners.iter().any(Listener::is_for_controllers) {
+            let has_controllers = listeners.iter().any(Listener::is_for_controllers);
+            if !has_controllers {
                 self.add_finding(&["listeners"], "no listener is for controllers; want one");
             }
             let found = listeners.iter().filter(|one| one.is_for_brokers()).count();
             if found != 1 {
-                self.add_finding(&["listeners"], format!("{found} listeners are for brokers; want exactly one"));
+                let hint = if found == 0 && !has_controllers { DEFAULT_LISTENERS_HINT } else { "" };
+                self.add_finding(&["listeners"], format!("{found} listeners are for brokers; want exactly one{hint}"));
             }
         }
         listeners
@@ -221,7 +246,7 @@ impl SettingsValidator<'_> {
             }
         }
         // After the quorum has formed, a new controller is an observer until it is added as a voter.
-        if initial.is_empty() && controllers.len() > 1 && !self.settings.formed {
+        if initial.is_empty() && controllers.len() > 1 && !self.settings.formed && self.settings.cluster_id.is_some() {
             let message = format!(
                 "{} controllers form a dynamic quorum; want `initialControllers` with a directory id for each \
                  (`kraftlet new-cluster --quorum dynamic` prints them)",
@@ -272,6 +297,7 @@ impl SettingsValidator<'_> {
             ("name", Some(&settings.name)),
             ("namespace", settings.namespace.as_ref()),
             ("service", settings.service.as_ref()),
+            ("bootstrapService", settings.bootstrap_service.as_ref()),
             ("clusterDomain", Some(&settings.cluster_domain)),
         ];
         for (key, name) in named {

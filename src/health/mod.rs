@@ -25,14 +25,19 @@ pub use order::{
     OrderResult, OrderState, OrderStatus, REBALANCE_PATH, RENEW_PATH, RebalanceStep, SCALE_DOWN_PATH, ScaleDownBody,
     UNBLOCK_FEATURES_PATH,
 };
-pub use peer_status::{PeerCertificate, PeerStatus, parse_certificates, parse_peer_status, render_peer_status};
+pub use peer_status::{
+    FormationReport, PeerCertificate, PeerStatus, parse_certificates, parse_formation, parse_peer_status,
+    render_peer_status,
+};
 pub use pod_events::{EventType, MAX_EVENTS, PodEvent, may_be_kafka_restart, new_events};
 pub use prestop::{PrestopWait, is_released, is_unblocked, max_prestop_wait, prestop_outcome, shutdown_timeouts};
-pub use probe::{Probe, ProbeResult, outdated_observation, readyz, safe_to_remove, safe_to_stop, startupz};
+pub use probe::{
+    Probe, ProbeResult, other_safe_to_remove, outdated_observation, readyz, safe_to_remove, safe_to_stop, startupz,
+};
 pub use snapshot::{
     AccessSnapshot, AgentEvent, AgentInfo, AgentMode, AnchorSnapshot, CertificateSnapshot, ChannelKind,
-    ChannelSnapshot, InstalledLeaf, LeafInUse, LogDirSnapshot, NodeInfo, RecentItems, RenewalOutcome, RenewalPhase,
-    Snapshot, UnfinishedChanges,
+    ChannelSnapshot, ClusterMembers, InstalledLeaf, LeafInUse, LogDirSnapshot, NodeInfo, RecentItems, RenewalOutcome,
+    RenewalPhase, Snapshot, UnfinishedChanges,
 };
 pub use status_document::{
     DocumentError, MAX_BYTES, StopReport, order_to_json, parse_order, parse_status, parse_stop, parse_stop_report,

@@ -11,7 +11,7 @@ use crate::base::reporting::BoundedText;
 use crate::deprecated::STATUS_KEYS;
 use crate::health::snapshot::{Snapshot, StatusApiVersion};
 use crate::health::status_document::{DocumentError, from_json_bytes};
-use crate::kafka::NodeId;
+use crate::kafka::{ClusterId, NodeId};
 use crate::pki::Fingerprint;
 use crate::quorum::{BrokerEvaluation, PeerLink, PeerShutdownPhase, QuorumEvaluation};
 
@@ -40,6 +40,30 @@ pub struct PeerCertificate {
 pub struct PeerTrust {
     pub loaded_anchors: Vec<Fingerprint>,
     pub needed_anchors: Option<Vec<Fingerprint>>,
+}
+
+/// What the webhook needs to record that a cluster has formed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FormationReport {
+    pub cluster_id: ClusterId,
+    pub has_leader: bool,
+}
+
+#[derive(Deserialize)]
+struct FormationFields {
+    node: ClusterIdField,
+    quorum: Option<LeaderField>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ClusterIdField {
+    cluster_id: ClusterId,
+}
+
+#[derive(Deserialize)]
+struct LeaderField {
+    leader: Option<NodeId>,
 }
 
 #[derive(Deserialize)]
@@ -98,12 +122,21 @@ impl PeerStatus {
     }
 }
 
-/// The keys of the status document that [`parse_peer_status`] reads. Their size does not depend on the number of brokers.
+/// The keys of the status document that [`parse_peer_status`] and [`parse_formation`] read. Their size does not depend on
+/// the number of brokers.
 pub fn render_peer_status(snapshot: &Snapshot) -> String {
     let Snapshot { node, quorum, broker, stop, peers, .. } = snapshot;
     let peers = broken_links(peers);
-    json!({"node": {"nodeId": node.node_id}, "quorum": quorum, "broker": broker, "stop": stop, "peers": peers})
-        .to_string()
+    let node = json!({"nodeId": node.node_id, "clusterId": node.cluster_id});
+    json!({"node": node, "quorum": quorum, "broker": broker, "stop": stop, "peers": peers}).to_string()
+}
+
+pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
+    let FormationFields { node, quorum } = from_json_bytes(bytes, &[])?;
+    Ok(FormationReport {
+        cluster_id: node.cluster_id,
+        has_leader: quorum.is_some_and(|quorum| quorum.leader.is_some()),
+    })
 }
 
 /// Accepts every JSON object that has the key `stop`.

@@ -41,6 +41,7 @@ use crate::base::Reason;
 use crate::base::network::PROBE_PATHS;
 use crate::base::reporting::rfc3339;
 use crate::health::snapshot::{ChannelKind, ChannelSnapshot, Snapshot};
+use crate::kafka::NodeId;
 use crate::quorum::{
     BrokerStatus, ControllerStatus, ListenerPort, MAX_OBSERVATION_AGE, QuorumState, StopDecision, StopFinding,
 };
@@ -224,6 +225,27 @@ pub fn safe_to_remove(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     let drain = drain.map(|one| ProbeCheck::failed("drain", format!("{}: {}", one.reason, one.message)));
     let checks = drain.chain(stop_checks(snapshot, now, |stop| &stop.removal_blockers)).collect();
     ProbeResult { probe: "safe-to-remove", checks }
+}
+
+/// Whether another node can be removed, whose own agent does not run. Kafka assigns replicas only to registered brokers.
+/// `now` is by the steady clock.
+pub fn other_safe_to_remove(snapshot: &Snapshot, node_id: NodeId, now: SystemTime) -> ProbeResult {
+    let check = match &snapshot.members {
+        Some(members) if excessive_age(members.observed_at, now).is_none() => {
+            if members.node_ids.contains(&node_id) {
+                ProbeCheck::failed(
+                    "members",
+                    format!("node {node_id} is in the settings, is registered, or is a voter"),
+                )
+            } else {
+                ProbeCheck::ok("members", "")
+            }
+        }
+        Some(_) | None => {
+            ProbeCheck::unknown("members", Reason::StopCheckMissing, "the members were not observed recently")
+        }
+    };
+    ProbeResult { probe: "safe-to-remove", checks: vec![check] }
 }
 
 fn stop_checks(snapshot: &Snapshot, now: SystemTime, blockers: fn(&StopDecision) -> &[StopFinding]) -> Vec<ProbeCheck> {
@@ -594,6 +616,22 @@ mod tests {
             vec![ProbeCheck::ok("listeners", ""), ProbeCheck::failed("controller", "Behind: 7 records behind")],
             "controller: Behind: 7 records behind\n",
             "[+]listeners ok\n[-]controller failed: Behind: 7 records behind\nreadyz check failed\n",
+        );
+    }
+
+    #[test]
+    fn other_node_is_safe_to_remove_only_if_it_is_no_member() {
+        let mut snapshot = full_snapshot();
+        let observed_at = snapshot.taken_at;
+        let is_safe = |snapshot: &Snapshot, node_id: &str, age| {
+            other_safe_to_remove(snapshot, node_id.parse().unwrap(), observed_at + Duration::from_secs(age)).passes()
+        };
+        assert!(!is_safe(&snapshot, "4", 0));
+        let node_ids = std::sync::Arc::new(["3".parse().unwrap()].into());
+        snapshot.members = Some(crate::health::ClusterMembers { observed_at, node_ids });
+        assert_eq!(
+            [is_safe(&snapshot, "4", 30), is_safe(&snapshot, "4", 31), is_safe(&snapshot, "3", 0)],
+            [true, false, false]
         );
     }
 }

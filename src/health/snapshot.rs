@@ -3,7 +3,8 @@
 //! The sidecar fills it. Probes, metrics, the status page and other agents read it. It contains only plain values, so
 //! its readers do not depend on the renewal code.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,12 @@ pub struct Snapshot {
     /// The `broker.rack` that Kafka uses; empty if it has none. `None` until the agent has read Kafka's configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<BoundedText>,
+    /// `host:port` of the bootstrap Service, if the settings have one and this node is a broker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bootstrap_address: Option<BoundedText>,
+    /// Only the agent of the first broker has this, and only for its own probe.
+    #[serde(skip)]
+    pub members: Option<ClusterMembers>,
     /// Those that the agent sees. An older agent reports none.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
@@ -75,6 +82,14 @@ pub struct Snapshot {
     pub events: RecentItems<AgentEvent>,
     #[serde(default)]
     pub orders: RecentItems<OrderStatus>,
+}
+
+/// The nodes that are in the settings, are registered as brokers, or are voters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterMembers {
+    /// By the steady clock.
+    pub observed_at: SystemTime,
+    pub node_ids: Arc<BTreeSet<NodeId>>,
 }
 
 /// The numbers of clients and of revoked certificates. The names are at the orders port.
@@ -368,6 +383,8 @@ impl Snapshot {
             changed_keys: None,
             overridden_keys: Vec::new(),
             rack: None,
+            bootstrap_address: None,
+            members: None,
             log_dirs: Vec::new(),
             unfinished: UnfinishedChanges::default(),
             access: None,

@@ -25,8 +25,9 @@ use crate::node::{
     ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs,
 };
 use crate::program::{CommandError, Exit};
+use crate::state::STATE_CONFIG_MAP;
 use crate::storage::{LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
-use crate::{certificates, cluster, node};
+use crate::{certificates, cluster, node, state};
 
 /// Write server.properties, format the log directories and install the certificates of this pod.
 #[derive(Debug, Args)]
@@ -68,7 +69,44 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     storage::check_unlocked(&inputs)?;
     let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs)?;
     let result = recovery.prepare(&mut inputs).and_then(|()| plan_and_apply(args, &inputs, &settings, &recovery));
-    result.inspect_err(|error| recovery.log_disk_report(inputs.cluster.formed, error))
+    result.map_err(|error| {
+        recovery.log_disk_report(inputs.cluster.formed, &error);
+        let advice = disk_advice(&inputs, &error);
+        error.with_notes(Vec::from_iter(advice))
+    })
+}
+
+/// What to do if the settings and the disks are of different installations.
+fn disk_advice(inputs: &NodeInputs, error: &CommandError) -> Option<String> {
+    let cluster = &inputs.cluster;
+    if error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch) {
+        return Some(
+            "note: do not delete the disk. To continue with its data, set `clusterId` in the settings to its \
+             cluster.id, and `formed: true`"
+                .to_owned(),
+        );
+    }
+    let is_alone = |reason| {
+        matches!(
+            reason,
+            Reason::EmptyDiskOtherControllersMissing
+                | Reason::EmptyDiskLeaderMissing
+                | Reason::EmptyDiskPartitionsUnknown
+        )
+    };
+    if !cluster.formed || !error.reasons().any(is_alone) {
+        return None;
+    }
+    let remedy = match cluster.identity {
+        Some(_) => {
+            let key = state::identity_key(&cluster.name);
+            format!(
+                "uninstall it, delete its claims and the key {key} of ConfigMap {STATE_CONFIG_MAP}, and install it again"
+            )
+        }
+        None => "set `formed: false`".to_owned(),
+    };
+    Some(format!("note: only if the cluster is new, or all its disks were deleted on purpose: {remedy}"))
 }
 
 fn plan_and_apply(
@@ -179,7 +217,8 @@ fn disk_error(error: DiskError) -> CommandError {
 
 fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {
     let server_properties = render_properties(inputs, &inputs.server_properties.lines);
-    let accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
+    let mut accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
+    accepted.identity.clone_from(&inputs.cluster.identity);
     DiskStep::replace(inputs.run_folder.join(ACCEPTED_SETTINGS_FILE), accepted.encode(), PROPERTIES_MODE)
 }
 
@@ -207,7 +246,7 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
     let NodeInputs { cluster, node, run_folder, server_properties, .. } = inputs;
     let mut lines = vec![format!(
         "{} is node {} ({}) of cluster {}, Kafka {}",
-        node.pod, node.node_id, node.pool.roles, cluster.cluster_id, cluster.kafka_version
+        node.pod, node.node_id, node.pool.roles, inputs.cluster_id, cluster.kafka_version
     )];
     for checked in &prepared.certificates {
         let (name, leaf) = (&checked.name, checked.bundle.leaf());

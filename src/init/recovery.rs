@@ -34,7 +34,7 @@ impl NodeRecovery {
         Ok(Self {
             node: RecoveryParticipant::new(inputs)?,
             settings_file: settings_file.to_owned(),
-            record: RecoveryRecord::empty(&inputs.cluster.cluster_id),
+            record: RecoveryRecord::empty(&inputs.cluster_id),
             start: NodeStart::AsUsual,
         })
     }
@@ -92,7 +92,9 @@ impl NodeRecovery {
         let is_about_loss =
             |reason: Reason| ["EmptyDisk", "Recovery"].iter().any(|start| reason.name().starts_with(start));
         // A mistake at the first start of a new cluster needs no recovery, and the line would only distract from it.
-        if !is_formed && report.copy == MetadataCopy::Empty && !report.has_data && !error.reasons().any(is_about_loss) {
+        let has_no_own_data = (report.copy == MetadataCopy::Empty && !report.has_data)
+            || error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch);
+        if !is_formed && has_no_own_data && !error.reasons().any(is_about_loss) {
             return;
         }
         // Standard error has only the errors. If the line cannot be written, the command reports the copy as unreadable.
@@ -140,7 +142,7 @@ impl NodeRecovery {
             }
             RecoveryRequest::ReadSeed { file, start, length } => return node.read_seed(file, start, length).await,
             RecoveryRequest::Record(text) => {
-                self.accept_record(RecoveryRecord::decode(text.as_bytes(), &inputs.cluster.cluster_id)?, inputs);
+                self.accept_record(RecoveryRecord::decode(text.as_bytes(), &inputs.cluster_id)?, inputs);
             }
             RecoveryRequest::BeginSeed => node.on_disks("cannot write the seed", |disks| disks.begin_seed()).await?,
             RecoveryRequest::WriteSeed { file, start, chunk } => {
@@ -169,7 +171,7 @@ impl NodeRecovery {
     }
 
     fn read_mounted_record(&mut self, inputs: &NodeInputs) -> Result<(), ReportedError> {
-        self.accept_record(read_recovery_record(&self.settings_file, &inputs.cluster.cluster_id)?, inputs);
+        self.accept_record(read_recovery_record(&self.settings_file, &inputs.cluster_id)?, inputs);
         Ok(())
     }
 

@@ -3,15 +3,10 @@
 //! StatefulSets and settings are checked when they are applied. Otherwise a refused pod would only be seen in an Event,
 //! after the pod that it replaces has ended.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
-use std::sync::Arc;
-
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::cluster;
-use crate::cluster::{Cluster, Pool, QuorumVoters};
+use crate::cluster::{Cluster, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set};
@@ -21,14 +16,10 @@ use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::scale::{ScaleDown, check_ordinals, ordinals_warning};
+use crate::inject::settings_change::check_settings;
+use crate::inject::stored_settings::{SettingsResult, parse_settings, settings_missing};
 use crate::inject::{injection_request, plan, reinjection, settings_warnings};
-use crate::kubernetes::{
-    ACCEPT_ANNOTATION, CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, SETTINGS_KEY, annotation, annotation_lists,
-    object_name, text,
-};
-
-/// The settings in a ConfigMap, or why no pod can use them.
-pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;
+use crate::kubernetes::{CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, annotation, object_name, text};
 
 /// What a Pod or a StatefulSet requests. Settings are checked, and request nothing, as all other objects.
 pub fn requested_injection(request: &AdmissionRequest) -> Result<InjectionRequest, InjectionRefusal> {
@@ -92,6 +83,21 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     Ok(InjectionPlan { operations: Vec::new(), warnings })
 }
 
+/// Turns the refusal of a StatefulSet in a dry run into a warning. The same commit may change the settings, and Flux
+/// applies nothing while one dry run fails. The real request is checked again. A `Scale` is never part of a commit.
+pub fn admit_dry_run(request: &AdmissionRequest, outcome: PlanResult) -> PlanResult {
+    let is_in_commit =
+        request.dry_run && request.resource.resource == "statefulsets" && request.sub_resource.is_empty();
+    let needs_no_settings = |reason| matches!(reason, Reason::AnnotationInvalid | Reason::ContainerNotFound);
+    match outcome {
+        Err(refusal) if is_in_commit && !needs_no_settings(refusal.reason()) => {
+            let warning = format!("with the stored settings, this would be refused now: {refusal}");
+            Ok(InjectionPlan { operations: Vec::new(), warnings: vec![warning] })
+        }
+        outcome => outcome,
+    }
+}
+
 /// The plan for a Pod whose Kafka is configured by kraftlet.
 pub fn plan_pod(pod: &Value, namespace: &str, cluster: SettingsResult, config: &InjectionConfig) -> PlanResult {
     let owner = ControllingOwner::of_pod(pod, Some(namespace))?;
@@ -111,99 +117,6 @@ pub fn plan_attached(request: &AdmissionRequest, attach: &AttachRequest, config:
         plan.warnings.extend(annotations::warnings(&request.object));
     }
     Ok(plan)
-}
-
-/// The refusal if a ConfigMap does not exist. `namespace` is empty if it is unknown, as in manifests.
-pub fn settings_missing(namespace: &str, name: &str) -> InjectionRefusal {
-    let place = if namespace.is_empty() { String::new() } else { format!(" in namespace {namespace}") };
-    let message = format!("there is no ConfigMap {name}{place} with the settings under the key {SETTINGS_KEY}");
-    InjectionRefusal::new(Reason::SettingsMissing, message)
-}
-
-pub fn settings_text(config_map: &Value) -> Option<&str> {
-    config_map.get("data").and_then(|data| text(data, SETTINGS_KEY))
-}
-
-pub fn parse_settings(config_map: &Value) -> SettingsResult {
-    let name = object_name(config_map);
-    let Some(yaml) = settings_text(config_map) else {
-        let message = format!("ConfigMap {name} has no key {SETTINGS_KEY}; want the settings there");
-        return Err(InjectionRefusal::new(Reason::SettingsMissing, message));
-    };
-    // The text of the settings is not in the message, because it may contain a password.
-    let parsed = cluster::parse_settings(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
-    parsed.map_err(|error| InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets()))
-}
-
-/// Checks settings. Values that are already stored on the disks cannot change from those `before`, if there are any.
-pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRefusal> {
-    let now = parse_settings(config_map)?;
-    let Ok(before) = parse_settings(before) else { return Ok(()) };
-    if now.cluster_id != before.cluster_id {
-        let change = format!("clusterId would change from {} to {}", before.cluster_id, now.cluster_id);
-        let message = format!("{change}; it is written on every disk and can never change");
-        return Err(InjectionRefusal::new(Reason::ClusterIdChanged, message));
-    }
-    let first_node_id = |pool: &Pool| pool.nodes().next().map_or_else(String::new, |(_, id)| id.to_string());
-    for pool in &before.pools {
-        let set = &pool.stateful_set;
-        let Some(changed) = now.pools.iter().find(|changed| changed.stateful_set == *set) else { continue };
-        let (first, changed) = (first_node_id(pool), first_node_id(changed));
-        if first != changed {
-            let change = format!("pool {set}: the first node id would change from {first} to {changed}");
-            return Err(InjectionRefusal::new(
-                Reason::NodeIdsChanged,
-                format!("{change}; node ids are written on the disks"),
-            ));
-        }
-    }
-    let (reason, accept) = (Reason::QuorumTypeChanged, ACCEPT_ANNOTATION);
-    let is_accepted = annotation_lists(config_map, accept, reason.name());
-    if before.quorum == QuorumVoters::Static && now.quorum != QuorumVoters::Static && !is_accepted {
-        let message = format!(
-            "quorum.type would change, and the controllers of a static quorum would lose their votes at their next \
-             restart. If the cluster has run, first run kubectl kraftlet upgrade --dynamic-quorum. Then set the \
-             annotation {accept}: {reason} on the ConfigMap"
-        );
-        return Err(InjectionRefusal::new(reason, message));
-    }
-    check_voters(&now, &before)
-}
-
-/// Refuses to change several voters of a static quorum at once. For example, if two join a single voter, they are a
-/// majority: they could elect a leader with an empty log, and all records of the cluster would be lost.
-///
-/// The voters of a dynamic quorum follow the settings one by one. But new nodes find it only through the controllers
-/// in the settings (`controller.quorum.bootstrap.servers`), and `replicas: 1` is rather a mistake. So half of them must
-/// remain.
-///
-/// `formed: false` is no exception, because nothing reminds users to change it once the cluster runs.
-pub fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal> {
-    let (old, new) = (controller_ordinals(before), controller_ordinals(now));
-    let count = |pools: &BTreeMap<&str, Range<u32>>| pools.values().map(ExactSizeIterator::len).sum::<usize>();
-    let in_both = old.iter().filter_map(|(set, one)| {
-        let other = new.get(set)?;
-        Some((one.start.max(other.start)..one.end.min(other.end)).len())
-    });
-    let (old, kept) = (count(&old), in_both.sum::<usize>());
-    let changed = old + count(&new) - 2 * kept;
-    let is_static = [now, before].iter().all(|cluster| cluster.quorum == QuorumVoters::Static);
-    let message = if is_static && changed > 1 {
-        let risk = "committed records could be lost";
-        format!("{changed} controllers would be added or removed at once, and {risk}; want one at a time")
-    } else if !is_static && 2 * kept < old {
-        format!("only {kept} of {old} controllers would remain; want at least half of them in each step")
-    } else {
-        return Ok(());
-    };
-    let message = format!("{message}. If the cluster has never run, delete the ConfigMap and create it again");
-    Err(InjectionRefusal::new(Reason::VotersChanged, message))
-}
-
-/// The ordinals of the controllers in each StatefulSet. There may be ten thousand, so their names are not compared.
-fn controller_ordinals(cluster: &Cluster) -> BTreeMap<&str, Range<u32>> {
-    let pools = cluster.pools.iter().filter(|pool| pool.roles.is_controller());
-    pools.map(|pool| (pool.stateful_set.as_str(), pool.ordinals())).collect()
 }
 
 /// The plan for the template of a StatefulSet, which also has to match its pool in the settings.

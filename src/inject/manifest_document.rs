@@ -8,11 +8,11 @@ use serde_json::Value;
 use crate::base::yaml::{KubectlValue, ManifestError, ManifestText};
 use crate::base::{Reason, yaml};
 use crate::cluster;
-use crate::inject::admission::SettingsResult;
 use crate::inject::refusal::InjectionRefusal;
+use crate::inject::stored_settings::SettingsResult;
 use crate::inject::yaml::rewrite;
 use crate::inject::yaml::rewrite::ChangedText;
-use crate::inject::{admission, manifest_objects};
+use crate::inject::{manifest_objects, stored_settings};
 use crate::kubernetes::{POD_ANNOTATIONS, text};
 
 pub(crate) struct ManifestDocument<'a> {
@@ -66,8 +66,8 @@ impl<'a> ManifestDocument<'a> {
     /// The settings in a ConfigMap of this document. Findings in a literal block have their position in the file.
     pub(crate) fn settings(&self, config_map: &Value) -> SettingsResult {
         let block_start = |yaml: &str| self.source.content.as_ref().ok()?.literal_blocks.get(yaml).copied();
-        let block = admission::settings_text(config_map).and_then(|yaml| Some((yaml, block_start(yaml)?)));
-        let Some((yaml, start)) = block else { return admission::parse_settings(config_map) };
+        let block = stored_settings::settings_text(config_map).and_then(|yaml| Some((yaml, block_start(yaml)?)));
+        let Some((yaml, start)) = block else { return stored_settings::parse_settings(config_map) };
         cluster::parse_settings(self.file_name, yaml.as_bytes()).map(Arc::new).map_err(|mut error| {
             for finding in &mut error.findings {
                 finding.position.line += start.line.saturating_sub(1);

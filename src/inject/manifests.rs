@@ -9,7 +9,6 @@ use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster;
 use crate::cluster::{Cluster, ImageProfile};
-use crate::inject::admission::SettingsResult;
 use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::annotations;
@@ -20,7 +19,10 @@ use crate::inject::manifest_index::ManifestIndex;
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
-use crate::inject::{admission, client_sidecar, injection_request, plan, pod_patch, reinjection, removal};
+use crate::inject::stored_settings::SettingsResult;
+use crate::inject::{
+    admission, client_sidecar, injection_request, plan, pod_patch, reinjection, removal, stored_settings,
+};
 use crate::kubernetes::{INJECTED_ANNOTATION, annotation, object_name, text};
 
 /// The input beside the manifests.
@@ -76,7 +78,8 @@ pub fn report(files: &[&str], inputs: &ManifestInputs) -> Vec<String> {
 pub fn settings_in(file_name: &str, file: &str) -> Vec<SettingsResult> {
     let mut settings = Vec::new();
     for document in ManifestDocument::read_all(file_name, file) {
-        let objects = document.objects().into_iter().filter(|object| admission::settings_text(object.value).is_some());
+        let objects =
+            document.objects().into_iter().filter(|object| stored_settings::settings_text(object.value).is_some());
         settings.extend(objects.map(|object| document.settings(object.value)));
     }
     settings
@@ -86,7 +89,7 @@ pub fn settings_in(file_name: &str, file: &str) -> Vec<SettingsResult> {
 pub fn settings_text_in(file: &str) -> Option<String> {
     let documents = ManifestDocument::read_all("", file);
     let mut objects = documents.iter().flat_map(ManifestDocument::objects);
-    objects.find_map(|object| admission::settings_text(object.value)).map(str::to_owned)
+    objects.find_map(|object| stored_settings::settings_text(object.value)).map(str::to_owned)
 }
 
 /// The variables with a literal value and the image profile of Kafka's container, if the file has this StatefulSet.
@@ -169,7 +172,7 @@ impl ManifestDocument<'_> {
                 let misspelt = injection_request::unknown_annotation_warnings(pod);
                 let misplaced = annotations::warnings(object.value);
                 warnings.extend(misspelt.iter().chain(&misplaced).map(|warning| object.about(warning)));
-                warnings.extend(object.invalid_settings_warning(context));
+                warnings.extend(object.settings_warnings(context));
                 continue;
             };
             warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
@@ -196,14 +199,22 @@ impl ManifestDocument<'_> {
 
 impl ManifestObject<'_> {
     /// Invalid settings are refused only for a pod that refers to them, but their pods may be in other manifests.
-    fn invalid_settings_warning(&self, context: &ManifestContext<'_>) -> Option<String> {
+    fn settings_warnings(&self, context: &ManifestContext<'_>) -> Vec<String> {
         // Other programs have files with the same name.
-        let has_settings = admission::settings_text(self.value).is_some_and(|yaml| yaml.contains("kraftlet.dev/"));
+        let has_settings =
+            stored_settings::settings_text(self.value).is_some_and(|yaml| yaml.contains("kraftlet.dev/"));
         if !has_settings || text(self.value, "kind") != Some("ConfigMap") {
-            return None;
+            return Vec::new();
         }
-        let refusal = context.index.settings(context.namespace(self.value), object_name(self.value)).err()?;
-        Some(self.about(format_args!("the settings are invalid: {refusal}")))
+        let cluster = match context.index.settings(context.namespace(self.value), object_name(self.value)) {
+            Ok(cluster) => cluster,
+            Err(refusal) => return vec![self.about(format_args!("the settings are invalid: {refusal}"))],
+        };
+        let mut warnings = Vec::from_iter(cluster::design_warnings(&cluster).iter().map(|finding| self.about(finding)));
+        if cluster.cluster_id.is_none() {
+            warnings.push(self.about("the settings have no clusterId, so their pods start only with the webhook"));
+        }
+        warnings
     }
 
     /// The pod in a StatefulSet or a Pod, after the JSON pointer to it.

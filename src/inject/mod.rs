@@ -26,6 +26,8 @@ mod client_sidecar;
 mod admission_review;
 mod scale;
 mod settings_warnings;
+mod stored_settings;
+mod settings_change;
 mod admission;
 mod attached_pod;
 mod next_pod;
@@ -37,8 +39,7 @@ mod manifest_index;
 mod manifests;
 
 pub use admission::{
-    SettingsResult, check_settings, check_voters, parse_settings, plan_attached, plan_managed, plan_pod, plan_template,
-    plan_unrequested, requested_injection, settings_missing, settings_text,
+    admit_dry_run, plan_attached, plan_managed, plan_pod, plan_template, plan_unrequested, requested_injection,
 };
 pub use admission_policy::admission_policies;
 pub use admission_review::{AdmissionRequest, parse_review, plan_annotation, render_review};
@@ -59,5 +60,7 @@ pub use plan::{ControllingOwner, InjectionPlan, PlanResult, manage};
 pub use pod_patch::apply_patch;
 pub use refusal::InjectionRefusal;
 pub use reinjection::Reinjection;
-pub use scale::{ManagedStatefulSet, RemovedPod, ScaleDown, ScaledStatefulSet};
+pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown, ScaledStatefulSet};
+pub use settings_change::{check_recorded_id, check_revision, check_settings, check_voters};
+pub use stored_settings::{SettingsResult, parse_settings, settings_missing, settings_text};
 pub use yaml::rewrite::{ChangedText, change_text};

@@ -10,9 +10,10 @@ use crate::base::Reason;
 use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::refusal::InjectionRefusal;
+use crate::kafka::NodeId;
 use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists, is_dns_name, lists, object_name};
 
-/// The change of a StatefulSet or of its `Scale` to fewer replicas.
+/// The change of a StatefulSet or of its `Scale` to fewer replicas, or the deletion of a StatefulSet.
 #[derive(Debug)]
 pub struct ScaleDown {
     pub stateful_set: String,
@@ -20,7 +21,8 @@ pub struct ScaleDown {
     after: u32,
     /// Whether the changed object accepts [`Reason::NodeNotDrained`].
     accepts_undrained: bool,
-    is_dry_run: bool,
+    pub is_dry_run: bool,
+    pub is_deletion: bool,
 }
 
 /// A pod that a [`ScaleDown`] deletes.
@@ -31,6 +33,21 @@ pub struct RemovedPod {
     pub agent: String,
     /// The new number of replicas, if the webhook starts the drain of the pod.
     pub scale_down_to: Option<u32>,
+    pub if_absent: AbsentAgent,
+}
+
+/// What decides about a [`RemovedPod`] whose agent does not run. It may be restarting in the middle of its drain, or it
+/// may never have started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AbsentAgent {
+    Refuse,
+    /// Its pool has left the settings, so its node id is unknown.
+    Admit,
+    /// The agent of the first broker, as `host:port`.
+    Ask {
+        agent: String,
+        node_id: NodeId,
+    },
 }
 
 /// The fields of a StatefulSet that its subresource `scale` does not have. The webhook reads the StatefulSets of all
@@ -116,7 +133,8 @@ impl ScaleDown {
         let replicas = |object: &Value| object.pointer("/spec/replicas").and_then(|one| u32::deserialize(one).ok());
         let [before, after] = [&request.old_object, &request.object].map(|object| replicas(object).unwrap_or(0));
         let accepts = |reason: Reason| annotation_lists(&request.object, ACCEPT_ANNOTATION, reason.name());
-        let name = object_name(&request.object);
+        let is_deletion = request.operation == "DELETE";
+        let name = object_name(if is_deletion { &request.old_object } else { &request.object });
         let is_scaled_down = request.resource.resource == "statefulsets" && after < before && is_dns_name(name);
         (is_scaled_down && !accepts(BELOW_SETTINGS)).then(|| Self {
             stateful_set: name.to_owned(),
@@ -124,7 +142,14 @@ impl ScaleDown {
             after,
             accepts_undrained: accepts(Reason::NodeNotDrained),
             is_dry_run: request.dry_run,
+            is_deletion,
         })
+    }
+
+    /// Whether the StatefulSet is deleted while its pool stays. Then the whole cluster is being removed, or the StatefulSet
+    /// is created again.
+    pub fn keeps_pool(&self, cluster: &Cluster) -> bool {
+        self.is_deletion && cluster.pools.iter().any(|pool| pool.stateful_set == self.stateful_set)
     }
 
     /// Refuses fewer replicas than the pool has.
@@ -144,7 +169,7 @@ impl ScaleDown {
     }
 
     /// The pods that must be safe to remove. Their hosts are not those of the settings, which a tenant can choose: the
-    /// webhook connects only to pods of the StatefulSet's own Service.
+    /// webhook connects only to pods of a Service in the StatefulSet's namespace.
     pub fn removed_pods(
         &self,
         set: &ManagedStatefulSet,
@@ -161,9 +186,19 @@ impl ScaleDown {
         let domain = format!("{}.{namespace}.svc:{}", set.service, cluster.agent.port);
         let is_automatic = self.has_optional_brokers(cluster) && cluster.membership.scale_down == MembershipMode::Auto;
         let scale_down_to = Some(self.after).filter(|_| is_automatic && !self.is_dry_run);
+        let pool = cluster.pools.iter().find(|pool| pool.stateful_set == stateful_set).cloned();
+        let first_broker = first_broker_agent(cluster, namespace);
+        let is_deletion = self.is_deletion;
         Ok((self.after..end).map(move |index| {
-            let name = format!("{stateful_set}-{}", first.saturating_add(index));
-            RemovedPod { agent: format!("{name}.{domain}"), name, scale_down_to }
+            let ordinal = first.saturating_add(index);
+            let name = format!("{stateful_set}-{ordinal}");
+            let node_id = pool.as_ref().and_then(|pool| pool.node_id(ordinal));
+            let if_absent = match first_broker.clone().zip(node_id) {
+                Some((agent, node_id)) => AbsentAgent::Ask { agent, node_id },
+                None if is_deletion => AbsentAgent::Admit,
+                None => AbsentAgent::Refuse,
+            };
+            RemovedPod { agent: format!("{name}.{domain}"), name, scale_down_to, if_absent }
         }))
     }
 
@@ -181,7 +216,8 @@ impl ScaleDown {
     /// The refusal if a pod is not known to be drained.
     pub fn undrained_refusal(&self, cause: &str) -> InjectionRefusal {
         let (name, command) = (&self.stateful_set, self.accept_command(Reason::NodeNotDrained));
-        let message = format!("StatefulSet {name} cannot be scaled down yet: {cause}. To do it anyway: {command}");
+        let change = if self.is_deletion { "deleted" } else { "scaled down" };
+        let message = format!("StatefulSet {name} cannot be {change} yet: {cause}. To do it anyway: {command}");
         InjectionRefusal::new(Reason::NodeNotDrained, message)
     }
 
@@ -192,6 +228,14 @@ impl ScaleDown {
     fn accept_command(&self, reason: Reason) -> String {
         format!("kubectl annotate statefulset {} {}={reason}", self.stateful_set, ACCEPT_ANNOTATION)
     }
+}
+
+/// `host:port` of the agent that observes the members of the cluster.
+fn first_broker_agent(cluster: &Cluster, namespace: &str) -> Option<String> {
+    let pools = cluster.pools.iter().filter(|pool| pool.roles.is_broker());
+    let first_nodes = pools.filter_map(|pool| Some((pool.nodes().next()?, &pool.service)));
+    let ((pod, _), service) = first_nodes.min_by_key(|((_, node_id), _)| *node_id)?;
+    Some(format!("{pod}.{service}.{namespace}.svc:{}", cluster.agent.port))
 }
 
 /// Refuses to move the ordinals of a StatefulSet away from those of its pool, which deletes pods as well.
@@ -288,7 +332,14 @@ mod tests {
         ] {
             let cluster = cluster(&format!("[broker]{limit}"), &format!("membership: {{scaleDown: {mode}}}"));
             let stateful_set = "broker".to_owned();
-            let change = ScaleDown { stateful_set, before: 5, after: 3, accepts_undrained: false, is_dry_run };
+            let change = ScaleDown {
+                stateful_set,
+                before: 5,
+                after: 3,
+                accepts_undrained: false,
+                is_dry_run,
+                is_deletion: false,
+            };
             let pods = change.removed_pods(&set, &cluster, "prod").unwrap();
             assert_eq!(Vec::from_iter(pods.map(|pod| pod.scale_down_to)), [want; 2], "{limit} {mode} {is_dry_run}");
         }

@@ -4,10 +4,12 @@
 //! a StatefulSet may be a part of the repair.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::Path;
 
 use serde_json::Value;
 
+use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::{Cluster, Pool, UNKNOWN_VALUE, UnseenInputs};
 use crate::inject::kafka_container::KafkaContainer;
@@ -24,7 +26,33 @@ pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Vec<String> {
     let pools = cluster.pools.iter().filter(|pool| roles.insert(pool.roles.short_name()));
     let of_pool = |pool| cluster::pool_warnings(cluster, pool, namespace, Vec::new(), UnseenInputs::Properties);
     let mut known = BTreeSet::new();
-    pools.flat_map(of_pool).filter(|warning| known.insert(warning.clone())).take(MAX_WARNINGS).collect()
+    let of_design = cluster::design_warnings(cluster).into_iter().map(|finding| finding.to_string());
+    let warnings = pools.flat_map(of_pool).chain(of_design).chain(external_name_warnings(cluster, namespace));
+    warnings.filter(|warning| known.insert(warning.clone())).take(MAX_WARNINGS).collect()
+}
+
+/// The signer issues a name outside Kubernetes only after it was permitted, which cannot be seen here.
+fn external_name_warnings(cluster: &Cluster, namespace: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let Some(pool) = cluster.pools.iter().find(|pool| pool.roles.is_broker()) else { return warnings };
+    let Some(node) = cluster.first_node(pool, namespace) else { return warnings };
+    for certificate in cluster.certificates_of(&node).into_iter().filter(|certificate| certificate.is_from_signer()) {
+        let names = cluster::certificate_names(cluster, &node, certificate).unwrap_or_default();
+        let is_external = |name: &String| {
+            let is_of_pod =
+                name.starts_with(&format!("{}.{}", node.pod, pool.service)) || name.starts_with(&pool.service);
+            name.contains('.') && !name.contains(".svc") && !is_of_pod && name.parse::<IpAddr>().is_err()
+        };
+        if let Some(name) = names.iter().map(ToString::to_string).find(is_external) {
+            warnings.push(format!(
+                "the signer refuses {name}, and new pods stay in Init, unless the annotation kraftlet.dev/allowed-names \
+                 of Secret {namespace}.{} in kraftlet-ca permits it [{}]",
+                cluster.name,
+                Reason::NameNotPermitted
+            ));
+        }
+    }
+    warnings
 }
 
 /// For the pod template of a pool. Its plan has refused a missing container and invalid variables before.

@@ -144,6 +144,8 @@ impl FromStr for Uuid {
 }
 
 impl_serde_as_string!(Uuid);
+impl_serde_as_string!(DirectoryId);
+impl_serde_as_string!(ClusterId);
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -61,8 +61,12 @@ pub const ZONE_ANNOTATION: &str = "kraftlet.dev/zone";
 /// Set by the webhook on a pod in attach mode that it has admitted without the sidecar: the cause.
 pub const REFUSED_ANNOTATION: &str = "kraftlet.dev/refused";
 
+/// On a pod template: a hash of the settings that its pods must be restarted for. On the ConfigMap: those of all pools,
+/// separated by commas.
+pub const REVISION_ANNOTATION: &str = "kraftlet.dev/settings-revision";
+
 /// The annotations that kraftlet reads or sets on a pod.
-pub const POD_ANNOTATIONS: [&str; 17] = [
+pub const POD_ANNOTATIONS: [&str; 18] = [
     INJECT_ANNOTATION,
     ZONE_ANNOTATION,
     CLUSTER_ANNOTATION,
@@ -78,6 +82,7 @@ pub const POD_ANNOTATIONS: [&str; 17] = [
     KAFKA_VERSION_ANNOTATION,
     LOGIN_SECRET_ANNOTATION,
     LOGIN_MECHANISM_ANNOTATION,
+    REVISION_ANNOTATION,
     REFUSED_ANNOTATION,
     INJECTED_ANNOTATION,
 ];

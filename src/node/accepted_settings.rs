@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::base::yaml;
 use crate::base::yaml::{YamlEntry, YamlNode, YamlValue};
+use crate::cluster::ClusterIdentity;
 use crate::pki::Fingerprint;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +23,9 @@ pub struct AcceptedSettings {
     server_properties_sha256: String,
     /// YAML in one line.
     pub settings: String,
+    /// For settings without a `clusterId`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<ClusterIdentity>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +50,7 @@ impl AcceptedSettings {
             YamlValue::Scalar { .. } | YamlValue::Sequence(_) => render(settings),
         };
         let server_properties_sha256 = Fingerprint::of(server_properties).to_string();
-        Self { format_version: FORMAT_VERSION, pod, server_properties_sha256, settings }
+        Self { format_version: FORMAT_VERSION, pod, server_properties_sha256, settings, identity: None }
     }
 
     pub fn encode(&self) -> String {

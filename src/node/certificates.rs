@@ -71,7 +71,7 @@ pub fn renewal_schedule(inputs: &NodeInputs, certificate: &CertificateConfig) ->
     let mut nodes = cluster.nodes(None);
     nodes.sort_by_key(|one| (!one.pool.roles.is_controller(), one.node_id));
     let rank = nodes.iter().position(|one| one.node_id == node.node_id).unwrap_or(nodes.len());
-    let (cluster_id, pod) = (cluster.cluster_id.to_string(), node.pod.to_string());
+    let (cluster_id, pod) = (inputs.cluster_id.to_string(), node.pod.to_string());
     RenewalSchedule::new(certificate.renew_point, &cluster_id, &pod, rank, nodes.len())
 }
 

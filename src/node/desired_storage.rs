@@ -26,7 +26,7 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
         ClusterFormation::FormedAndLossAccepted
     } else if cluster.formed {
         ClusterFormation::Formed
-    } else if has_note(&inputs.run_folder, LEADER_SEEN_FILE, &cluster.cluster_id) {
+    } else if has_note(&inputs.run_folder, LEADER_SEEN_FILE, &inputs.cluster_id) {
         ClusterFormation::LeaderSeen
     } else {
         ClusterFormation::NeverFormed
@@ -34,7 +34,7 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
     let has_other_controllers = !other_controllers(inputs).is_empty();
     Ok(DesiredStorage {
         node_id: node.node_id,
-        cluster_id: cluster.cluster_id.clone(),
+        cluster_id: inputs.cluster_id.clone(),
         roles: node.pool.roles,
         kafka_version: cluster.kafka_version,
         image_release: inputs.image_release,
@@ -72,7 +72,7 @@ fn bootstrap_records(inputs: &NodeInputs) -> Result<Vec<MetadataRecord>, Command
         let mechanism = user.mechanism.to_string().parse::<ScramMechanism>();
         let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))?;
         let password = read_password(user.password_file.as_ref())?;
-        let salt = kafka::deterministic_salt(&cluster.cluster_id, mechanism, &user.name);
+        let salt = kafka::deterministic_salt(&inputs.cluster_id, mechanism, &user.name);
         let credential = ScramCredential::derive(mechanism, &user.name, password.as_bytes(), &salt, user.iterations)
             .map_err(CommandError::invalid_input)?;
         records.push(MetadataRecord::UserScramCredential(credential));

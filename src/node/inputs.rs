@@ -9,20 +9,22 @@ use zeroize::Zeroizing;
 use crate::base::yaml::YamlNode;
 use crate::base::{Reason, decode_text};
 use crate::cluster::{
-    CheckedProperties, Cluster, ClusterNode, ImageProfile, PropertyFinding, PropertyLine, RenderContext, SECRETS_FILE,
-    ServerProperties, StoreType, UnseenInputs,
+    CheckedProperties, Cluster, ClusterIdentity, ClusterNode, ImageProfile, PropertyFinding, PropertyLine,
+    RenderContext, SECRETS_FILE, ServerProperties, StoreType, UnseenInputs,
 };
-use crate::kafka::{KafkaVersion, SaslLogin};
+use crate::kafka::{ClusterId, KafkaVersion, SaslLogin};
 use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, PodMetadata};
 use crate::node::password_file::{password_warning, read_password, read_store_password};
 use crate::pki::StorePassword;
-use crate::program::{CommandError, Exit};
-use crate::{cluster, inject, kubernetes};
+use crate::program::{CommandError, Exit, print_note};
+use crate::{cluster, inject, kubernetes, state};
+
+const DEFAULT_SETTINGS: &str = "/etc/kraftlet/cluster.yaml";
 
 #[derive(Debug, Clone, Args)]
 pub struct InputArgs {
     /// The settings file, or manifests with its ConfigMap; - is standard input
-    #[arg(long, env = "KRAFTLET_SETTINGS", default_value = "/etc/kraftlet/cluster.yaml", value_name = "FILE")]
+    #[arg(long, env = "KRAFTLET_SETTINGS", default_value = DEFAULT_SETTINGS, value_name = "FILE")]
     pub settings: PathBuf,
     /// The folder of the downward API, with the files name, namespace, ip, node and zone. It may be missing
     #[arg(long, env = "KRAFTLET_POD_INFO", default_value = "/etc/podinfo", value_name = "FOLDER")]
@@ -45,6 +47,7 @@ pub struct InputArgs {
 #[derive(Debug)]
 pub struct NodeInputs {
     pub cluster: Cluster,
+    pub cluster_id: ClusterId,
     pub facts: PodMetadata,
     pub node: ClusterNode,
     /// The folder where kraftlet writes its files.
@@ -104,6 +107,7 @@ pub(crate) fn with_written_properties(
         ineffective_variables: None,
         image_release: None,
         login: login(&cluster)?,
+        cluster_id: cluster.required_id().map_err(CommandError::invalid_input)?.clone(),
         facts,
         cluster,
         node,
@@ -117,7 +121,13 @@ pub(crate) fn with_written_properties(
 /// apply, as they will in the pod.
 pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandError> {
     let bytes = read_settings_file(&args.settings)?;
-    let (cluster, mut pod) = (parse_settings_file(&args.settings, &bytes)?, read_pod_inputs(args)?);
+    let mut cluster = parse_settings_file(&args.settings, &bytes)?;
+    if cluster.cluster_id.is_none() {
+        print_note("note: the settings have no clusterId, so the webhook makes the ids; those shown here are examples");
+        let example = cluster::random_identity(&cluster).and_then(|identity| cluster.with_identity(identity));
+        cluster = example.map_err(CommandError::invalid_input)?;
+    }
+    let mut pod = read_pod_inputs(args)?;
     let text = std::str::from_utf8(&bytes).unwrap_or_default();
     if let Some((variables, profile)) = inject::kafka_variables(text, pod.facts.name.stateful_set()) {
         pod.environment.extend(variables);
@@ -147,6 +157,7 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
         ineffective_variables: cluster::variables_without_effect(&pod.environment, pod.image_profile),
         image_release: args.image_release,
         facts: pod.facts,
+        cluster_id: cluster.required_id().map_err(CommandError::invalid_input)?.clone(),
         cluster,
         node,
         run_folder,
@@ -251,13 +262,29 @@ pub fn read_cluster_for_status(settings: &Path) -> Result<Cluster, String> {
 /// The file in UTF-8. One that cannot be decoded stays as it is, so that the parser reports the position.
 fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
     let bytes = if path == Path::new("-") { cluster::read_standard_input() } else { cluster::read_file(path) };
-    let bytes = bytes.map_err(CommandError::invalid_input)?;
+    let bytes = bytes.map_err(|error| {
+        let error = CommandError::invalid_input(error);
+        if path == Path::new(DEFAULT_SETTINGS) && !path.exists() {
+            return error.with_advice("outside a Kafka pod, use kubectl kraftlet, or name the file with --settings");
+        }
+        error
+    })?;
     let decoded = decode_text(&bytes).ok().map(|text| Zeroizing::new(text.into_owned().into_bytes()));
     Ok(decoded.unwrap_or(bytes))
 }
 
-/// The file has the settings, or manifests with their ConfigMap.
+/// The settings, with the mounted identity if they need one.
 fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
+    let cluster = parse_settings_or_manifests(path, bytes)?;
+    let file = state::identity_file(path);
+    if cluster.cluster_id.is_some() || !file.exists() {
+        return Ok(cluster);
+    }
+    let identity = cluster::read_file(&file).and_then(|bytes| ClusterIdentity::decode(&bytes));
+    identity.and_then(|identity| cluster.with_identity(identity)).map_err(CommandError::invalid_input)
+}
+
+fn parse_settings_or_manifests(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
     let file = path.display().to_string();
     cluster::parse_settings(&file, bytes).or_else(|problems| {
         match inject::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {

@@ -51,7 +51,7 @@ pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, Com
 /// Why `init` would refuse the mounted record of a recovery, or the absence of one that the disk remembers.
 pub fn record_refusal(present: &NodeInputs, settings: &Path) -> Option<ReportedError> {
     let disks = RecoveryParticipant::new(present).ok()?.disks;
-    let record = read_recovery_record(settings, &present.cluster.cluster_id);
+    let record = read_recovery_record(settings, &present.cluster_id);
     let refusal = record.and_then(|record| disks.check_record_is_current(&record)).err();
     // The sidecar may be unable to read a disk that `init` can.
     refusal.filter(|error| matches!(error.reason(), Reason::RecoveryRecordMissing | Reason::RecoveryRecordInvalid))

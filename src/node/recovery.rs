@@ -31,7 +31,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const SILENCE: Duration = Duration::from_millis(300);
 
 impl RecoveryParticipant {
-    pub fn new(NodeInputs { cluster, node, facts, .. }: &NodeInputs) -> Result<Self, TemplateError> {
+    pub fn new(NodeInputs { cluster, cluster_id, node, facts, .. }: &NodeInputs) -> Result<Self, TemplateError> {
         let render = |template| cluster.render(template, node).map(PathBuf::from);
         let mut log_dirs: Vec<PathBuf> = cluster.templates.log_dirs.iter().map(render).collect::<Result<_, _>>()?;
         let metadata_log_dir = cluster.templates.metadata_log_dir.as_ref().map(render).transpose()?;
@@ -46,8 +46,7 @@ impl RecoveryParticipant {
                 controllers.push((peer.node_id, cluster::host_port(&host, port)));
             }
         }
-        let disks =
-            NodeDisks { node_id: node.node_id, cluster_id: cluster.cluster_id.clone(), metadata_log_dir, log_dirs };
+        let disks = NodeDisks { node_id: node.node_id, cluster_id: cluster_id.clone(), metadata_log_dir, log_dirs };
         Ok(Self { disks, controllers })
     }
 

@@ -55,8 +55,11 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
     if accepted.pod != pod.name.to_string() {
         return Ok(None);
     }
-    let cluster = cluster::parse_settings(accepted_settings::ACCEPTED_SETTINGS_FILE, accepted.settings.as_bytes())
+    let mut cluster = cluster::parse_settings(accepted_settings::ACCEPTED_SETTINGS_FILE, accepted.settings.as_bytes())
         .map_err(|error| ReportedError::new(Reason::SettingsInvalid, error.without_snippets()))?;
+    if let Some(identity) = accepted.identity {
+        cluster = cluster.with_identity(identity)?;
+    }
     let lines = property_lines(SERVER_PROPERTIES, &server_properties)?;
     let mut written = ServerProperties { lines, secrets: Vec::new() };
     // `init` writes this file only if there are passwords.

@@ -94,6 +94,9 @@ impl StatusView {
             None => Ok(()),
         };
         let snapshots = self.snapshots();
+        if let Some(address) = snapshots.iter().find_map(|snapshot| snapshot.bootstrap_address.as_ref()) {
+            table::section(&mut text, &format!("{BOLD}bootstrap address{BOLD:#}: {address}\n"));
+        }
         table::section(&mut text, &quorum_table::render(&snapshots, self.now));
         let certificates = snapshots.iter().flat_map(|one| one.certificates.iter().map(|it| self.certificate(one, it)));
         let header = ["NODE", "CERTIFICATE", "STATE", "LEAF", "NEXT RENEWAL", "LAST RENEWAL"];

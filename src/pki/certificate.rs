@@ -180,6 +180,11 @@ impl Certificate {
         self.path_length
     }
 
+    /// Also true if the extension is malformed.
+    pub fn has_name_constraints(&self) -> bool {
+        !matches!(self.parsed().name_constraints(), Ok(None))
+    }
+
     pub fn key_kind(&self) -> &KeyKind {
         &self.key_kind
     }

@@ -8,6 +8,7 @@ mod proxy;
 mod decisions;
 mod session;
 mod pod_selection;
+mod field_owners;
 mod settings;
 mod progress;
 mod all_clusters;
@@ -84,7 +85,8 @@ use crate::program::{CommandError, CommandOutput};
     bin_name = "kubectl kraftlet",
     version,
     max_term_width = 110,
-    after_help = "Without kubectl-kraftlet on the PATH, use \"kraftlet --kubernetes <COMMAND>\". For shell \
+    after_help = "These commands need no cluster: new-cluster, inject, uninject, schema, cluster-id, engine-jar.\n\n\
+                  Without kubectl-kraftlet on the PATH, use \"kraftlet --kubernetes <COMMAND>\". For shell \
                   completion, also link the binary as kubectl_complete-kraftlet."
 )]
 pub struct KubectlCommandLine {

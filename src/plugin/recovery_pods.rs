@@ -12,7 +12,7 @@ use crate::base::{Reason, ReportedError, error_chain};
 use crate::cluster::{Cluster, ClusterPod, ProcessRoles};
 use crate::doctor::{DoctorFinding, MAX_CONCURRENT};
 use crate::health::Snapshot;
-use crate::kafka::NodeId;
+use crate::kafka::{ClusterId, NodeId};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
 use crate::plugin::session::ClusterSession;
 use crate::plugin::settings::SettingsConfigMap;
@@ -28,6 +28,7 @@ use crate::{agent_api, doctor, program, recovery};
 pub(crate) struct RecoveryPods<'a> {
     session: &'a ClusterSession,
     pub cluster: Cluster,
+    cluster_id: ClusterId,
     config_map: String,
     /// Of the ConfigMap when the record was loaded.
     resource_version: String,
@@ -64,6 +65,7 @@ impl<'a> RecoveryPods<'a> {
         let SettingsConfigMap { name: config_map, cluster, .. } = settings;
         Ok(Self {
             session,
+            cluster_id: cluster.required_id().map_err(CommandError::invalid_input)?.clone(),
             cluster,
             config_map,
             resource_version: String::new(),
@@ -95,8 +97,8 @@ impl<'a> RecoveryPods<'a> {
     }
 
     fn decode(&self, text: Option<&String>, place: &str) -> Result<RecoveryRecord, ReportedError> {
-        let Some(text) = text else { return Ok(RecoveryRecord::empty(&self.cluster.cluster_id)) };
-        RecoveryRecord::decode(text.as_bytes(), &self.cluster.cluster_id).map_err(|error| error.context(place))
+        let Some(text) = text else { return Ok(RecoveryRecord::empty(&self.cluster_id)) };
+        RecoveryRecord::decode(text.as_bytes(), &self.cluster_id).map_err(|error| error.context(place))
     }
 
     fn pod(&self, node_id: NodeId) -> Result<&ClusterPod, ReportedError> {

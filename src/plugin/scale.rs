@@ -18,6 +18,7 @@ use crate::on_call::{parse_timeout, span};
 use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::decisions::scaling;
 use crate::plugin::decisions::scaling::{ScalePlan, ScaleRefusal};
+use crate::plugin::field_owners::FieldOwners;
 use crate::plugin::progress::{CommandProgress, StepError};
 use crate::plugin::rebalance::rebalance;
 use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
@@ -36,7 +37,7 @@ the drain of optional brokers. To keep nodes \
 that were to be removed, run it with the former number.
 
 Required permissions: list pods; get and create pods/portforward; get and patch configmaps and \
-statefulsets/scale.
+statefulsets/scale; with Helm 4, also get and patch statefulsets.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub(crate) struct KubectlScaleArgs {
     /// The StatefulSet; needed if the cluster has several
@@ -182,11 +183,16 @@ impl PoolScaling {
         // With the version, pods that were added meanwhile are not removed without a check.
         let patch =
             json!({"metadata": {"resourceVersion": metadata.resource_version}, "spec": {"replicas": self.replicas}});
-        match self.session.api.patch(&self.scale_path()?, &patch).await {
+        let api = &self.session.api;
+        let set = self.stateful_set_path()?;
+        let owners = FieldOwners::read(api, &set).await;
+        match api.patch(&self.scale_path()?, &patch).await {
             // The webhook queries the agents too, and may succeed later. Before 0.3.0 it refuses with 422.
-            Err(ApiError::Rejected { code: 400 | 422, message }) => Err(message.into()),
-            result => Ok(result?),
+            Err(ApiError::Rejected { code: 400 | 422, message }) => return Err(message.into()),
+            result => result?,
         }
+        owners.restore(api, &set).await;
+        Ok(())
     }
 
     async fn check_safe_to_remove(&self, pod: &ClusterPod) -> Result<(), String> {
@@ -225,8 +231,11 @@ impl PoolScaling {
     }
 
     fn scale_path(&self) -> Result<ResourcePath, ApiError> {
-        let set = ApiResource::STATEFUL_SETS.named(self.session.api.namespace(), &self.pool.stateful_set)?;
-        Ok(set.subresource("scale"))
+        Ok(self.stateful_set_path()?.subresource("scale"))
+    }
+
+    fn stateful_set_path(&self) -> Result<ResourcePath, ApiError> {
+        ApiResource::STATEFUL_SETS.named(self.session.api.namespace(), &self.pool.stateful_set)
     }
 }
 

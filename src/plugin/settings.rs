@@ -3,11 +3,12 @@
 use serde_json::json;
 
 use crate::base::Reason;
-use crate::cluster;
 use crate::cluster::{Cluster, ClusterPod};
 use crate::kubernetes::{ApiError, ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
+use crate::plugin::field_owners::FieldOwners;
 use crate::plugin::session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::program::{CommandError, Exit};
+use crate::{cluster, state};
 
 pub(crate) struct SettingsConfigMap {
     pub name: String,
@@ -34,6 +35,8 @@ impl SettingsConfigMap {
         })?;
         let cluster = cluster::parse_settings(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
             .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
+        let cluster = state::with_stored_identity(&session.api, cluster).await;
+        let cluster = cluster.map_err(|error| CommandError::from_reported(&error))?;
         Ok(Self { name: name.clone(), resource_version: metadata.resource_version, text, cluster })
     }
 
@@ -41,6 +44,9 @@ impl SettingsConfigMap {
     pub(crate) async fn replace(&self, session: &ClusterSession, text: &str) -> Result<(), ApiError> {
         let path = ApiResource::CONFIG_MAPS.named(session.api.namespace(), &self.name)?;
         let patch = json!({"metadata": {"resourceVersion": self.resource_version}, "data": {SETTINGS_KEY: text}});
-        session.api.patch(&path, &patch).await
+        let owners = FieldOwners::read(&session.api, &path).await;
+        session.api.patch(&path, &patch).await?;
+        owners.restore(&session.api, &path).await;
+        Ok(())
     }
 }

@@ -66,7 +66,7 @@ async fn respond(
             Ok(RecoveryResponse::Report(report))
         }
         RecoveryRequest::ReadSeed { file, start, length } => {
-            if !may_serve_seed(state, settings_file, &inputs.cluster.cluster_id)? {
+            if !may_serve_seed(state, settings_file, &inputs.cluster_id)? {
                 let message = "the metadata log has credentials, and is not served while the quorum may have a leader";
                 return Err(ReportedError::retryable(Reason::RecoveryLeaderExists, message));
             }

@@ -183,13 +183,13 @@ fn update_nodes(
 
 /// Checks both ids that are on the disk. A pod whose pool was removed has no other node id.
 fn check_identity(started_with: &NodeInputs, present: &Cluster) -> Result<(), String> {
-    let known = (started_with.node.node_id, &started_with.cluster.cluster_id);
-    let node_id = present.node(&started_with.facts).map_or(known.0, |node| node.node_id);
-    if (node_id, &present.cluster_id) == known {
+    let NodeInputs { node, cluster_id, .. } = started_with;
+    let node_id = present.node(&started_with.facts).map_or(node.node_id, |node| node.node_id);
+    let found = present.required_id().map_err(|error| error.to_string())?;
+    if node_id == node.node_id && found == cluster_id {
         return Ok(());
     }
-    let (found, want) = (&present.cluster_id, known.1);
-    Err(format!("they are for node {node_id} of cluster {found}; want node {} of cluster {want}", known.0))
+    Err(format!("they are for node {node_id} of cluster {found}; want node {} of cluster {cluster_id}", node.node_id))
 }
 
 /// Checks that the quorum is dynamic if the settings have that type. Otherwise an empty disk could vote.
@@ -299,7 +299,7 @@ mod tests {
             voters.for_each(|voter| voter.directory_id = Some(directory(1)));
         });
         let mut of_other_cluster = read("kafka", 3, 0).cluster;
-        of_other_cluster.cluster_id = "AAAAXo2uTwq9ZQbn0eM1Jw".parse().unwrap();
+        of_other_cluster.cluster_id = "AAAAXo2uTwq9ZQbn0eM1Jw".parse().ok();
         for (name, present, want) in [
             ("more replicas", Ok(read("kafka", 5, 0).cluster), 5),
             ("invalid", Err("unknown key".to_owned()), 0),

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::agent_api::{AgentListenAddresses, HostNames};
 use crate::base::reporting::BoundedText;
 use crate::certificates::{ContentHash, RenewalSchedule};
-use crate::cluster::{Cluster, ReloadSetting, default_cluster_domain};
+use crate::cluster::{ReloadSetting, default_cluster_domain};
 use crate::health::{AgentInfo, AgentMode, CertificateSnapshot, NodeInfo, Snapshot};
 use crate::kafka::{NodeId, SaslLogin};
 use crate::kubernetes::PodName;
@@ -62,7 +62,7 @@ impl SidecarSetup {
         let pod = inputs.node.pod.to_string();
         let controllers = QuorumClientConfig::from_settings(&inputs, &properties, &channels)?;
         let reload = inputs.cluster.reload;
-        let (publisher, snapshots) = new_publisher(&pod, &channels, Some(&inputs.cluster), &certificate_stores);
+        let (publisher, snapshots) = new_publisher(&pod, &channels, Some(&inputs), &certificate_stores);
         start_warnings::publish(&publisher, &properties, Some(inputs.cluster.kafka_version));
         let context = SidecarContext {
             publisher,
@@ -140,20 +140,21 @@ impl SidecarSetup {
     }
 }
 
-/// `cluster` has the settings; without them, the agent is attached.
+/// Without `inputs`, the agent is attached.
 fn new_publisher(
     pod: &str,
     channels: &NodeChannels,
-    cluster: Option<&Cluster>,
+    inputs: Option<&NodeInputs>,
     certificate_stores: &[Rc<dyn CertificateStores>],
 ) -> (SnapshotPublisher, watch::Receiver<Arc<Snapshot>>) {
     let now = SystemTime::now();
+    let cluster = inputs.map(|inputs| &inputs.cluster);
     let node = NodeInfo {
         pod: BoundedText::new(pod),
         node_id: channels.node_id,
         roles: channels.roles,
         cluster_name: cluster.map(|cluster| BoundedText::new(&cluster.name)),
-        cluster_id: cluster.map(|cluster| BoundedText::new(&cluster.cluster_id)),
+        cluster_id: inputs.map(|inputs| BoundedText::new(&inputs.cluster_id)),
     };
     let (mode, reload) = match cluster {
         Some(cluster) => (AgentMode::Managed, cluster.reload),
@@ -164,7 +165,14 @@ fn new_publisher(
     let mut snapshot = Snapshot::new(node, agent);
     let names = certificate_stores.iter().map(|one| BoundedText::new(&one.profile().name));
     snapshot.certificates = names.map(|name| CertificateSnapshot::new(name, now)).collect();
+    snapshot.bootstrap_address = inputs.and_then(bootstrap_address).map(BoundedText::new);
     SnapshotPublisher::new(snapshot)
+}
+
+/// The address for the first listener of this node's clients that has one.
+fn bootstrap_address(NodeInputs { cluster, node, .. }: &NodeInputs) -> Option<String> {
+    let mut listeners = cluster.listeners_of(node).filter(|listener| listener.is_for_clients());
+    listeners.find_map(|listener| crate::cluster::bootstrap_address(cluster, listener, node.namespace.as_deref()?))
 }
 
 /// The schedule of an attached node. Its peers are unknown, so its ordinal or its node id determines its slot.

@@ -26,6 +26,7 @@ pub struct ConfiguredCertificate {
     pub pod: SignerPod,
     /// The pod's headless Service.
     pub service: String,
+    pub bootstrap_service: Option<String>,
 }
 
 pub(crate) fn configured_certificate(
@@ -65,7 +66,8 @@ pub(crate) fn configured_certificate(
     })?;
     let ca = CaOwner::Cluster { namespace, cluster: cluster.name.clone() };
     let (name, renew_point) = (certificate.to_owned(), found.renew_point);
-    Ok(ConfiguredCertificate { name, spec, renew_point, ca, pod, service: node.pool.service })
+    let bootstrap_service = cluster.bootstrap_service.clone();
+    Ok(ConfiguredCertificate { name, spec, renew_point, ca, pod, service: node.pool.service, bootstrap_service })
 }
 
 pub(crate) fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyRequest) -> Result<(), SignerRefusal> {

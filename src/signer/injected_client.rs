@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::base::Reason;
-use crate::cluster::{Cluster, Listener, host_port};
+use crate::cluster::{Cluster, Listener, bootstrap_address, host_port};
 use crate::kafka::ClusterId;
 use crate::kubernetes::{CLIENT_ANNOTATION, CLUSTER_ANNOTATION, PodMetadata, SettingsReference};
 use crate::signer::objects::{CaOwner, SignerPod};
@@ -18,7 +18,7 @@ use crate::signer::refusal::{RefusalKind, SignerRefusal};
 #[derive(Debug)]
 pub(crate) struct PermittedClient {
     pub ca: CaOwner,
-    pub cluster_id: ClusterId,
+    pub cluster_id: Option<ClusterId>,
     pub common_name: String,
     pub lifetime: Duration,
     pub bootstrap_servers: Vec<String>,
@@ -102,6 +102,9 @@ pub(crate) fn permit(
 }
 
 fn bootstrap_servers(cluster: &Cluster, namespace: &str, listener: &Listener) -> Result<Vec<String>, SignerRefusal> {
+    if let Some(address) = bootstrap_address(cluster, listener, namespace) {
+        return Ok(vec![address]);
+    }
     let unknown = |cause: String| {
         let name = &listener.name;
         let message = format!("listener {name} has no fixed addresses ({cause}); want another in clients.listener");

@@ -37,7 +37,7 @@ async fn respond_to_pod(
 ) -> Result<SignerApiResponse, SignerRefusal> {
     let client = permitted_client(service, claim, from).await?;
     let key = csr.map(parse_key).transpose()?;
-    service.ca_store.admit_tenant(&client.ca, client.cluster_id.as_str()).await?;
+    service.admit_tenant(&client.ca, client.cluster_id.clone()).await?;
     let lifetime = client.lifetime.min(service.max_client_lifetime);
     let serving_anchors = service.ca_store.serving_anchors().await?;
     let needed_for = if key.is_some() { lifetime } else { Duration::ZERO };

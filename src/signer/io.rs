@@ -10,9 +10,9 @@ use crate::base::network::{RateLimiter, TokenBucketRate};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError, error_chain, lock, steady_now};
 use crate::certificates::{SignerApiResponse, TOKEN_AUDIENCE};
-use crate::cluster;
 use crate::cluster::Cluster;
 use crate::health::EventType;
+use crate::kafka::ClusterId;
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, SETTINGS_KEY};
 use crate::pki::{
     Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, MAX_LIFETIME, random_serial,
@@ -23,12 +23,14 @@ use crate::signer::ca_store::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
 use crate::signer::lease_client::Leadership;
 use crate::signer::metrics::SignerMetrics;
-use crate::signer::objects::{SettingsConfigMap, SignerPod, TokenReview};
+use crate::signer::objects::{CaOwner, SettingsConfigMap, SignerPod, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::settings_cache::SettingsCache;
 use crate::signer::{configured_certificate, pod_certificate_request, pod_claim};
+use crate::state::STATE_CONFIG_MAP;
+use crate::{cluster, state};
 
 #[derive(Debug)]
 pub struct SigningService {
@@ -287,8 +289,27 @@ impl SigningService {
         let wanted = configured_certificate::configured_certificate(&cluster, pod, name, certificate, origin)?;
         let cluster_id = cluster.cluster_id.clone();
         drop(cluster);
-        self.ca_store.admit_tenant(&wanted.ca, cluster_id.as_str()).await?;
+        self.admit_tenant(&wanted.ca, cluster_id).await?;
         Ok(wanted)
+    }
+
+    /// `in_settings` is the id of the cluster, if its settings have one.
+    pub(crate) async fn admit_tenant(&self, ca: &CaOwner, in_settings: Option<ClusterId>) -> Result<(), SignerRefusal> {
+        let cluster_id = match (in_settings, ca) {
+            (Some(cluster_id), _) => cluster_id,
+            (None, CaOwner::Cluster { namespace, cluster }) => self.recorded_id(namespace, cluster).await?,
+            (None, CaOwner::Signer) => return Ok(()),
+        };
+        self.ca_store.admit_tenant(ca, cluster_id.as_str()).await
+    }
+
+    async fn recorded_id(&self, namespace: &str, cluster: &str) -> Result<ClusterId, SignerRefusal> {
+        let unknown = || {
+            let message = format!("the settings have no clusterId, and ConfigMap {STATE_CONFIG_MAP} has none either");
+            SignerRefusal::new(RefusalKind::Unavailable, Reason::SettingsMissing, message)
+        };
+        let identity = state::read_identity(&self.ca_store.api.with_namespace(namespace), cluster).await;
+        Ok(identity.map_err(|error| unknown().with_source(error))?.ok_or_else(unknown)?.cluster_id)
     }
 
     /// Signs a leaf for the key in `csr`. A kubelet's request has a `max_lifetime`.
@@ -314,8 +335,12 @@ impl SigningService {
         };
         // A lifetime that is refused below must not extend the recorded end of this CA's leaves.
         let issuer = self.ca_store.issuing_ca(ca, lifetime.min(self.ca_store.max_leaf_lifetime)).await?;
-        self.ca_store.policy(&issuer).check(wanted, lifetime)?;
-        let (public_key_info, common_name, hosts) = (csr.public_key_info(), spec.common_name(), spec.hosts());
+        let policy = self.ca_store.policy(&issuer);
+        policy.check(wanted, lifetime)?;
+        let cas = [&issuer.intermediates, &issuer.anchors, &issuer.roots].into_iter().flatten();
+        let hosts = &spec.hosts_below(cas.chain([issuer.ca.certificate()]), |host| policy.permits(host, wanted));
+        let public_key_info = csr.public_key_info();
+        let common_name = spec.common_name();
         let request = LeafRequest { public_key_info, common_name, hosts, lifetime, backdated_by };
         let ObjectMeta { namespace, name, uid, .. } = &pod.metadata;
         let now = SystemTime::now();

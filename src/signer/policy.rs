@@ -65,7 +65,7 @@ impl ClusterSigningPolicy {
             return refused(Reason::NameLimitExceeded, message);
         }
         self.check_subject(common_name)?;
-        if let Some(name) = hosts.iter().find(|host| !self.is_own_name(host, wanted) && !self.is_allowed_name(host)) {
+        if let Some(name) = hosts.iter().find(|host| !self.permits(host, wanted)) {
             let message = format!(
                 "{name} is not a name of the pod's own Service and namespace (with a user-provided CA: a full name, \
                  with .svc); want it in the annotation {ALLOWED_NAMES} of the Secret with the cluster's CA"
@@ -87,9 +87,18 @@ impl ClusterSigningPolicy {
         Ok(())
     }
 
-    fn is_own_name(&self, host: &Host, ConfiguredCertificate { pod, service, .. }: &ConfiguredCertificate) -> bool {
+    /// Whether this name may be in the certificate.
+    pub fn permits(&self, host: &Host, wanted: &ConfiguredCertificate) -> bool {
+        self.is_own_name(host, wanted) || self.is_allowed_name(host)
+    }
+
+    fn is_own_name(&self, host: &Host, wanted: &ConfiguredCertificate) -> bool {
+        let ConfiguredCertificate { pod, service, bootstrap_service, .. } = wanted;
+        let mut services = bootstrap_service.iter().chain([service]);
         match host {
-            Host::Name(name) => owns_name(pod, service, name.as_str(), self.ca == CaOrigin::OfOneCluster),
+            Host::Name(name) => {
+                services.any(|service| owns_name(pod, service, name.as_str(), self.ca == CaOrigin::OfOneCluster))
+            }
             // After this pod is deleted, its address is given to another pod.
             Host::Address(address) => self.ca == CaOrigin::OfOneCluster && pod.status.addresses().contains(address),
         }
@@ -154,6 +163,7 @@ mod tests {
         let hosts = names.iter().map(|name| name.parse().unwrap());
         let wanted = ConfiguredCertificate {
             name: "node".to_owned(),
+            bootstrap_service: None,
             spec: LeafSpec::new("events-node", hosts, KeyAlgorithm::default(), DAY).unwrap(),
             renew_point: RenewPoint::from_percent(50).unwrap(),
             ca: CaOwner::Cluster { namespace: "prod".to_owned(), cluster: "events".to_owned() },

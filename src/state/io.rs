@@ -8,8 +8,9 @@ use serde_json::json;
 
 use crate::base::ReportedError;
 use crate::cluster;
+use crate::cluster::{Cluster, ClusterIdentity};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ObjectMeta, SETTINGS_KEY};
-use crate::state::records::{ConfigMapData, FORMAT_ANNOTATION, STATE_CONFIG_MAP, StateRecord};
+use crate::state::records::{ConfigMapData, FORMAT_ANNOTATION, STATE_CONFIG_MAP, StateRecord, identity_key};
 
 /// A key of a ConfigMap in the namespace of `api`.
 #[derive(Debug)]
@@ -32,6 +33,10 @@ const MAX_ATTEMPTS: usize = 5;
 impl<'a> RecordPlace<'a> {
     pub fn in_state(api: &'a ApiClient, cluster: &str, record: StateRecord) -> Self {
         Self { api, config_map: STATE_CONFIG_MAP, key: record.state_key(cluster) }
+    }
+
+    pub fn of_identity(api: &'a ApiClient, cluster: &str) -> Self {
+        Self { api, config_map: STATE_CONFIG_MAP, key: identity_key(cluster) }
     }
 
     pub fn in_settings(api: &'a ApiClient, config_map: &'a str, record: StateRecord) -> Self {
@@ -88,27 +93,64 @@ impl<'a> RecordPlace<'a> {
     }
 }
 
-/// Adds what only this ConfigMap of settings has to the state of its cluster. Returns the records that have changed.
-pub async fn copy_from_settings(api: &ApiClient, config_map: &str) -> Result<Vec<StateRecord>, ReportedError> {
-    let source = RecordPlace::in_settings(api, config_map, StateRecord::Revocations);
-    let data = find(api, config_map).await.map_err(|error| source.failure("read", &error))?.unwrap_or_default().data;
-    if StateRecord::ALL.iter().all(|record| !data.contains_key(record.name())) {
-        return Ok(Vec::new());
+/// A ConfigMap with valid settings, and the records beside them.
+#[derive(Debug)]
+pub struct StoredSettings {
+    pub cluster: Cluster,
+    data: ConfigMapData,
+}
+
+impl StoredSettings {
+    /// `None` if the settings are missing or invalid, which agents and `doctor` report.
+    pub async fn read(api: &ApiClient, config_map: &str) -> Result<Option<Self>, ReportedError> {
+        let source = RecordPlace::in_settings(api, config_map, StateRecord::Revocations);
+        let data =
+            find(api, config_map).await.map_err(|error| source.failure("read", &error))?.unwrap_or_default().data;
+        let parsed =
+            data.get(SETTINGS_KEY).and_then(|text| cluster::parse_settings(SETTINGS_KEY, text.as_bytes()).ok());
+        Ok(parsed.map(|cluster| Self { cluster, data }))
     }
-    // Agents and doctor report settings that are invalid.
-    let Some(Ok(cluster)) = data.get(SETTINGS_KEY).map(|text| cluster::parse_settings(SETTINGS_KEY, text.as_bytes()))
-    else {
-        return Ok(Vec::new());
-    };
-    let mut changed = Vec::new();
-    for record in StateRecord::ALL {
-        let Some(copy) = data.get(record.name()) else { continue };
-        let merge = |stored: Option<&str>| record.merged(stored, copy, &cluster.cluster_id, SystemTime::now());
-        if RecordPlace::in_state(api, &cluster.name, record).change(merge).await? {
-            changed.push(record);
+
+    /// Adds what only this ConfigMap has to the state of its cluster. Returns the records that have changed.
+    pub async fn copy_to_state(self, api: &ApiClient) -> Result<Vec<StateRecord>, ReportedError> {
+        let mut changed = Vec::new();
+        if StateRecord::ALL.iter().all(|record| !self.data.contains_key(record.name())) {
+            return Ok(changed);
         }
+        let cluster = with_stored_identity(api, self.cluster).await?;
+        let cluster_id = cluster.required_id()?;
+        for record in StateRecord::ALL {
+            let Some(copy) = self.data.get(record.name()) else { continue };
+            let merge = |stored: Option<&str>| record.merged(stored, copy, cluster_id, SystemTime::now());
+            if RecordPlace::in_state(api, &cluster.name, record).change(merge).await? {
+                changed.push(record);
+            }
+        }
+        Ok(changed)
     }
-    Ok(changed)
+}
+
+/// Adds what only this ConfigMap of settings has to the state of its cluster.
+pub async fn copy_from_settings(api: &ApiClient, config_map: &str) -> Result<(), ReportedError> {
+    let Some(settings) = StoredSettings::read(api, config_map).await? else { return Ok(()) };
+    settings.copy_to_state(api).await.map(drop)
+}
+
+pub async fn read_identity(api: &ApiClient, cluster: &str) -> Result<Option<ClusterIdentity>, ReportedError> {
+    let place = RecordPlace::of_identity(api, cluster);
+    let decode = |text: String| ClusterIdentity::decode(text.as_bytes()).map_err(|error| error.context(place.name()));
+    place.read().await?.map(decode).transpose()
+}
+
+/// The cluster with its record, if the settings have no `clusterId` and the record exists.
+pub async fn with_stored_identity(api: &ApiClient, cluster: Cluster) -> Result<Cluster, ReportedError> {
+    if cluster.cluster_id.is_some() {
+        return Ok(cluster);
+    }
+    match read_identity(api, &cluster.name).await? {
+        Some(identity) => cluster.with_identity(identity),
+        None => Ok(cluster),
+    }
 }
 
 async fn find(api: &ApiClient, name: &str) -> ApiResult<Option<StoredConfigMap>> {

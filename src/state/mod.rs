@@ -1,10 +1,11 @@
-//! What kraftlet records about a cluster: its revoked certificates, and the record of a recovery.
+//! What kraftlet records about a cluster: its revoked certificates, the record of a recovery, and its identity if the
+//! settings have no `clusterId`.
 //!
 //! Deployment tools delete, rename, replace and roll back the objects of their manifests. So these records are in the
 //! ConfigMap `kraftlet-state`, which no manifest contains, with one key for each cluster and record. The pods mount
 //! their keys beside the settings, and need no permission.
 //!
-//! 0.2.0 has kept the records in the ConfigMap of the settings, and reads them only there. So the plugin writes both
+//! 0.2.0 has kept the first two in the ConfigMap of the settings, and reads them only there. So the plugin writes both
 //! places, every reader takes the newer of the two, and the webhook copies what only the settings have.
 //!
 //! ```text
@@ -16,5 +17,7 @@
 mod records;
 mod io;
 
-pub use io::{RecordPlace, copy_from_settings};
-pub use records::{ConfigMapData, STATE_CONFIG_MAP, StateRecord, lost_records, volume_source};
+pub use io::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
+pub use records::{
+    ConfigMapData, STATE_CONFIG_MAP, StateRecord, identity_file, identity_key, lost_records, volume_source,
+};

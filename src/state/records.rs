@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::access::{REVOCATIONS_KEY, RevocationList};
 use crate::base::{Reason, ReportedError};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY};
 use crate::kafka::ClusterId;
 use crate::recovery::{RECOVERY_KEY, RecoveryRecord};
 
@@ -72,7 +72,7 @@ impl StateRecord {
     }
 
     /// Whether `copy` has something that none of the `others` has. A text that cannot be read has nothing.
-    fn has_more(self, copy: &str, others: &[&str], cluster_id: &ClusterId, now: SystemTime) -> bool {
+    fn has_more(self, copy: &str, others: &[&str], cluster_id: Option<&ClusterId>, now: SystemTime) -> bool {
         match self {
             Self::Revocations => {
                 let parse = |text: &str| RevocationList::parse(text.as_bytes()).unwrap_or_default();
@@ -80,6 +80,7 @@ impl StateRecord {
                 RevocationList::from(kept).lacks(&parse(copy), now).any(|entry| !entry.is_undone)
             }
             Self::Recovery => {
+                let Some(cluster_id) = cluster_id else { return !others.contains(&copy) };
                 let revision =
                     |text: &str| RecoveryRecord::decode(text.as_bytes(), cluster_id).map_or(0, |one| one.revision);
                 revision(copy) > others.iter().map(|text| revision(text)).max().unwrap_or_default()
@@ -90,8 +91,19 @@ impl StateRecord {
 
 /// The source of a projected volume with the records of a cluster. Most clusters have none.
 pub fn volume_source(cluster: &str) -> Value {
-    let item = |record: StateRecord| json!({"key": record.state_key(cluster), "path": format!("{STATE_FOLDER}/{}", record.name())});
-    json!({"configMap": {"name": STATE_CONFIG_MAP, "optional": true, "items": StateRecord::ALL.map(item)}})
+    let item = |name: &str| json!({"key": format!("{cluster}.{name}"), "path": format!("{STATE_FOLDER}/{name}")});
+    let names = [REVOCATIONS_KEY, RECOVERY_KEY, IDENTITY_KEY];
+    json!({"configMap": {"name": STATE_CONFIG_MAP, "optional": true, "items": names.map(item)}})
+}
+
+/// The key of a cluster's identity in [`STATE_CONFIG_MAP`]. This record has no copy beside the settings.
+pub fn identity_key(cluster: &str) -> String {
+    format!("{cluster}.{IDENTITY_KEY}")
+}
+
+/// Where a pod with this settings file has that record.
+pub fn identity_file(settings: &Path) -> PathBuf {
+    settings.with_file_name(STATE_FOLDER).join(IDENTITY_KEY)
 }
 
 /// The records that would lose something if the pods had the settings `after` instead of `before`.
@@ -100,9 +112,12 @@ pub fn lost_records(
     [before, after, state]: [&ConfigMapData; 3],
     now: SystemTime,
 ) -> impl Iterator<Item = StateRecord> {
+    let recorded =
+        state.get(&identity_key(&cluster.name)).and_then(|text| ClusterIdentity::decode(text.as_bytes()).ok());
+    let cluster_id = cluster.cluster_id.clone().or(recorded.map(|identity| identity.cluster_id));
     StateRecord::ALL.into_iter().filter(move |record| {
         let others = [after.get(record.name()), state.get(&record.state_key(&cluster.name))];
         let others = Vec::from_iter(others.into_iter().flatten().map(String::as_str));
-        before.get(record.name()).is_some_and(|copy| record.has_more(copy, &others, &cluster.cluster_id, now))
+        before.get(record.name()).is_some_and(|copy| record.has_more(copy, &others, cluster_id.as_ref(), now))
     })
 }

@@ -24,13 +24,15 @@ use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP}
 use crate::program::{response, text_response};
 use crate::webhook::disruptions::io::{DisruptionChecks, InjectionInputs};
 use crate::webhook::disruptions::request::Disruption;
+use crate::webhook::identities::FormingClusters;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
 use crate::webhook::review_paths::{
     BINDING_PATH, CHECKED_ANNOTATION, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH,
 };
+use crate::webhook::settings_changes::SettingsChange;
 use crate::webhook::zones::{ZoneCopier, is_binding};
-use crate::webhook::{memory_estimate, state_keeper};
+use crate::webhook::{memory_estimate, refused_scale_down, state_keeper};
 use crate::{cluster, inject, pki};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
@@ -52,8 +54,7 @@ const MAX_ALL_REVIEWS_MEMORY: usize = 2 * MAX_REVIEW_MEMORY;
 /// How many ConfigMaps are read at a time. Each takes milliseconds.
 const MAX_CONCURRENT_READS: usize = 4;
 
-/// How long settings are cached. The pods of a StatefulSet are created within this time; a person who changes the
-/// settings and then the StatefulSet takes longer.
+/// How long settings are cached. The pods of a StatefulSet are created within this time.
 const CACHED_FOR: Duration = Duration::from_secs(1);
 
 /// The memory of all cached settings.
@@ -86,6 +87,7 @@ pub struct Webhook {
     removal_checks: RemovalChecks,
     disruption_checks: DisruptionChecks,
     zone_copier: ZoneCopier,
+    forming_clusters: FormingClusters,
     pub metrics: WebhookMetrics,
 }
 
@@ -113,6 +115,7 @@ impl Webhook {
             read_limits: Mutex::new([limiter(512, 20), limiter(64, 250)]),
             refusal_logs: Mutex::new(limiter(256, 100)),
             removal_checks: RemovalChecks::default(),
+            forming_clusters: FormingClusters::default(),
             metrics: WebhookMetrics::default(),
         }
     }
@@ -133,7 +136,8 @@ impl Webhook {
 
     /// Never returns. The records that it parses count as one large review.
     pub async fn keep_state(&self) {
-        state_keeper::run(&self.api, async || self.review_memory.acquire_many(MAX_REVIEW_MEMORY as u32).await).await;
+        let reserve_memory = async || self.review_memory.acquire_many(MAX_REVIEW_MEMORY as u32).await;
+        tokio::join!(state_keeper::run(&self.api, reserve_memory), self.forming_clusters.run(&self.api));
     }
 
     /// If the signer has just been installed, the next refresh would be too late. An error is ignored here: without the
@@ -212,14 +216,11 @@ impl Webhook {
             Err(refusal) => Err(refusal),
             Ok(InjectionRequest::NotRequested) => Ok(inject::plan_unrequested(&question)),
             Ok(InjectionRequest::Attach(attach)) => inject::plan_attached(&question, &attach, &self.injection_config()),
-            Ok(InjectionRequest::Manage { cluster: name }) => {
-                let (cluster, config) = self.injection_inputs(&question.namespace, &name, from).await;
-                inject::plan_managed(&question, cluster, &config)
-            }
+            Ok(InjectionRequest::Manage { cluster: name }) => self.review_managed(&question, &name, from).await,
         };
         if let Ok(plan) = outcome {
             let count_read = || self.count_read(&question.namespace, from);
-            outcome = state_keeper::check_replaced_settings(&self.api, &question, count_read).await.map(|()| plan);
+            outcome = SettingsChange { api: &self.api, request: &question, count_read }.check().await.map(|()| plan);
         }
         if let Some(change) = ScaleDown::of(&question)
             && let Ok(plan) = outcome
@@ -229,6 +230,7 @@ impl Webhook {
             drop(permit);
             outcome = self.review_scale_down(&change, &question.namespace, from, plan).await;
         }
+        let outcome = inject::admit_dry_run(&question, outcome);
         if let Err(refusal) = &outcome
             && self.count_refusal_log(from)
         {
@@ -240,6 +242,26 @@ impl Webhook {
         self.metrics.count_review(&question, &outcome, started_at.elapsed());
         let outcome = inject::admit_without_sidecar(&question, outcome);
         response(StatusCode::OK, "application/json", inject::render_review(&question.uid, &outcome))
+    }
+
+    async fn review_managed(&self, request: &AdmissionRequest, config_map: &str, from: IpAddr) -> PlanResult {
+        let namespace = &request.namespace;
+        let is_pod = request.resource.resource == "pods";
+        if !is_pod {
+            // A deployment tool changes the settings milliseconds before their StatefulSet.
+            lock(&self.settings).remove(&(namespace.clone(), config_map.to_owned()));
+        }
+        let (settings, config) = self.injection_inputs(namespace, config_map, from).await;
+        let plan = inject::plan_managed(request, settings.clone(), &config)?;
+        if let Ok(cluster) = settings
+            && cluster.cluster_id.is_none()
+            && is_pod
+            && !request.dry_run
+        {
+            self.count_read(namespace, from)?;
+            self.forming_clusters.prepare(&self.api.with_namespace(namespace), &cluster).await?;
+        }
+        Ok(plan)
     }
 
     async fn review_binding(&self, request: &AdmissionRequest, from: IpAddr) -> InjectionPlan {
@@ -276,19 +298,42 @@ impl Webhook {
         mut plan: InjectionPlan,
     ) -> PlanResult {
         match self.settings_of_stateful_set(namespace, &change.stateful_set, from).await {
+            Ok(Some((_, cluster))) if change.keeps_pool(&cluster) => {}
             Ok(Some((set, cluster))) => {
                 change.check_settings(&cluster)?;
                 let pods = change.removed_pods(&set, &cluster, namespace)?;
                 let advice = change.drain_advice(&cluster);
                 drop(cluster);
                 let checked = self.removal_checks.check(namespace, pods, REMOVAL_TIMEOUT).await;
-                checked.map_err(|cause| change.undrained_refusal(&(cause + &advice)))?;
+                if let Err(cause) = checked {
+                    let refusal = change.undrained_refusal(&(cause + &advice));
+                    self.record_refusal(change, namespace, &refusal);
+                    return Err(refusal);
+                }
             }
             Ok(None) => {}
             Err(refusal) if refusal.reason() == Reason::SettingsUnreadable => return Err(refusal),
+            // The settings of a cluster that is uninstalled may be deleted first.
+            Err(_) if change.is_deletion => {}
             Err(refusal) => plan.warnings.push(format!("kraftlet has not checked the replicas: {refusal}")),
         }
         Ok(plan)
+    }
+
+    /// In the background, because a late response would admit the change.
+    fn record_refusal(&self, change: &ScaleDown, namespace: &str, refusal: &InjectionRefusal) {
+        if change.is_dry_run {
+            return;
+        }
+        let api = self.api.with_namespace(namespace);
+        let name = change.stateful_set.clone();
+        let refusal = refusal.clone();
+        tokio::spawn(async move {
+            if let Err(error) = refused_scale_down::record(&api, &name, &refusal).await {
+                let reason = error.reason().name();
+                tracing::warn!(name, reason, "the status does not show the refusal: {}", error_chain(&error));
+            }
+        });
     }
 
     /// `None` if its replicas need no check.

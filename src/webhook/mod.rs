@@ -8,7 +8,10 @@ mod metrics;
 mod check_slots;
 mod removal_checks;
 mod disruptions;
+mod refused_scale_down;
+mod identities;
 mod state_keeper;
+mod settings_changes;
 mod io;
 mod serving_issuer;
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::agent_api::{AgentError, AgentTarget, check_safe_to_remove};
-use crate::inject::RemovedPod;
+use crate::agent_api::{AgentError, AgentTarget, check_other_safe_to_remove, check_safe_to_remove};
+use crate::inject::{AbsentAgent, RemovedPod};
 use crate::webhook::check_slots::CheckSlots;
 
 /// Each namespace has at most one check in progress.
@@ -22,8 +22,7 @@ impl Default for RemovalChecks {
 }
 
 impl RemovalChecks {
-    /// The error is why the pods must remain. A pod without an agent is no exception: it may be restarting in the
-    /// middle of its drain.
+    /// The error is why the pods must remain.
     pub(crate) async fn check(
         &self,
         namespace: &str,
@@ -33,16 +32,37 @@ impl RemovalChecks {
         let _running = self.0.start(namespace).ok_or("other StatefulSets are being checked; try again")?;
         let deadline = Instant::now() + timeout;
         let mut result = Ok(());
-        for RemovedPod { name, agent, scale_down_to } in pods {
-            let verdict = check_safe_to_remove(&AgentTarget::Direct(agent), scale_down_to, deadline).await;
-            let verdict = verdict.map_err(|error| not_queried(&name, &error));
-            result = result.and(verdict.and_then(|safe| safe.map_err(|message| format!("{name} reports {message}"))));
+        for pod in pods {
+            let scale_down_to = pod.scale_down_to;
+            result = result.and(check_pod(pod, deadline).await);
             // All drains must begin, because each agent leaves some replicas to the others.
             if result.is_err() && (scale_down_to.is_none() || Instant::now() >= deadline) {
                 break;
             }
         }
         result
+    }
+}
+
+async fn check_pod(pod: RemovedPod, deadline: Instant) -> Result<(), String> {
+    let RemovedPod { name, agent, scale_down_to, if_absent } = pod;
+    let error = match check_safe_to_remove(&AgentTarget::Direct(agent), scale_down_to, deadline).await {
+        Ok(verdict) => return verdict.map_err(|message| format!("{name} reports {message}")),
+        Err(error) => error,
+    };
+    let cause = not_queried(&name, &error);
+    if !matches!(&error, AgentError::Unreachable(error) if error.is_peer_absent()) {
+        return Err(cause);
+    }
+    match if_absent {
+        AbsentAgent::Refuse => Err(cause),
+        AbsentAgent::Admit => Ok(()),
+        AbsentAgent::Ask { agent, node_id } => {
+            match check_other_safe_to_remove(&AgentTarget::Direct(agent), node_id, deadline).await {
+                Ok(verdict) => verdict.map_err(|message| format!("{cause}, and the first broker reports: {message}")),
+                Err(_) => Err(cause),
+            }
+        }
     }
 }
 
@@ -78,7 +98,7 @@ mod tests {
             stream.write_all(response.as_bytes()).await.unwrap();
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
-        RemovedPod { name: "events-4".to_owned(), agent, scale_down_to: None }
+        RemovedPod { name: "events-4".to_owned(), agent, scale_down_to: None, if_absent: AbsentAgent::Refuse }
     }
 
     #[tokio::test]
@@ -102,8 +122,25 @@ mod tests {
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let agent = closed.local_addr().unwrap().to_string();
         let want = format!("the agent of events-3 cannot be queried: it does not run (cannot connect to {agent})");
-        let pods = [RemovedPod { name: "events-3".to_owned(), agent, scale_down_to: None }];
+        let pods =
+            [RemovedPod { name: "events-3".to_owned(), agent, scale_down_to: None, if_absent: AbsentAgent::Refuse }];
         assert_eq!(RemovalChecks::default().check("prod", pods.into_iter(), Duration::from_secs(300)).await, Err(want));
+    }
+
+    #[tokio::test]
+    async fn first_broker_decides_about_a_pod_without_an_agent() {
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let absent = closed.local_addr().unwrap().to_string();
+        let unused = pod(200, render_stop(true, "", None)).await.agent;
+        let member = pod(503, render_stop(false, "node 4 is a voter", None)).await.agent;
+        for (first_broker, want) in [(unused, None), (member, Some("is a voter")), (absent.clone(), Some(")"))] {
+            let if_absent = AbsentAgent::Ask { agent: first_broker, node_id: "4".parse().unwrap() };
+            let pod = RemovedPod { name: "events-4".to_owned(), agent: absent.clone(), scale_down_to: None, if_absent };
+            let cause = check_pod(pod, Instant::now() + Duration::from_secs(300)).await.err();
+            assert_eq!(cause.is_some(), want.is_some(), "{cause:?}");
+            assert!(cause.unwrap_or_default().ends_with(want.unwrap_or_default()));
+        }
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! All tests from outside the crate. They are one binary, so that it is linked only once.
 #![allow(clippy::disallowed_methods, reason = "tests make and break files as they like")]
-#![allow(clippy::too_many_lines, reason = "a table is as long as it is")]
 
 #[cfg(test)]
+mod from_git;
 mod golden;
 #[cfg(test)]
 mod fake_kafka;

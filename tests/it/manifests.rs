@@ -310,7 +310,7 @@ fn webhook_ignores_pods_that_opt_out() {
             }
         }
     }
-    assert_eq!(found, 2);
+    assert_eq!(found, 3);
 }
 
 #[test]
@@ -370,4 +370,17 @@ fn network_policies_restrict_agents_webhook_and_signer() {
     for part in ["/webhook.yaml", "/signer.yaml", "/combined/", "/dedicated/"] {
         assert!(installed.iter().any(|file| file.contains(part)), "no policy in {part}: {installed:?}");
     }
+}
+
+#[test]
+fn both_dockerfiles_give_the_same_image() {
+    let [compiling, packing] = ["Dockerfile", "images/Dockerfile"].map(|file| std::fs::read_to_string(file).unwrap());
+    let last_stage = |text: &str| text.split_once("FROM scratch").unwrap().1.to_owned();
+    let version = format!("ARG VERSION={}", env!("CARGO_PKG_VERSION"));
+    assert_eq!(
+        last_stage(&compiling).replace("--from=build /built/", ""),
+        last_stage(&packing).replace("ARG VERSION", &version)
+    );
+    let toolchain = std::fs::read_to_string("rust-toolchain.toml").unwrap();
+    assert!(compiling.contains(&format!("rust:{}-", toolchain.split('"').nth(1).unwrap())));
 }

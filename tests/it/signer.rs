@@ -254,7 +254,8 @@ fn pod_gets_the_leaf_of_its_settings_and_published_trust() {
     let bundle = bench.fetch().unwrap();
     let leaf = bundle.leaf();
     assert_eq!(leaf.subject(), "CN=events-node");
-    assert_eq!(leaf.dns_names(), ["kafka-0.events.prod.svc.cluster.local"]);
+    let of_service = ["events.prod.svc.cluster.local", "events.prod.svc", "events.prod", "events"];
+    assert_eq!(leaf.dns_names(), [&["kafka-0.events.prod.svc.cluster.local"][..], &of_service].concat());
     assert!(bundle.key().matches(leaf));
     let life = leaf.validity().lifetime();
     assert_eq!(life, Duration::from_secs(7200 + 300));
@@ -415,7 +416,9 @@ fn additional_names_need_an_annotation_at_the_ca_secret() {
         bench.objects.edit(CONFIG_MAP, |map| map["data"]["cluster.yaml"] = json!(yaml));
     };
     settings("lifetime: 2h, names: [b0.example.com]");
-    let names = ["kafka-0.events.prod.svc.cluster.local", "b0.example.com"];
+    // This CA is the user's, so the Service has no short names.
+    let names =
+        ["kafka-0.events.prod.svc.cluster.local", "b0.example.com", "events.prod.svc.cluster.local", "events.prod.svc"];
     assert_eq!(bench.fetch().unwrap().leaf().dns_names(), names);
     settings("lifetime: 2h, names: [kafka-0.events.other.svc.cluster.local]");
     let found = bench.fetch_error();

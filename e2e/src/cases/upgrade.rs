@@ -93,7 +93,8 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
 fn remove_second_voter(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     let broker = cluster.first_broker()?;
     let (client, address) = (KraftletClient::read(&broker.store_folder())?, broker.listener_at(9091)?);
-    let cluster_id = cluster::parse_settings("cluster.yaml", &fs::read(cluster.settings_file())?)?.cluster_id;
+    let cluster_id =
+        cluster::parse_settings("cluster.yaml", &fs::read(cluster.settings_file())?)?.required_id()?.clone();
     let voters = || Ok::<_, Error>(client.query(&address, async |one| one.describe_quorum().await)?.voters);
     let (node_id, first) = (NodeId::try_from(1)?, voters()?);
     let voter = first.iter().find(|voter| voter.replica_id == node_id);

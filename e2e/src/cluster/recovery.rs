@@ -122,9 +122,9 @@ impl RecoveryCluster for RecoveryProcesses {
     async fn load_record(&mut self) -> Result<RecoveryRecord, ReportedError> {
         match fs::read(self.record_file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Ok(RecoveryRecord::empty(&self.settings.cluster_id))
+                Ok(RecoveryRecord::empty(self.settings.required_id()?))
             }
-            bytes => RecoveryRecord::decode(&bytes.map_err(failure)?, &self.settings.cluster_id),
+            bytes => RecoveryRecord::decode(&bytes.map_err(failure)?, self.settings.required_id()?),
         }
     }
 

@@ -7,7 +7,8 @@ metadata:
 webhooks:
 - name: pods.kraftlet.dev
   admissionReviewVersions: [v1]
-  sideEffects: None
+  # If the settings have no clusterId, the ids of the cluster are recorded before its first pod.
+  sideEffects: NoneOnDryRun
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
   timeoutSeconds: 10
@@ -168,6 +169,30 @@ webhooks:
   matchConditions:
   - name: scales-down
     expression: "object.?spec.?replicas.orValue(0) < oldObject.?spec.?replicas.orValue(0)"
+# The deletion of a StatefulSet whose pool has left the settings. It is admitted while the webhook is unavailable, so that
+# nothing blocks an uninstallation.
+- name: pool-removals.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: NoneOnDryRun
+  failurePolicy: Ignore
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit}
+  rules:
+  - apiGroups: [apps]
+    apiVersions: [v1]
+    operations: [DELETE]
+    resources: [statefulsets]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+  matchConditions:
+  - name: asks-for-kraftlet
+    expression: "oldObject.spec.template.metadata.?annotations[?'kraftlet.dev/inject'].orValue('false') != 'false'"
+  # The namespace controller deletes a collection, and such a request has no name.
+  - name: deletes-the-pods
+    expression: "has(request.name) && request.options.?propagationPolicy.orValue('') != 'Orphan'"
 # All other evictions. An Eviction does not have the labels of its pod, so this webhook gets those of other workloads too.
 # Therefore they are admitted while it is unavailable.
 - name: evictions.kraftlet.dev

@@ -32,7 +32,8 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get]
-# An annotation makes the controller retry a refused rolling update. This subresource cannot change the spec.
+# An annotation makes the controller retry a refused rolling update, and a condition shows a refused scale-down. This
+# subresource cannot change the spec.
 - apiGroups: [apps]
   resources: [statefulsets/status]
   verbs: [patch]

@@ -169,7 +169,7 @@ impl BundleSource for LocalCa {
         let leaf_request = LeafRequest {
             public_key_info: &pki::public_key_info(&key).map_err(|error| self.cannot_sign(error))?,
             common_name: spec.common_name(),
-            hosts: spec.hosts(),
+            hosts: &spec.hosts_below(anchors.iter().chain([ca.certificate()]), |_| true),
             lifetime: spec.lifetime(),
             backdated_by: MAX_BACKDATED_BY,
         };

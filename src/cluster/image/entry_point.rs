@@ -81,13 +81,16 @@ pub fn properties_from_variables(
     profile: ImageProfile,
     cluster: &Cluster,
 ) -> Result<Vec<PropertyLine>, Vec<String>> {
-    let cluster_id = cluster.cluster_id.to_string();
+    let cluster_id = cluster.cluster_id.as_ref().map(ToString::to_string).unwrap_or_default();
     let (mut lines, mut findings) = (Vec::new(), Vec::new());
     for (variable, value) in environment {
         match purpose(variable, value, profile) {
             VariablePurpose::ClusterId if !value.is_empty() && *value != cluster_id => {
                 let found = quoted(value);
-                findings.push(format!("{variable}: {found}; want {cluster_id}, the `clusterId` of the settings"));
+                findings.push(match &cluster.cluster_id {
+                    Some(_) => format!("{variable}: {found}; want {cluster_id}, the `clusterId` of the settings"),
+                    None => format!("{variable}: {found}; want the same as `clusterId` in the settings"),
+                });
             }
             purpose @ (VariablePurpose::Property | VariablePurpose::EntryPoint) => {
                 let Some(key) = property_key(variable, profile, &cluster.listeners) else { continue };

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{
-    Authorizer, ClientAuth, Cluster, ClusterPod, ConfiguredSource, Issuer, Listener, TemplateError, host_port,
-    super_users,
+    Authorizer, ClientAuth, Cluster, ClusterPod, ConfiguredSource, Issuer, Listener, TemplateError, bootstrap_address,
+    host_port, super_users,
 };
 use crate::kubernetes;
 
@@ -26,13 +26,16 @@ pub(crate) fn certificate_listener(cluster: &Cluster) -> Result<&Listener, Repor
     })
 }
 
-/// The addresses of the brokers. The pods are needed for `{podIp}` and `{nodeName}`, which the settings cannot know.
+/// The bootstrap address, or else the addresses of the brokers. The pods are needed for `{podIp}` and `{nodeName}`, which the settings cannot know.
 pub(crate) fn bootstrap_servers(
     pods: &[ClusterPod],
     namespace: &str,
     cluster: &Cluster,
     listener: &Listener,
 ) -> Result<Vec<String>, TemplateError> {
+    if let Some(address) = bootstrap_address(cluster, listener, namespace) {
+        return Ok(vec![address]);
+    }
     let brokers = pods.iter().filter_map(|pod| {
         let (environment, _) = pod.environment(namespace);
         let facts = kubernetes::parse_pod_metadata(&environment, "", &BTreeMap::new()).ok()?;

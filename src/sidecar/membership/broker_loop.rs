@@ -7,15 +7,16 @@
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{Reason, error_chain};
-use crate::health::{OrderState, RebalanceStep, UnfinishedChanges};
-use crate::kafka::{ConnectionError, Endpoint, NodeId, TopicPage};
+use crate::base::{Reason, error_chain, steady_now};
+use crate::health::{ClusterMembers, OrderState, RebalanceStep, UnfinishedChanges};
+use crate::kafka::{ConnectionError, Endpoint, ListedBroker, NodeId, TopicPage};
 use crate::membership::{DrainPlan, DrainProgress, StoppedBrokers};
 use crate::quorum::BrokerStatus;
 use crate::sidecar::context::SidecarContext;
@@ -258,6 +259,23 @@ async fn find_fenced(endpoint: &Endpoint, in_settings: &BTreeSet<NodeId>) -> Res
     Ok(removed.map(|one| one.node_id).take(UnfinishedChanges::MAX_NODES).collect())
 }
 
+/// Publishes nothing unless the list is complete: Kafka lists fenced brokers from 4.0 on, and only a leader the voters.
+fn publish_members(context: &SidecarContext, listed: &[ListedBroker], observed_at: SystemTime) {
+    let lists_fenced = context.inputs.as_ref().is_some_and(|inputs| inputs.cluster.kafka_version.is_at_least(4, 0));
+    let snapshot = context.publisher.latest();
+    let quorum = snapshot.quorum.as_ref().filter(|quorum| quorum.spare_voters.is_some());
+    let Some(quorum) = quorum else { return };
+    if !lists_fenced {
+        return;
+    }
+    let settings = &context.controllers().node_config;
+    let mut node_ids = &settings.brokers | &settings.controllers;
+    node_ids.extend(listed.iter().map(|broker| broker.node_id));
+    node_ids.extend(quorum.voters.iter().map(|voter| voter.node_id));
+    let members = ClusterMembers { observed_at, node_ids: Arc::new(node_ids) };
+    context.publisher.update(|snapshot| snapshot.members = Some(members));
+}
+
 /// Removes the registration of a stopped broker that is not in the settings. Those that still have replicas are kept,
 /// with a condition: only the brokers themselves have their data.
 async fn unregister_stopped(
@@ -267,7 +285,9 @@ async fn unregister_stopped(
     wanted: &BTreeSet<NodeId>,
 ) -> Result<Option<HealthCondition>, ConnectionError> {
     let mut connection = connect(endpoint).await?;
+    let queried_at = steady_now();
     let listed = connection.describe_cluster().await?;
+    publish_members(context, &listed, queried_at);
     let due = stopped.update(&listed, wanted, Instant::now());
     let mut with_replicas = BTreeSet::new();
     if !due.is_empty() {

@@ -65,7 +65,7 @@ impl VoterChanges {
             }
             VoterPlan::Change(change) => {
                 self.planner.change_sent(&change, now);
-                let (endpoint, cluster_id) = (endpoint.clone(), inputs.cluster.cluster_id.clone());
+                let (endpoint, cluster_id) = (endpoint.clone(), inputs.cluster_id.clone());
                 self.task.start(spawn_local(async move {
                     let result = send(&endpoint, &cluster_id, &change).await;
                     (change, result)

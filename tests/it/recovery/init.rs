@@ -20,7 +20,8 @@ fn node_with_log(epoch: i32) -> LocalCluster {
 }
 
 fn write_record(cluster: &LocalCluster, stage: &str, empty_brokers: &[i32]) {
-    let cluster_id = kraftlet::node::read_cluster(&cluster.path("cluster.yaml")).unwrap().cluster_id.to_string();
+    let cluster_id =
+        kraftlet::node::read_cluster(&cluster.path("cluster.yaml")).unwrap().cluster_id.unwrap().to_string();
     let plan = json!({"epoch": EPOCH, "source": 1, "position": {"epoch": 3, "endOffset": 10}, "controllers": [0],
         "emptyBrokers": empty_brokers});
     let record = json!({"formatVersion": 1, "clusterId": cluster_id, "revision": 5, "givenUp": [],

@@ -131,16 +131,20 @@ fn scale(kafka: &mut KafkaPods<'_>, replicas: usize, flags: &[&str], started_at:
     kafka.context.verify_observed(&format!("the quorum has {replicas} voters"), has_all, voters)
 }
 
-/// With the subresource `scale`, which autoscalers write too, and with the StatefulSet itself. The dry run lets the
-/// wait repeat a request, because the webhook keeps settings for a second.
+/// With the subresource `scale`, which autoscalers write too, and with the StatefulSet itself, whose dry run gets the
+/// refusal as a warning. The dry runs let the wait repeat a request.
 pub(super) fn expect_refused(kafka: &KafkaPods<'_>, name: &str, replicas: u32, want: &[&str]) -> Result<()> {
     let change = format!(r#"-p={{"spec": {{"replicas": {replicas}}}}}"#);
-    let patch = ["patch", "statefulset", name, "--dry-run=server", "--type=merge", &change];
-    for flags in [&["--subresource=scale"][..], &[]] {
-        kafka.context.eventually(&format!("{replicas} replicas are refused with {want:?} {flags:?}"), || {
+    let patch = ["patch", "statefulset", name, "--type=merge", &change];
+    for (flags, is_admitted) in
+        [(&["--dry-run=server", "--subresource=scale"][..], false), (&["--dry-run=server"], true), (&[], false)]
+    {
+        // A warning is cut at 250 bytes.
+        let want = if is_admitted { &["this would be refused now"] } else { want };
+        kafka.context.eventually(&format!("{replicas} replicas get {want:?} {flags:?}"), || {
             let finished = kafka.kubectl_with(&[&patch, flags].concat(), "")?;
             let has_texts = want.iter().all(|text| finished.output().contains(text));
-            wait::holds(!finished.status.success() && has_texts, || finished.output())
+            wait::holds(finished.status.success() == is_admitted && has_texts, || finished.output())
         })?;
     }
     Ok(())

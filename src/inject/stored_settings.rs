@@ -1,0 +1,36 @@
+//! The settings in a ConfigMap.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::base::Reason;
+use crate::cluster;
+use crate::cluster::Cluster;
+use crate::inject::refusal::InjectionRefusal;
+use crate::kubernetes::{SETTINGS_KEY, object_name, text};
+
+/// The settings in a ConfigMap, or why no pod can use them.
+pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;
+
+/// The refusal if a ConfigMap does not exist. `namespace` is empty if it is unknown, as in manifests.
+pub fn settings_missing(namespace: &str, name: &str) -> InjectionRefusal {
+    let place = if namespace.is_empty() { String::new() } else { format!(" in namespace {namespace}") };
+    let message = format!("there is no ConfigMap {name}{place} with the settings under the key {SETTINGS_KEY}");
+    InjectionRefusal::new(Reason::SettingsMissing, message)
+}
+
+pub fn settings_text(config_map: &Value) -> Option<&str> {
+    config_map.get("data").and_then(|data| text(data, SETTINGS_KEY))
+}
+
+pub fn parse_settings(config_map: &Value) -> SettingsResult {
+    let name = object_name(config_map);
+    let Some(yaml) = settings_text(config_map) else {
+        let message = format!("ConfigMap {name} has no key {SETTINGS_KEY}; want the settings there");
+        return Err(InjectionRefusal::new(Reason::SettingsMissing, message));
+    };
+    // The text of the settings is not in the message, because it may contain a password.
+    let parsed = cluster::parse_settings(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
+    parsed.map_err(|error| InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets()))
+}

@@ -1,0 +1,129 @@
+//! The checks of a change that need other ConfigMaps than the one in the review.
+
+use std::time::SystemTime;
+
+use serde_json::Value;
+
+use crate::base::{Reason, error_chain};
+use crate::cluster::{Cluster, IDENTITY_KEY};
+use crate::inject::{AdmissionRequest, InjectionRefusal};
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, annotation, annotation_lists,
+};
+use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
+use crate::webhook::state_keeper::COPY_INTERVAL;
+use crate::{inject, state};
+
+pub(crate) struct SettingsChange<'a, F> {
+    pub api: &'a ApiClient,
+    pub request: &'a AdmissionRequest,
+    /// Is called before each request to the API server.
+    pub count_read: F,
+}
+
+impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
+    pub(crate) async fn check(&self) -> Result<(), InjectionRefusal> {
+        match self.request.resource.resource.as_str() {
+            "configmaps" => self.check_state(&self.request.old_object, &self.request.object).await,
+            "statefulsets" => self.check_stateful_set().await,
+            _ => Ok(()),
+        }
+    }
+
+    /// A StatefulSet that names another ConfigMap changes its settings, so these get the checks of such a change.
+    async fn check_stateful_set(&self) -> Result<(), InjectionRefusal> {
+        let AdmissionRequest { object, old_object, .. } = self.request;
+        let Some(old_name) = template_annotation(old_object, CLUSTER_ANNOTATION) else { return Ok(()) };
+        let Some(name) = template_annotation(object, CLUSTER_ANNOTATION) else { return Ok(()) };
+        let old_revision = template_annotation(old_object, REVISION_ANNOTATION);
+        let new_revision = template_annotation(object, REVISION_ANNOTATION).filter(|new| old_revision != Some(new));
+        if name == old_name && new_revision.is_none() {
+            return Ok(());
+        }
+        let after = self.read(name).await?;
+        if let Some(revision) = new_revision {
+            inject::check_revision(revision, &after)?;
+        }
+        if name == old_name {
+            return Ok(());
+        }
+        let before = self.read(old_name).await?;
+        if !after.is_null() {
+            inject::check_settings(&after, &before)?;
+        }
+        self.check_state(&before, &after).await
+    }
+
+    async fn check_state(&self, before: &Value, after: &Value) -> Result<(), InjectionRefusal> {
+        let Ok(cluster) = inject::parse_settings(before) else { return Ok(()) };
+        if let Ok(now) = inject::parse_settings(after)
+            && now.cluster_id.is_some() != cluster.cluster_id.is_some()
+        {
+            (self.count_read)()?;
+            let name = if now.cluster_id.is_none() { &now.name } else { &cluster.name };
+            let recorded = state::read_identity(&self.api.with_namespace(&self.request.namespace), name).await;
+            let recorded = recorded.map_err(|error| unreadable(STATE_CONFIG_MAP, &error))?;
+            inject::check_recorded_id(&now, &cluster, recorded.as_ref())?;
+        }
+        self.check_records(&cluster, before, after).await
+    }
+
+    /// Refuses to replace or to leave a ConfigMap of settings while only that has a record.
+    async fn check_records(&self, cluster: &Cluster, before: &Value, after: &Value) -> Result<(), InjectionRefusal> {
+        let old_records = records_of(before);
+        let new_records = records_of(after);
+        let is_accepted = |record: &StateRecord| {
+            let reason = record.reason_of_loss().name();
+            [after, &self.request.object].iter().any(|object| annotation_lists(object, ACCEPT_ANNOTATION, reason))
+        };
+        let first_lost = |state: &ConfigMapData| {
+            let mut lost = state::lost_records(cluster, [&old_records, &new_records, state], SystemTime::now());
+            lost.find(|record| !is_accepted(record))
+        };
+        if first_lost(&ConfigMapData::new()).is_none() {
+            return Ok(());
+        }
+        first_lost(&records_of(&self.read(STATE_CONFIG_MAP).await?)).map_or(Ok(()), |record| Err(loss_refusal(record)))
+    }
+
+    /// Null if the ConfigMap does not exist.
+    async fn read(&self, name: &str) -> Result<Value, InjectionRefusal> {
+        (self.count_read)()?;
+        let find = async { self.api.find(&ApiResource::CONFIG_MAPS.named(&self.request.namespace, name)?).await };
+        find.await.map(Option::unwrap_or_default).map_err(|error| unreadable(name, &error))
+    }
+}
+
+fn template_annotation<'a>(stateful_set: &'a Value, name: &str) -> Option<&'a str> {
+    annotation(stateful_set.pointer("/spec/template")?, name)
+}
+
+/// The keys of a ConfigMap that end in the name of a record.
+fn records_of(config_map: &Value) -> ConfigMapData {
+    let is_record =
+        |key: &str| key.ends_with(IDENTITY_KEY) || StateRecord::ALL.iter().any(|record| key.ends_with(record.name()));
+    let entries = config_map.get("data").and_then(Value::as_object).into_iter().flatten();
+    entries
+        .filter(|(key, _)| is_record(key))
+        .filter_map(|(key, text)| Some((key.clone(), text.as_str()?.to_owned())))
+        .collect()
+}
+
+fn loss_refusal(record: StateRecord) -> InjectionRefusal {
+    let reason = record.reason_of_loss();
+    let message = format!(
+        "only the present ConfigMap has {}, and this change would lose it; try again in {} minutes, when it is in \
+         ConfigMap {STATE_CONFIG_MAP}, or run kubectl kraftlet revoke --restore. To give it up, set the annotation \
+         {ACCEPT_ANNOTATION}: {reason}",
+        record.name(),
+        COPY_INTERVAL.as_secs() / 60
+    );
+    InjectionRefusal::new(reason, message)
+}
+
+fn unreadable(name: &str, error: &dyn std::error::Error) -> InjectionRefusal {
+    InjectionRefusal::new(
+        Reason::SettingsUnreadable,
+        format!("ConfigMap {name} cannot be read: {}", error_chain(error)),
+    )
+}
