@@ -14,19 +14,22 @@ use kraftlet::deprecated::{
     RenamedMetric, STATUS_KEYS, STOP_KEYS,
 };
 use kraftlet::kubernetes::POD_ANNOTATIONS;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::monitoring::all_metrics;
 
 const UPDATE: &str = "KRAFTLET_UPDATE_REFERENCE";
 
 fn check_page(name: &str, text: &str) {
-    let file = format!("docs/reference/{name}.md");
     let want = format!("<!-- Generated from the code: {UPDATE}=1 cargo test reference -->\n{text}");
+    check_file(&format!("docs/reference/{name}.md"), &want);
+}
+
+fn check_file(file: &str, want: &str) {
     if std::env::var_os(UPDATE).is_some() {
-        fs::write(&file, &want).unwrap();
+        fs::write(file, want).unwrap();
     }
-    assert!(fs::read_to_string(&file).unwrap() == want, "{file} is outdated; run {UPDATE}=1 cargo test reference");
+    assert!(fs::read_to_string(file).unwrap() == want, "{file} is outdated; run {UPDATE}=1 cargo test reference");
 }
 
 #[test]
@@ -35,6 +38,34 @@ fn settings_are_in_the_reference() {
     let head = "# Settings\n\nEvery key of `cluster.yaml`. [An overview](settings-overview.md) is shorter.\n\n\
                 | key | value | default | meaning |\n|---|---|---|---|\n";
     check_page("settings", &(head.to_owned() + &setting_rows(&schema, &schema, "")));
+}
+
+/// The values of the chart have the settings, without those that the chart sets.
+#[test]
+fn chart_has_the_schema_of_the_reference() {
+    let file = "manifests/kafka/values.schema.json";
+    let mut settings = kraftlet::cluster::settings_schema();
+    let mut definitions = settings["$defs"].take();
+    let keys = settings["properties"].as_object_mut().unwrap();
+    for key in ["apiVersion", "kind", "name", "namespace", "service", "bootstrapService", "pools"] {
+        keys.remove(key).unwrap();
+    }
+    // It is also the tag of the image.
+    keys["kafkaVersion"]["pattern"] = json!(r"^[0-9]+\.[0-9]+\.[0-9]+$");
+    definitions["QuorumKind"] = json!({"enum": ["dynamic"]});
+    // Helm reads numbers as floats, which change 1.10 and whole numbers beyond these limits.
+    let limit = (1_i64 << 53) - 1;
+    let value = json!({"type": ["string", "boolean", "integer"], "minimum": -limit, "maximum": limit});
+    for group in definitions["PropertiesByRole"]["properties"].as_object_mut().unwrap().values_mut() {
+        group["additionalProperties"] = value.clone();
+    }
+    let found = fs::read_to_string(file).unwrap();
+    let mut schema: Value = serde_json::from_str(&found).unwrap();
+    let required = ["kafkaVersion", "listeners"];
+    schema["properties"]["settings"] =
+        json!({"type": "object", "additionalProperties": false, "required": required, "properties": keys});
+    schema["$defs"] = definitions;
+    check_file(file, &format!("{schema:#}\n"));
 }
 
 /// A row for each key of a mapping, each followed by the rows of the keys below it.

@@ -1,0 +1,7 @@
+# Three small nodes, which fit into 4 GB. Pods with the service account `shop` in the namespace `kafka` get a certificate.
+cpu: 100m
+memory: 1Gi
+settings:
+  clients:
+    allow:
+    - {namespace: kafka, serviceAccount: shop}
