@@ -1,5 +1,5 @@
-# kraftlet's image. images/build.sh builds the same image from this file without a container daemon. To build it with Docker,
-# from a FOLDER with the static binary and images/ssl-engine/ssl-engine.jar:
+# Packs a static binary and images/ssl-engine/ssl-engine.jar from a FOLDER. images/build.sh reads this file, and needs no container
+# daemon. The Dockerfile in the root folder also compiles the binary.
 # docker build -f images/Dockerfile --build-arg VERSION=0.3.0 FOLDER
 FROM scratch
 ARG VERSION

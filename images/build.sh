@@ -17,7 +17,7 @@ KRAFTLET_ENGINE_JAR name other files; without the first, the binary is built. Th
 docker.io/library/kraftlet with the version. --push uploads the image with crane. With KRAFTLET_MACHINE=aarch64 or
 x86_64, it is for that processor; this needs a cross compiler.
 
---load writes target/kraftlet.tar, and loads it into the cluster of kubectl's current context: kind or minikube.
+--load writes target/kraftlet.tar, and loads it into the cluster of kubectl's current context: kind, k3d or minikube.
 TEXT
 }
 
@@ -79,8 +79,9 @@ choose_loader() {
     context="$(kubectl config current-context)" || die 2 "kubectl has no current context; run kind create cluster first"
     case "$context" in
         kind-*) LOADER=(kind load image-archive --name "${context#kind-}") ;;
+        k3d-*) LOADER=(k3d image import --cluster "${context#k3d-}") ;;
         minikube) LOADER=(minikube image load) ;;
-        *) die 2 "the current context is $context; want one of kind or minikube, or use --push" ;;
+        *) die 2 "the current context is $context; want one of kind, k3d or minikube, or use --push" ;;
     esac
 }
 

@@ -4,7 +4,7 @@ tests them.
 
     images/release.py build FOLDER               images, their SBOMs, and the kubectl plugin for Linux and macOS, for amd64
                                                  and arm64; the jar of the SSL engine
-    images/release.py push FOLDER REPOSITORY     the images as REPOSITORY/kraftlet, the chart as REPOSITORY/charts/kraftlet;
+    images/release.py push FOLDER REPOSITORY     the images as REPOSITORY/kraftlet, the charts below REPOSITORY/charts;
                                                  writes install.yaml, and their digests to references.txt
     images/release.py describe FOLDER URL        krew's manifest and the checksums; URL is where the files will be
     images/release.py sign FOLDER [OPTION...]    signs references and checksums; the options are for cosign
@@ -34,6 +34,9 @@ MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 
 # The operating systems of the plugin, as krew names them.
 SYSTEMS = ("linux", "darwin")
+
+# The names of manifests/chart and manifests/kafka.
+CHARTS = ("kraftlet", "kraftlet-kafka")
 
 
 def run(*command, **variables):
@@ -86,16 +89,19 @@ def push(folder, repository):
         values = chart / "values.yaml"
         values.write_text(re.sub("(?m)^image: .*", f"image: {image}", values.read_text()))
         run("helm", "package", chart, "--destination", folder)
+    run("helm", "package", REPOSITORY / "manifests/kafka", "--destination", folder)
     package = folder / f"kraftlet-{VERSION}.tgz"
     # crane and cosign use HTTP on loopback by themselves.
     is_loopback = repository.startswith(("127.0.0.1:", "localhost:"))
-    run("helm", "push", package, f"oci://{repository}/charts", f"--plain-http={is_loopback}")
+    for chart in CHARTS:
+        run("helm", "push", folder / f"{chart}-{VERSION}.tgz", f"oci://{repository}/charts", f"--plain-http={is_loopback}")
     # A separate file, because `kubectl delete -f install.yaml` must not delete the CAs with their namespace.
     shutil.copy(REPOSITORY / "manifests/namespaces.yaml", folder)
     objects = run("helm", "template", "kraftlet", package, "--namespace", "kraftlet-system", "--kube-version=1.30.0")
     (folder / "install.yaml").write_text(re.sub("(?m)^ +app.kubernetes.io/managed-by: Helm\n", "", objects) + "\n")
-    chart = f"{repository}/charts/kraftlet:{VERSION}"
-    (folder / "references.txt").write_text(f"{image}\n{chart}@{run('crane', 'digest', chart)}\n")
+    charts = [f"{repository}/charts/{chart}:{VERSION}" for chart in CHARTS]
+    references = [image] + [f"{chart}@{run('crane', 'digest', chart)}" for chart in charts]
+    (folder / "references.txt").write_text("\n".join(references) + "\n")
 
 
 def describe(folder, url):

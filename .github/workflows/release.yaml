@@ -1,6 +1,5 @@
-# Publishes a tag such as v0.2.0. The repository needs these variables and this secret:
-#   REGISTRY_REPOSITORY   where images and chart are pushed, for example registry.example.com/kraftlet
-#   REGISTRY_USER, REGISTRY_PASSWORD (the secret)
+# Publishes a tag such as v0.2.0 to GitHub's registry, with the token of the workflow. For another registry, set the variables
+# REGISTRY_REPOSITORY (such as registry.example.com/kraftlet) and REGISTRY_USER, and the secret REGISTRY_PASSWORD.
 name: release
 
 on:
@@ -22,12 +21,16 @@ jobs:
     timeout-minutes: 90
     permissions:
       contents: write
+      packages: write
       # For signatures without a key, and for the provenance.
       id-token: write
       attestations: write
-    env:
-      REPOSITORY: ${{ vars.REGISTRY_REPOSITORY }}
     steps:
+      - name: Choose the registry
+        env:
+          CHOSEN: ${{ vars.REGISTRY_REPOSITORY }}
+        # The name of an image has no capital letters.
+        run: echo "REPOSITORY=${CHOSEN:-ghcr.io/${GITHUB_REPOSITORY_OWNER,,}}" >> "$GITHUB_ENV"
       - uses: actions/checkout@v7.0.1
         with:
           persist-credentials: false
@@ -50,8 +53,8 @@ jobs:
       - run: PATH="$PATH:$RUNNER_TEMP/zig/bin" images/release.py build dist
       - name: Log in to the registry
         env:
-          REGISTRY_USER: ${{ vars.REGISTRY_USER }}
-          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+          REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
+          REGISTRY_PASSWORD: ${{ vars.REGISTRY_REPOSITORY && secrets.REGISTRY_PASSWORD || !vars.REGISTRY_REPOSITORY && github.token }}
         # Helm and cosign read the same file as crane.
         run: crane auth login "${REPOSITORY%%/*}" --username "$REGISTRY_USER" --password-stdin <<< "$REGISTRY_PASSWORD"
       - run: images/release.py push dist "$REPOSITORY"

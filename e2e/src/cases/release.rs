@@ -44,6 +44,10 @@ const STEPS: &[(&str, &str)] = &[
          for file in pulled.yaml dist/install.yaml; do grep -F \"image: $(head -n 1 dist/references.txt)\" $file; done",
     ),
     (
+        "the chart for Kafka is pushed",
+        "helm template events --plain-http oci://$REGISTRY/team/charts/kraftlet-kafka --kube-version 1.30 | grep StatefulSet",
+    ),
+    (
         "kraftlet init in the image for arm64 formats a disk",
         "crane export --platform linux/arm64 $(head -n 1 dist/references.txt) - | tar -x
          qemu-aarch64 kraftlet new-cluster --local arm64 --reload admin-api > cluster.yaml
