@@ -14,11 +14,12 @@ fn commands_print_what_the_readme_shows() {
         .case("README.md");
 }
 
-/// The cases in `clients.rs`, `guides.rs` and `upgrade.rs` of e2e run the commands of the pages that they name.
+/// These cases of e2e run the commands of the pages that they name.
 #[test]
 fn every_block_of_commands_is_run_or_has_a_reason() {
     let case = concat!(
         include_str!("../../e2e/src/cases/kubernetes/clients.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/getting_started.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides.rs"),
         include_str!("../../e2e/src/cases/kubernetes/upgrade.rs")
     );
@@ -38,7 +39,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
             not_run += usize::from(is_marked);
         }
     }
-    assert_eq!(not_run, 44, "blocks that are not run");
+    assert_eq!(not_run, 45, "blocks that are not run");
 }
 
 #[test]

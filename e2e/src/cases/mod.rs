@@ -20,6 +20,7 @@ pub mod certificate_oracle;
 pub mod crl_oracle;
 pub mod old_clients;
 pub mod expired_leaf;
+pub mod dockerfile;
 pub mod doctor;
 pub mod why_ended;
 pub mod effective_config;
@@ -42,6 +43,7 @@ pub mod page;
 pub mod scripts;
 pub mod install;
 pub mod release;
+pub mod kafka_chart;
 pub mod kubernetes;
 pub mod benchmarks;
 pub mod watching_benchmark;
@@ -61,6 +63,7 @@ pub fn all() -> Vec<TestCase> {
         manifest_oracle::cases(),
         page::cases(),
         monitoring::cases(),
+        kafka_chart::cases(),
         install::cases(),
         scripts::long_cases(),
         renewals::cases(),
@@ -99,6 +102,7 @@ pub fn all() -> Vec<TestCase> {
         interruption::cases(),
         scripts::bare_machine_cases(),
         release::cases(),
+        dockerfile::cases(),
         benchmarks::cases(),
         inject_benchmark::cases(),
         watching_benchmark::cases(),

@@ -1,4 +1,4 @@
-//! Follows docs/getting-started.md and the guides in docs/how-to.
+//! Follows the guides in docs/how-to.
 
 use std::fs;
 use std::io::Write;
@@ -13,8 +13,6 @@ use serde_json::{Value, json};
 use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
 use crate::cases::kubernetes::page_reader::PageReader;
-use crate::kubernetes::BuildProfile;
-use crate::kubernetes::images::KRAFTLET_IMAGE;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::KafkaVolumes;
 use crate::kubernetes::network::NODE_IP;
@@ -23,18 +21,20 @@ use crate::repository;
 
 const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.2";
 
+const FIRST_GUIDE: &str = "how-to/without-helm.md";
+
 const ORDER_HEADING: &str = "## Order a new CA";
 
-/// The guides use the cluster of "Getting started", so they come before its last step.
+/// The guides use the cluster of [`FIRST_GUIDE`], so they come before its last step.
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let (start, removal) = split_page("getting-started.md", "## 6. Remove everything")?;
+    let (start, removal) = split_page(FIRST_GUIDE, "## 4. Remove everything")?;
     create_volumes(kafka)?;
     create_volume(kafka, "audit-0")?;
     let reader = PageReader::new(kafka)?;
     symlink(python_client(kafka)?, reader.folder.join("python"))?;
     // The reader begins with an empty Kubernetes.
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
-    reader.follow_text(without_release_build(kafka, &start)?)?;
+    reader.follow_text(&start)?;
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
     reader.follow("how-to/client-permissions.md")?;
     rotate_ca(&reader)?;
@@ -55,16 +55,6 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow_text(&removal)?;
     // The page ends with the removal of webhook and signer, which the next cases need.
     kafka.cluster.install(kafka.context)
-}
-
-/// `images/build.sh` packs only a release binary. With another one, the image of the test replaces the first step.
-fn without_release_build<'a>(kafka: &KafkaPods<'_>, page: &'a str) -> Result<&'a str> {
-    if kafka.cluster.setup.profile == BuildProfile::Release {
-        return Ok(page);
-    }
-    let name = "docker.io/library/kraftlet:0.3.0";
-    output_of(&mut kafka.cluster.node.ctr(&["images", "tag", "--force", KRAFTLET_IMAGE, name]))?;
-    Ok(page.split_once("## 2. ").context("the page has no second step")?.1)
 }
 
 /// The guides that start a cluster of their own, with certificates from another source.
@@ -139,7 +129,7 @@ fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, routes: &str) -> 
     kafka.context.eventually("a client consumes through the gateway", || reader.run(consume, "first order"))
 }
 
-/// Rotates the CA of three nodes. The client of "Getting started" has ended, and gets its new Secret afterwards.
+/// Rotates the CA of three nodes. The client of [`FIRST_GUIDE`] has ended, and gets its new Secret afterwards.
 fn rotate_ca(reader: &PageReader<'_>) -> Result<()> {
     reader.run("kubectl kraftlet rotate-ca --quiet-period 10s --lock-out User:CN=shop\n", "the CA is now")?;
     reader.run("kubectl kraftlet client shop --cluster events | kubectl apply --server-side -f -\n", "")
@@ -163,14 +153,14 @@ fn order_ca(reader: &PageReader<'_>) -> Result<()> {
     reader.follow_text(&order)
 }
 
-/// Starts three combined nodes with volumes, and writes the first record of "Getting started".
+/// Starts three combined nodes with volumes, and writes the first record of [`FIRST_GUIDE`].
 fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, example: &str) -> Result<PageReader<'a>> {
     create_volumes(kafka)?;
     kafka.apply(example)?;
     kafka.expect_healthy()?;
     let reader = PageReader::new(kafka)?;
-    let (_, first_record) = split_page("getting-started.md", "## 3. ")?;
-    reader.follow_text(first_record.split_once("## 4. ").context("the page has no step 4")?.0)?;
+    let (_, first_record) = split_page(FIRST_GUIDE, "## 2. ")?;
+    reader.follow_text(first_record.split_once("## 3. ").context("the page has no step 3")?.0)?;
     Ok(reader)
 }
 

@@ -11,6 +11,8 @@ mod combined;
 mod disruptions;
 mod drain;
 mod fleet;
+mod from_git;
+mod getting_started;
 mod guides;
 mod incident;
 mod machines;
@@ -29,6 +31,7 @@ mod vault;
 
 use anyhow::Result;
 
+use crate::cases::kubernetes::from_git::{DeliveryTool, HELM_4};
 use crate::harness::case::{CARGO, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::stand_ins::BITNAMI_PODS;
@@ -51,6 +54,10 @@ const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1
 /// Cases with the same setup follow each other, so that they share a cluster.
 pub fn cases() -> Vec<TestCase> {
     let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
+    let from_git = |name, body| {
+        let case = case(USUAL, name, COMBINED_PODS, body).needs(WORKERS).needs([Prerequisite::Conda(HELM_4)]);
+        TestCase { weight: WHOLE_MACHINE, ..case }
+    };
     let of_all = [
         with_history(case(DEV, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
         with_history(case(DEV, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
@@ -60,6 +67,7 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "chart", &[], chart::run),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
+        case(USUAL, "getting-started", COMBINED_PODS, getting_started::run).needs_programs(&[apt::KCAT]),
         case(USUAL, "guides", COMBINED_PODS, guides::run).needs([GO]).needs_programs(&[apt::KCAT, apt::PIP]),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),
@@ -82,6 +90,9 @@ pub fn cases() -> Vec<TestCase> {
             ..case(USUAL, "rotation", machines::PODS, rotation_benchmark::run).exclusive(CARGO)
         },
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
+        from_git("from-git/flux", |kafka| from_git::run(kafka, DeliveryTool::Flux)),
+        from_git("from-git/helm", |kafka| from_git::run(kafka, DeliveryTool::Helm)),
+        from_git("from-git/kubectl", |kafka| from_git::run(kafka, DeliveryTool::Kubectl)),
         TestCase {
             name: "faults/pods".to_owned(),
             weight: WHOLE_MACHINE,

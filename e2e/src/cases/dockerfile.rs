@@ -1,0 +1,41 @@
+//! Builds the Dockerfile of the root folder with Buildah, which `podman build` uses too.
+//!
+//! No base image can be pulled here. Its stand-in is an empty image in which this machine's compilers are mounted.
+
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::harness::case::{CaseContext, CaseTag, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
+use crate::machine::apt;
+use crate::process::{BUILD_DEADLINE, output_within};
+use crate::repository;
+
+/// Runs in the folder of the case. `$SOURCE` is the checkout.
+const SCRIPT: &str = r#"
+buildah() { command buildah --root "$PWD/storage" --runroot "$PWD/run" --storage-driver vfs "$@"; }
+sysroot=$(cd "$SOURCE" && rustc --print sysroot)
+crates=${CARGO_HOME:-$HOME/.cargo}
+mkdir -p base/tmp
+for folder in bin lib lib64; do ln -s "usr/$folder" "base/$folder"; done
+base=$(buildah from scratch)
+buildah add --quiet "$base" base /
+buildah config --env "PATH=$sysroot/bin:/usr/bin" --env "CARGO_HOME=$crates" --env CARGO_NET_OFFLINE=true "$base"
+buildah commit --quiet "$base" localhost/rust-stand-in
+buildah build --quiet --isolation chroot --pull-never --build-arg RUST_IMAGE=localhost/rust-stand-in --tag localhost/kraftlet \
+    -v /usr:/usr:ro -v /etc/alternatives:/etc/alternatives:ro -v "$sysroot:$sysroot:ro" -v "$crates:$crates" "$SOURCE"
+buildah run --isolation chroot "$(buildah from --pull-never localhost/kraftlet)" -- /kraftlet --version
+"#;
+
+pub fn cases() -> Vec<TestCase> {
+    let case = TestCase::standalone(CaseTag::Source, "source/dockerfile", WHOLE_MACHINE, run);
+    vec![case.needs_programs(&[apt::BUILDAH]).exclusive(RELEASE_BUILD).only_in_all()]
+}
+
+fn run(context: &CaseContext<'_>) -> Result<()> {
+    let mut bash = Command::new("bash");
+    bash.args(["-e", "-c", SCRIPT]).current_dir(&context.folder).env("SOURCE", repository());
+    let output = output_within(&mut bash, BUILD_DEADLINE)?;
+    let want = format!("kraftlet {}", env!("CARGO_PKG_VERSION"));
+    context.verify_observed("the image runs its binary without a C library", output.trim().ends_with(&want), &output)
+}

@@ -1,0 +1,138 @@
+//! What the chart `manifests/kafka` renders, without a Kubernetes.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+use regex::Regex;
+
+use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::machine::Prerequisite;
+use crate::machine::kubernetes_programs::KubernetesRelease;
+use crate::process::{output_of, run_command_with_input};
+use crate::repository;
+
+/// The case needs its Helm.
+const HELM: KubernetesRelease = KubernetesRelease::V1_34;
+
+const DEDICATED: &str =
+    "pools: [{name: c, roles: [controller], nodeIds: {first: 1000}, replicas: 3}, {name: b, roles: [broker]}";
+
+/// Values, and a text in the error.
+const REFUSED: &[(&str, &str)] = &[
+    ("replica: 5", "replica"),
+    ("replicas: 0", "/replicas"),
+    ("memory: 4 GB", "/memory"),
+    ("pools: [{roles: [voter]}]", "/pools/0/roles/0"),
+    ("image: {repository: 'apache/kafka:4.4.0'}", "/image/repository"),
+    ("settings: {kafkaVersion: 4.10}", "/settings/kafkaVersion"),
+    ("settings: {superUser: []}", "superUser"),
+    ("settings: {name: other}", "name"),
+    ("settings: {quorum: {type: static}}", "/settings/quorum/type"),
+    (
+        "settings: {properties: {all: {log.flush.interval.messages: 9223372036854775807}}}",
+        "log.flush.interval.messages",
+    ),
+    ("external: {listener: OUTSIDE}", "external.listener is OUTSIDE"),
+    ("metrics: {podMonitor: {enabled: true}}", "metrics.podMonitor has no effect"),
+];
+
+/// Values beside the dedicated pools, and whether they restart the controllers and the brokers.
+const CHANGES: &[(&str, [bool; 2])] = &[
+    ("]\nreplicas: 5", [false, false]),
+    ("]\nreplicas: 2", [true, true]),
+    (", {name: more, roles: [broker], nodeIds: {first: 2000}}]", [false, false]),
+    (", {name: more, roles: [controller], nodeIds: {first: 2000}}]", [true, true]),
+    ("]\nsettings: {clients: {allow: [{namespace: a, serviceAccount: b}]}}", [false, false]),
+    (
+        "]\nsettings: {membership: {throttleBytesPerSecond: 1000}, storage: {formatEmptyDiskOf: [events-b-0]}}",
+        [false, false],
+    ),
+    ("]\nsettings: {properties: {broker: {num.partitions: 3}}}", [false, true]),
+    ("]\nsettings: {properties: {controller: {num.io.threads: 3}}}", [true, false]),
+    ("]\nsettings: {superUsers: ['User:CN=admin']}", [true, true]),
+    ("]\nsettings: {kafkaVersion: 4.3.1}", [true, true]),
+];
+
+const TEXT_VALUES: &str = r#"settings: {properties: {all: {
+  a: 604800000, b: "1.10", c: "on", d: "{{ .Release.Name }}", e: "x\nkind: Secret", f: "007", g: "a: b #c"}}}"#;
+
+const TEXT_PROPERTIES: [&str; 7] =
+    ["a=604800000", "b=1.10", "c=on", "d={{ .Release.Name }}", r"e=x\nkind: Secret", "f=007", "g=a: b #c"];
+
+struct KafkaChart<'a> {
+    context: &'a CaseContext<'a>,
+    helm: PathBuf,
+}
+
+pub fn cases() -> Vec<TestCase> {
+    let case = TestCase::standalone(CaseTag::Source, "source/kafka-chart", 1, run);
+    vec![case.needs([Prerequisite::Conda(HELM.environment())])]
+}
+
+fn run(context: &CaseContext<'_>) -> Result<()> {
+    let chart = KafkaChart { context, helm: HELM.programs(&context.testbed.cache)?.path("helm") };
+    chart.verify_example("no values", "{}")?;
+    for entry in fs::read_dir(repository().join("manifests/kafka/examples"))? {
+        let file = entry?.path();
+        chart.verify_example(&file.display().to_string(), &fs::read_to_string(&file)?)?;
+    }
+    for (values, want) in REFUSED {
+        let error = chart.render(values).err().map(|error| format!("{error:#}")).unwrap_or_default();
+        context.verify_observed(&format!("{values} is refused with {want}"), error.contains(want), &error)?;
+    }
+    let before = chart.pod_templates("]")?;
+    for (values, want) in CHANGES {
+        let after = chart.pod_templates(values)?;
+        let changed = [0, 1].map(|pool| before[pool] != after[pool]);
+        context.verify_observed(
+            &format!("{values} restarts {want:?}"),
+            changed == *want,
+            format_args!("{changed:?}"),
+        )?;
+    }
+    let explained = chart.kraftlet("explain --settings - --pod-name events-0 -n prod", &chart.render(TEXT_VALUES)?)?;
+    for line in TEXT_PROPERTIES {
+        context.verify_observed(
+            &format!("Kafka gets {line}"),
+            explained.contains(&format!(" {line}\n")),
+            &explained,
+        )?;
+    }
+    Ok(())
+}
+
+impl KafkaChart<'_> {
+    fn render(&self, values: &str) -> Result<String> {
+        let file = self.context.folder.join("values.yaml");
+        fs::write(&file, values)?;
+        let mut helm = Command::new(&self.helm);
+        helm.args(["template", "events", "--namespace", "prod", "--kube-version", "1.30.0"]);
+        output_of(helm.arg(repository().join("manifests/kafka")).arg("--values").arg(file))
+    }
+
+    /// The only warnings of `kraftlet inject` must be that the pods need the webhook.
+    fn verify_example(&self, name: &str, values: &str) -> Result<()> {
+        let manifests = self.render(values)?;
+        self.context.verify(&format!("two renderings of {name} are equal"), manifests == self.render(values)?)?;
+        let output = self.kraftlet("inject -f - --image kraftlet", &manifests)?;
+        let warnings = output.lines().filter(|line| line.starts_with("warning: "));
+        let others = Vec::from_iter(warnings.filter(|line| !line.contains("webhook")));
+        self.context.verify_observed(&format!("{name} causes no warning"), others.is_empty(), others.join("\n"))
+    }
+
+    /// Those of the controllers and of the brokers.
+    fn pod_templates(&self, values: &str) -> Result<Vec<String>> {
+        let manifests = self.render(&format!("{DEDICATED}{values}"))?;
+        let pattern = Regex::new(r"(?s)\n  template:\n.*?\n  updateStrategy:")?;
+        let templates = Vec::from_iter(pattern.find_iter(&manifests).map(|found| found.as_str()));
+        let of_pool = |label: &str| templates.iter().copied().filter(|text| text.contains(label)).collect();
+        Ok(vec![of_pool("pool: events-c\n"), of_pool("pool: events-b\n")])
+    }
+
+    fn kraftlet(&self, arguments: &str, input: &str) -> Result<String> {
+        let mut kraftlet = Command::new(&self.context.testbed.programs()?.kraftlet);
+        Ok(run_command_with_input(kraftlet.args(arguments.split(' ')), input)?.require_success(arguments)?.output())
+    }
+}

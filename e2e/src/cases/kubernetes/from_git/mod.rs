@@ -1,0 +1,134 @@
+//! A series of commits to the values of the chart, on three machines and while clients produce and consume. Only what
+//! must restart restarts, and no record is lost. Each tool also gets some rarer changes.
+
+mod repository;
+mod delivery;
+mod rare_changes;
+
+pub(super) use repository::{DeliveryTool, HELM_4};
+
+use anyhow::Result;
+use serde_json::json;
+
+use crate::cases::kubernetes::COMBINED_PODS;
+use crate::cases::kubernetes::from_git::delivery::Delivery;
+use crate::cases::kubernetes::from_git::repository::GitRepository;
+use crate::cases::kubernetes::scale::expect_replicas_on;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
+use crate::kubernetes::{KAFKA_VERSION, images};
+use crate::process::output_of;
+use crate::wait;
+
+const FIRST_RELEASE: &str = "4.3.1";
+
+pub(super) fn run(kafka: &mut KafkaPods<'_>, tool: DeliveryTool) -> Result<()> {
+    kafka.cluster.node.import_image(&images::kafka(kafka.context, FIRST_RELEASE)?)?;
+    kafka.cluster.start_workers(kafka.context)?;
+    let git = GitRepository::new(kafka, tool, FIRST_RELEASE)?;
+    let delivery = &mut Delivery { kafka, git };
+    install(delivery)?;
+    add_client(delivery)?;
+    typo_and_revert(delivery)?;
+    change_property(delivery)?;
+    grow_and_shrink(delivery)?;
+    delivery
+        .commit("a new release", COMBINED_PODS, |values| values["settings"]["kafkaVersion"] = json!(KAFKA_VERSION))?;
+    match tool {
+        DeliveryTool::Flux => rare_changes::revert_bad_commits(delivery)?,
+        DeliveryTool::Helm => rare_changes::upgrade_after_plugin(delivery)?,
+        DeliveryTool::Kubectl => rare_changes::add_and_remove_pool(delivery)?,
+    }
+    delivery.git.rename_config_map()?;
+    delivery.commit("a renamed ConfigMap", COMBINED_PODS, |_| {})?;
+    let acknowledged = delivery.kafka.end_load(true)?;
+    delivery.kafka.context.report(&format!("{acknowledged} records, none lost\n"));
+    match tool {
+        DeliveryTool::Flux => rare_changes::replace_disk(delivery),
+        DeliveryTool::Helm => rare_changes::install_again(delivery),
+        DeliveryTool::Kubectl => rare_changes::lose_state(delivery),
+    }
+}
+
+fn install(delivery: &mut Delivery<'_, '_>) -> Result<()> {
+    delivery.commit("the installation", &[], |_| {})?;
+    let kafka = &*delivery.kafka;
+    rare_changes::expect_formed(kafka)?;
+    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
+    kafka.expect_clients_running()?;
+    let address = format!("events-bootstrap.{}.svc.cluster.local:9092\n", kafka.namespace);
+    let properties = kafka.in_application(&["/bin/busybox", "cat", CLIENT_PROPERTIES])?;
+    kafka.context.verify_observed("the clients use the bootstrap address", properties.contains(&address), &properties)
+}
+
+fn add_client(delivery: &mut Delivery<'_, '_>) -> Result<()> {
+    let audit = json!({"namespace": delivery.kafka.namespace, "serviceAccount": "audit"});
+    delivery.commit("an allowed client", &[], |values| {
+        let allowed = &mut values["settings"]["clients"]["allow"];
+        *allowed = json!([allowed[0], audit]);
+    })?;
+    // The pod is ready only with a certificate.
+    delivery.kafka.start_pod_with_sidecar("audit", &["/bin/busybox", "sleep", "2147483647"])
+}
+
+/// The schema of the chart cannot know this mistake.
+fn typo_and_revert(delivery: &mut Delivery<'_, '_>) -> Result<()> {
+    let start = delivery.begin()?;
+    let good = delivery.git.values.clone();
+    delivery.git.values["settings"]["superUsers"] = json!(["CN=admin"]);
+    delivery.expect_refused("want <type>:<name>")?;
+    delivery.git.values = good;
+    if delivery.git.tool == DeliveryTool::Helm {
+        // The installation and the allowed client are the first two revisions.
+        output_of(&mut delivery.git.helm(delivery.kafka, &["rollback", "events", "2"]))?;
+    } else {
+        delivery.apply()?;
+    }
+    delivery.finish("a typo and its revert", &start, &[])
+}
+
+fn change_property(delivery: &mut Delivery<'_, '_>) -> Result<()> {
+    let set = |values: &mut serde_json::Value| {
+        values["settings"]["properties"]["all"]["log.retention.ms"] = json!(604_800_001)
+    };
+    delivery.commit("a property", COMBINED_PODS, set)?;
+    for pod in COMBINED_PODS {
+        let line = delivery.kafka.in_kafka(pod, "sed -n /^log.retention.ms/p /run/kraftlet/server.properties")?;
+        delivery.kafka.context.verify_observed(
+            &format!("{pod} has the value"),
+            line.trim().ends_with("=604800001"),
+            &line,
+        )?;
+    }
+    Ok(())
+}
+
+fn grow_and_shrink(delivery: &mut Delivery<'_, '_>) -> Result<()> {
+    delivery.commit("five nodes", &[], |values| values["replicas"] = json!(5))?;
+    expect_voters(delivery.kafka, 5)?;
+    delivery.kafka.run_tool("events-0", "topics", "--create --topic moved --replica-assignment 3:4:0,4:3:1")?;
+    expect_replicas_on(delivery.kafka, &["events-3", "events-4"])?;
+
+    let start = delivery.begin()?;
+    delivery.git.values["replicas"] = json!(3);
+    delivery.expect_refused("StatefulSet events cannot be scaled down yet")?;
+    let conditions = |kafka: &KafkaPods<'_>| kafka.field("statefulset", "events", "{.status.conditions[*].type}");
+    delivery.kafka.context.eventually("the StatefulSet shows the refusal", || {
+        let found = conditions(delivery.kafka)?;
+        wait::holds(found == "ScaleDownRefused", || found)
+    })?;
+    delivery.apply_until_admitted()?;
+    delivery.finish("three nodes again", &start, &[])?;
+    let kafka = &*delivery.kafka;
+    kafka.context.verify("the condition has ended", conditions(kafka)?.is_empty())?;
+    expect_voters(kafka, 3)?;
+    let lagging = kafka.run_tool("events-0", "topics", "--describe --under-replicated-partitions")?;
+    kafka.context.verify_observed("all replicas are on the remaining nodes", lagging.trim().is_empty(), &lagging)
+}
+
+fn expect_voters(kafka: &KafkaPods<'_>, count: usize) -> Result<()> {
+    kafka.context.eventually(&format!("the quorum has {count} voters"), || {
+        let voters = kafka.status_at("events-0", "/quorum/voters")?;
+        wait::holds(voters.as_array().is_some_and(|voters| voters.len() == count), || voters.to_string())
+    })
+}

@@ -1,0 +1,117 @@
+//! A copy of the chart with its values, as in a team's repository, and the tools that apply it.
+
+use std::cell::Cell;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+
+use crate::kubernetes::disks::DISK_SIZE;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::production::APPLICATION;
+use crate::machine::conda::CondaEnvironment;
+use crate::machine::kubernetes_programs;
+use crate::process::{ProcessOutput, output_of, run_command, run_command_with_input};
+use crate::repository;
+
+pub(in crate::cases::kubernetes) const HELM_4: CondaEnvironment =
+    CondaEnvironment { name: "helm-4", packages: &["kubernetes-helm=4.2"] };
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cases::kubernetes) enum DeliveryTool {
+    /// Flux's package `ssa`, with and without force in turn.
+    Flux,
+    /// `helm upgrade --install` of Helm 4.
+    Helm,
+    /// `helm template`, as Argo CD renders a chart, and `kubectl apply --force --prune`.
+    Kubectl,
+}
+
+pub(super) struct GitRepository {
+    pub tool: DeliveryTool,
+    pub values: Value,
+    chart: PathBuf,
+    helm: PathBuf,
+    attempts: Cell<u32>,
+}
+
+impl GitRepository {
+    pub(super) fn new(kafka: &KafkaPods<'_>, tool: DeliveryTool, release: &str) -> Result<Self> {
+        let chart = kafka.context.folder.join("chart");
+        output_of(Command::new("cp").arg("--recursive").arg(repository().join("manifests/kafka")).arg(&chart))?;
+        let helm = HELM_4.find(&kafka.context.testbed.cache).context("Helm 4 is not installed")?.join("bin/helm");
+        let values = json!({
+            "cpu": "100m", "memory": "1Gi", "storage": DISK_SIZE,
+            "image": {"repository": "localhost/apache/kafka", "pullPolicy": "Never"},
+            "settings": {
+                "kafkaVersion": release,
+                "clients": {"allow": [{"namespace": kafka.namespace, "serviceAccount": APPLICATION}]},
+                // As in `crate::kubernetes::production`, for a busy machine.
+                "properties": {"all": {"broker.session.timeout.ms": 18000}},
+            },
+        });
+        Ok(Self { tool, values, chart, helm, attempts: Cell::new(0) })
+    }
+
+    pub(super) fn rename_config_map(&self) -> Result<()> {
+        let file = self.chart.join("templates/_cluster.tpl");
+        let definition = r#"define "kafka.configMap" }}{{ .Release.Name }}"#;
+        Ok(fs::write(&file, fs::read_to_string(&file)?.replace(definition, &format!("{definition}-renamed")))?)
+    }
+
+    /// One attempt to apply the present commit. Returns any exit code.
+    pub(super) fn apply(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
+        self.attempts.set(self.attempts.get() + 1);
+        let finished = match self.tool {
+            DeliveryTool::Helm => run_command(&mut self.helm_with_chart(kafka, &["upgrade", "--install"])?)?,
+            DeliveryTool::Flux => self.apply_with_flux(kafka)?,
+            DeliveryTool::Kubectl => {
+                let pruned = ["core/v1/ConfigMap", "apps/v1/StatefulSet", "policy/v1/PodDisruptionBudget"];
+                let pruned = pruned.map(|kind| format!("--prune-allowlist={kind}"));
+                let mut arguments = vec!["apply", "--force", "--prune", "-l", "app=events", "-f", "-"];
+                arguments.extend(pruned.iter().map(String::as_str));
+                kafka.kubectl_with(&arguments, &self.render(kafka)?)?
+            }
+        };
+        kafka.context.note(format_args!("{:?} applies the commit\n{}", self.tool, finished.output()));
+        Ok(finished)
+    }
+
+    pub(super) fn helm(&self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Command {
+        let node = &kafka.cluster.node;
+        let mut helm = node.in_network(&self.helm);
+        helm.env("KUBECONFIG", node.kubeconfig("admin")).args(["--namespace", &kafka.namespace]).args(arguments);
+        helm
+    }
+
+    fn helm_with_chart(&self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Result<Command> {
+        let values = self.chart.with_file_name("values.json");
+        fs::write(&values, self.values.to_string())?;
+        let mut helm = self.helm(kafka, arguments);
+        helm.arg("events").arg(&self.chart).arg("--values").arg(values);
+        Ok(helm)
+    }
+
+    fn render(&self, kafka: &KafkaPods<'_>) -> Result<String> {
+        output_of(&mut self.helm_with_chart(kafka, &["template"])?)
+    }
+
+    fn apply_with_flux(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
+        let node = &kafka.cluster.node;
+        let former = self.chart.with_file_name("applied.yaml");
+        let mut flux = node.in_network(&kubernetes_programs::build("flux-apply")?.join("flux-apply"));
+        flux.env("KUBECONFIG", node.kubeconfig("admin"))
+            .arg(format!("-force={}", self.attempts.get().is_multiple_of(2)));
+        if former.exists() {
+            flux.arg("-former").arg(&former);
+        }
+        let manifests = self.render(kafka)?;
+        let finished = run_command_with_input(&mut flux, &manifests)?;
+        if finished.status.success() {
+            fs::write(former, manifests)?;
+        }
+        Ok(finished)
+    }
+}

@@ -1,0 +1,60 @@
+//! Follows docs/getting-started.md on an empty Kubernetes, and connects librdkafka to its bootstrap address.
+
+use std::io::Write;
+
+use anyhow::{Context, Result};
+
+use crate::cases::kubernetes::combined::create_volumes;
+use crate::cases::kubernetes::guides::split_page;
+use crate::cases::kubernetes::page_reader::PageReader;
+use crate::kubernetes::BuildProfile;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::process::append_to;
+
+/// The namespace that the page creates.
+const NAMESPACE: &str = "kafka";
+
+const BOOTSTRAP_HOST: &str = "events-bootstrap.kafka.svc.cluster.local";
+
+pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let own_namespace = std::mem::replace(&mut kafka.namespace, NAMESPACE.to_owned());
+    let created = create_volumes(kafka);
+    kafka.namespace = own_namespace;
+    created?;
+    let (start, removal) = split_page("getting-started.md", "## 5. Remove everything")?;
+    let reader = PageReader::new(kafka)?;
+    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
+    // `images/build.sh` packs only a release binary. With another one, the image of the test replaces the first step.
+    let after_build = start.split_once("## 2. ").context("the page has no second step")?.1;
+    reader.follow_text(if kafka.cluster.setup.profile == BuildProfile::Release { &start } else { after_build })?;
+    connect_librdkafka(kafka, &reader)?;
+    reader.follow_text(&removal)?;
+    kafka.cluster.install(kafka.context)
+}
+
+/// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.
+fn connect_librdkafka(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let mut hosts = append_to(&reader.folder.join("hosts"))?;
+    let service_ip = kafka.cluster.field(NAMESPACE, "service", "events-bootstrap", "{.spec.clusterIP}")?;
+    writeln!(hosts, "{service_ip} {BOOTSTRAP_HOST} events-bootstrap.kafka other.kafka")?;
+    for pod in &kafka.pods {
+        let ip = kafka.cluster.field(NAMESPACE, "pod", pod, "{.status.podIP}")?;
+        writeln!(hosts, "{ip} {pod}.events.kafka.svc.cluster.local events.kafka.svc.cluster.local")?;
+    }
+    let fetch = r#"kubectl kraftlet client kcat -n kafka | kubectl apply -n kafka --server-side -f -
+        for file in ca.crt tls.crt tls.key librdkafka.conf; do
+          kubectl get secret events-client-kcat -n kafka -o go-template="{{index .data \"$file\" | base64decode}}" > $file
+        done
+        cat librdkafka.conf
+"#;
+    reader.run(fetch, &format!("bootstrap.servers={BOOTSTRAP_HOST}:9092"))?;
+    reader.run("kcat -F librdkafka.conf -L\n", "3 brokers")?;
+    for host in ["events-bootstrap.kafka", "events.kafka.svc.cluster.local"] {
+        reader.run(&format!("kcat -F librdkafka.conf -X bootstrap.servers={host}:9092 -L\n"), "3 brokers")?;
+    }
+    // The control: the same address under a name that the certificates do not have.
+    reader.run(
+        "kcat -F librdkafka.conf -X bootstrap.servers=other.kafka:9092 -L -m 3 || true\n",
+        "certificate verify failed",
+    )
+}
