@@ -162,6 +162,7 @@ pub mod agent_api;
 pub mod inject;
 pub mod program;
 pub mod node;
+pub mod agent;
 pub mod adoption;
 pub mod init;
 pub mod sidecar;

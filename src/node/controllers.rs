@@ -250,7 +250,7 @@ fn parse_node_config(properties: &NodeProperties, channels: &NodeChannels, contr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sidecar::testing::{controllers, node_inputs};
+    use crate::agent::testing::{controllers, node_inputs};
 
     /// The inputs of a pod of a cluster with so many combined nodes.
     fn inputs(pod: &str, replicas: u32, more: &str) -> NodeInputs {

@@ -8,15 +8,14 @@ use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
+use crate::agent::{BackgroundTask, SidecarContext, config_tool, read_configs};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
 use crate::certificates::RenewalError;
-use crate::cluster::{ConfigComparison, ConfigTool, PropertyLine, UnreloadedClient, host_port};
-use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeConfig, NodeId};
+use crate::cluster::{ConfigComparison, PropertyLine, UnreloadedClient};
+use crate::kafka::NodeConfig;
 use crate::node::{InputArgs, peer_tls_client};
 use crate::reload::{KafkaStart, ListenerPurpose, NodeListener, StartNote};
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::context::SidecarContext;
 use crate::{certificates, cluster, health, node};
 
 /// The state of the loop between two iterations.
@@ -40,9 +39,6 @@ const READ_INTERVAL: Duration = Duration::from_secs(60);
 
 /// As often as the settings loop compares the settings. A Kafka that does not respond is asked again after this time.
 const LOOP_INTERVAL: Duration = Duration::from_secs(10);
-
-/// For each listener. Kafka responds from memory.
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A harmful override is a warning for this long, so that a planned change of the settings raises no alert.
 const REPAIR_TIME: Duration = Duration::from_hours(1);
@@ -70,36 +66,6 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
         }
         watch.publish(&context, SystemTime::now());
     }
-}
-
-/// The options of `kafka-configs.sh` in this pod. Those that the agent does not know are in capitals.
-pub(crate) fn config_tool(context: &SidecarContext) -> ConfigTool {
-    let client = context.inputs.as_ref().and_then(|inputs| {
-        let servers = inputs.client_properties.lines.iter().find(|line| line.key == "bootstrap.servers")?;
-        Some((servers.value.split(',').next()?, inputs.run_folder.join("client.properties").display().to_string()))
-    });
-    let (server, file) = client.unwrap_or(("HOST:PORT", "CLIENT_PROPERTIES".to_owned()));
-    let to_brokers = format!("--bootstrap-server {server} --command-config {file}");
-    let controller = context.channels.listeners.first().filter(|_| !context.channels.roles.is_broker());
-    let to_own_node = controller.map_or(to_brokers.clone(), |listener| {
-        let host = listener.tls_name.as_ref().map_or_else(|| listener.host.clone(), ToString::to_string);
-        let address = host_port(&host, listener.port);
-        // The tool rejects a configuration with both kinds of bootstrap addresses.
-        format!("--bootstrap-controller {address} --command-config <(grep -v ^bootstrap {file})")
-    });
-    ConfigTool { to_brokers, to_own_node }
-}
-
-/// Without `keys`, all are read.
-pub(crate) async fn read_configs(
-    endpoint: &Endpoint,
-    node_id: NodeId,
-    keys: &[&str],
-) -> Result<Vec<NodeConfig>, ConnectionError> {
-    let mut connection = KafkaConnection::open(endpoint, Instant::now() + READ_TIMEOUT).await?;
-    let response = connection.node_configs(node_id, keys).await;
-    connection.close().await;
-    response
 }
 
 impl ConfigWatch {
@@ -240,11 +206,11 @@ fn expiry_at_start(context: &SidecarContext, note: &StartNote, client: &Unreload
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::agent::SnapshotPublisher;
+    use crate::agent::testing::{context, memory_stores};
     use crate::health::testing::full_snapshot;
     use crate::kafka::ConfigSource::{Cluster, File};
     use crate::kafka::testing::config;
-    use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-    use crate::sidecar::testing::{context, memory_stores};
 
     #[test]
     fn second_failed_read_of_a_ready_node_is_reported() {

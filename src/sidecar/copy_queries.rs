@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::agent::ClusterEndpoints;
 use crate::base::{Reason, ReportedError};
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, QuorumInfo, TopicPage};
 use crate::program;
 use crate::replacement::{CopyQuery, CopyReport, MetadataCopies, PartitionCopies};
-use crate::sidecar::cluster_queries::ClusterEndpoints;
 
 /// A busy JVM may need seconds for a handshake.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);

@@ -5,13 +5,12 @@ use std::rc::Rc;
 
 use tokio::sync::mpsc;
 
+use crate::agent::{CertificateOrder, OrderProgress, RebalanceOrder, SidecarContext};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::health::{AcceptedOrder, OrderKind, OrderState};
 use crate::program;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::feature_upgrade;
-use crate::sidecar::orders::{CertificateOrder, OrderProgress, RebalanceOrder};
 
 /// Dispatches orders to the broker loop or to the renewal loops of their certificates, and executes the others. Returns
 /// when `orders` is closed.

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 
+use crate::agent::SidecarContext;
 use crate::base::{Reason, error_chain};
 use crate::health::{MAX_EVENTS, PodEvent, Snapshot, new_events};
 use crate::kubernetes::ApiClient;
 use crate::program;
 use crate::program::{EventReporter, InvolvedObject, NewEvent};
-use crate::sidecar::context::SidecarContext;
 
 /// Room for the Events of two snapshots. While the API server does not respond, further Events are dropped; the log
 /// has them all.

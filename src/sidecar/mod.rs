@@ -1,18 +1,12 @@
 //! `kraftlet sidecar`: runs beside Kafka, renews its certificates, and serves status and metrics.
 //!
 //! One thread runs all loops. They share the snapshot, where each loop writes its own part, and the
-//! [`NodeState`](context::NodeState). The loops wait neither for Kafka nor for peers, so the agent never delays the
+//! [`NodeState`](crate::agent::NodeState). The loops wait neither for Kafka nor for peers, so the agent never delays the
 //! pod.
 
-mod snapshot_publisher;
-mod certificate_stores;
-mod context;
-mod background_task;
 mod config_loop;
-mod cluster_queries;
 mod copy_queries;
 mod recovery_loop;
-mod orders;
 mod settings_loop;
 mod events_loop;
 mod start_warnings;
@@ -22,8 +16,6 @@ mod membership;
 mod dispatch;
 mod tls;
 mod quorum;
-#[cfg(test)]
-pub(crate) mod testing;
 
 pub use events_loop::publish_events;
 pub use membership::feature_upgrade::evaluate_feature_upgrade;
@@ -43,13 +35,13 @@ use tokio::sync::{Notify, mpsc, watch as watch_channel};
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 use tokio::time::timeout;
 
+use crate::agent::SidecarContext;
 use crate::agent_api::{AgentServerContext, PeerCheckRequest};
 use crate::base::Reason;
 use crate::kubernetes::RUN_FOLDER_VARIABLE;
 use crate::node::{AttachArgs, InputArgs};
 use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs};
 use crate::sidecar::access::access_loop;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::broker_loop;
 use crate::sidecar::quorum::stop_check::StopCheck;
 use crate::sidecar::quorum::{peer_loop, quorum_loop, startup_loop};

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::agent::{ClusterEndpoints, SidecarContext};
 use crate::agent_api::RecoveryCall;
 use crate::base::{Reason, ReportedError};
 use crate::health::Snapshot;
@@ -21,8 +22,6 @@ use crate::recovery::{
     BrokerPartitions, LeaderElection, LeaderlessReplica, MAX_LEADERLESS, NodePhase, QuorumLeader, RecoveryRequest,
     RecoveryResponse,
 };
-use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::copy_queries;
 use crate::{kafka, program};
 

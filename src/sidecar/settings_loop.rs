@@ -14,14 +14,13 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, ReportedError, error_chain};
 use crate::cluster::{Cluster, QuorumVoters, property_differences};
 use crate::membership::{PoolSize, ScaleDownPolicy};
 use crate::node::{InputArgs, NodeInputs};
 use crate::quorum::QuorumEvaluation;
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::context::SidecarContext;
 use crate::{cluster, kafka, node};
 
 /// The kubelet syncs once a minute. A comparison reads a few small files and takes a millisecond.
@@ -257,10 +256,10 @@ fn changed_keys(present: &NodeInputs, run_folder: &Path) -> ChangedKeys {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::agent::SnapshotPublisher;
+    use crate::agent::testing::{context, controllers, input_args, memory_stores, node_inputs, settings_text};
     use crate::health::testing::full_snapshot;
     use crate::quorum::testing::directory;
-    use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-    use crate::sidecar::testing::{context, controllers, input_args, memory_stores, node_inputs, settings_text};
 
     #[test]
     fn restarted_agent_never_wants_outdated_voters() {

@@ -10,6 +10,7 @@ use nix::fcntl::Flock;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use crate::agent::{AttachedStores, CertificateStores, ManagedStores, NodeState, SidecarContext, SnapshotPublisher};
 use crate::agent_api::{AgentListenAddresses, HostNames};
 use crate::base::reporting::BoundedText;
 use crate::certificates::{ContentHash, RenewalSchedule};
@@ -21,9 +22,6 @@ use crate::node::{AttachArgs, NodeInputs, QuorumClientConfig, node_channels, pod
 use crate::pki::RenewPoint;
 use crate::program::{CommandError, Exit};
 use crate::reload::{NodeChannels, read_node};
-use crate::sidecar::certificate_stores::{AttachedStores, CertificateStores, ManagedStores};
-use crate::sidecar::context::{NodeState, SidecarContext};
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::sidecar::start_warnings;
 use crate::{agent_api, cluster, health, init, node};
 

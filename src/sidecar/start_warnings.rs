@@ -2,12 +2,12 @@
 
 use std::time::SystemTime;
 
+use crate::agent::SnapshotPublisher;
 use crate::base::Reason;
 use crate::base::reporting::HealthCondition;
 use crate::cluster;
 use crate::kafka::KafkaVersion;
 use crate::reload::NodeProperties;
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// The conditions have no deadline: an unhealthy node would delay the restart that ends them.
 pub(crate) fn publish(publisher: &SnapshotPublisher, properties: &NodeProperties, release: Option<KafkaVersion>) {

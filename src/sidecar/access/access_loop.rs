@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::access::RevocationList;
+use crate::agent::SidecarContext;
 use crate::agent_api::{AccessQuery, AccessRequest};
 use crate::base::reporting::HealthCondition;
 use crate::base::{Reason, ReportedError};
@@ -16,7 +17,6 @@ use crate::cluster::is_engine_configured;
 use crate::health::AccessSnapshot;
 use crate::node::{InstalledBundles, NodeInputs, RevocationFiles};
 use crate::sidecar::access::revoker::Revoker;
-use crate::sidecar::context::SidecarContext;
 
 /// With the 200 ms of the engine, a mounted file is in force within a second. A round only reads the files' metadata.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

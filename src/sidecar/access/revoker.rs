@@ -9,6 +9,7 @@ use crate::access::{
     EngineClients, NodeCertificate, NodeRevocations, PresentedCertificate, Revocation, RevocationList,
     RevocationReport, SourceProblem,
 };
+use crate::agent::SidecarContext;
 use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use crate::base::{Reason, ReportedError, disk, error_chain};
 use crate::certificates::CertificateBundle;
@@ -17,7 +18,6 @@ use crate::node::{InstalledBundles, NodeInputs, RevocationFiles};
 use crate::pki::{Certificate, Fingerprint};
 use crate::quorum::ListenerState;
 use crate::sidecar::access::engine_files;
-use crate::sidecar::context::SidecarContext;
 
 pub(super) struct Revoker {
     context: Rc<SidecarContext>,
@@ -209,10 +209,9 @@ fn log_change(entry: &Revocation) {
 mod tests {
     use super::*;
     use crate::access::testing::certificate;
+    use crate::agent::{SnapshotPublisher, testing};
     use crate::health::testing::full_snapshot;
     use crate::quorum::OwnListenerObservation;
-    use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-    use crate::sidecar::testing;
 
     /// No engine reports in its run folder.
     fn revoker_in(run_folder: &Path) -> Revoker {

@@ -13,19 +13,17 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
+use crate::agent::{RebalanceOrder, SidecarContext, SnapshotPublisher};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain, steady_now};
 use crate::health::{ClusterMembers, OrderState, RebalanceStep, UnfinishedChanges};
 use crate::kafka::{ConnectionError, Endpoint, ListedBroker, NodeId, TopicPage};
 use crate::membership::{DrainPlan, DrainProgress, StoppedBrokers};
 use crate::quorum::BrokerStatus;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
 use crate::sidecar::membership::removed_nodes::has_stopped;
 use crate::sidecar::membership::replica_mover::{ReplicaMover, connect, replica_bytes};
 use crate::sidecar::membership::replication_throttle::begin_step;
-use crate::sidecar::orders::RebalanceOrder;
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// The interval between the moves of a few replicas each.
 const DRAIN_INTERVAL: Duration = Duration::from_secs(3);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::agent::{ClusterEndpoints, SidecarContext, config_tool};
 use crate::base::{Reason, error_chain};
 use crate::health::{FeatureUpgrade, OrderResult, OrderState};
 use crate::kafka::{
@@ -16,9 +17,6 @@ use crate::kafka::{
     ResponseError, default_levels,
 };
 use crate::program::run_concurrently;
-use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::config_loop::config_tool;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::min_isr_check::{min_isr_change, query_min_isr};
 use crate::sidecar::membership::removed_nodes::release_controllers;
 

@@ -6,11 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::agent::{SidecarContext, read_configs};
 use crate::cluster::{ConfigTool, config_number};
 use crate::kafka::{ConfigSource, ConfigSynonym, ConnectionError, Endpoint, MIN_INSYNC_REPLICAS, NodeConfig, NodeId};
 use crate::program::run_concurrently;
-use crate::sidecar::config_loop::read_configs;
-use crate::sidecar::context::SidecarContext;
 
 /// The responses of the nodes.
 pub(crate) struct MinIsrReports {

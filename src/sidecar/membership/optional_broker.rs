@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::agent::SnapshotPublisher;
 use crate::base::Reason;
 use crate::base::reporting::HealthCondition;
 use crate::health::{OrderResult, OrderState};
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) enum AutomaticRebalance {

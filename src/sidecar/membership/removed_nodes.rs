@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::agent::SidecarContext;
 use crate::base::network::{connect_tcp, host_and_port};
 use crate::kafka::{
     ConnectionError, Endpoint, EndpointType, KafkaConnection, ListedBroker, MetadataVersion, NodeId,
@@ -16,7 +17,6 @@ use crate::kafka::{
 };
 use crate::membership;
 use crate::membership::{RELEASED_HOST, is_released};
-use crate::sidecar::context::SidecarContext;
 
 /// What [`release_controllers`] has found and done, in one sentence for each controller.
 #[derive(Debug, Default)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::agent::{ClusterEndpoints, SidecarContext};
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, error_chain};
 use crate::health::{OrderResult, OrderState, RebalanceStep};
@@ -16,8 +17,6 @@ use crate::kafka::{
 };
 use crate::membership::{DiskSpace, DrainPlan, DrainPlanner, PreferredElections, RebalancePlanner};
 use crate::program::run_concurrently;
-use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::cordon::BrokerCordon;
 use crate::sidecar::membership::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::agent::{ClusterEndpoints, SidecarContext};
 use crate::base::{Reason, ReportedError};
 use crate::kafka::{
     ConfigResource, ConfigUpdate, ConfigValues, ConnectionError, KafkaConnection, NodeId, OngoingReassignment,
@@ -15,8 +16,6 @@ use crate::kafka::{
     TopicReference,
 };
 use crate::membership;
-use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::context::SidecarContext;
 
 /// By topic, each partition that is being moved with each of its new replicas.
 type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;

@@ -10,12 +10,11 @@ use std::time::Duration;
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 
+use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::Reason;
 use crate::health::UnfinishedChanges;
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, MetadataVersion, NodeFeatures, NodeId, QuorumInfo};
 use crate::membership::is_released;
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::removed_nodes::{find_removed, release_controllers};
 
 #[derive(Default)]

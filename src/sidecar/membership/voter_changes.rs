@@ -9,15 +9,13 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tokio::task::spawn_local;
 
+use crate::agent::{BackgroundTask, SidecarContext, SnapshotPublisher};
 use crate::base::reporting::HealthCondition;
 use crate::base::{Reason, error_chain, steady_now};
 use crate::kafka::{ClusterId, ConnectionError, Endpoint, InitialVoter, KafkaConnection, NodeId, QuorumInfo};
 use crate::membership::{VoterChange, VoterPlan, VoterPlanner};
 use crate::node::NodeInputs;
 use crate::quorum::{STATUS, condition_with_remedy};
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::context::SidecarContext;
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Default)]
 pub(crate) struct VoterChanges {
@@ -147,10 +145,10 @@ async fn send(endpoint: &Endpoint, cluster_id: &ClusterId, change: &VoterChange)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::agent::testing::node_inputs;
     use crate::health::testing::full_snapshot;
     use crate::kafka::{ErrorCode, ResponseError};
     use crate::quorum::testing::{at, directory, info, node};
-    use crate::sidecar::testing::node_inputs;
 
     #[test]
     fn voters_of_other_stateful_sets_stay_unknown() {

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 
 use tokio::time::Instant;
 
+use crate::agent::ClusterEndpoints;
 use crate::base::network::{DialError, resolve_address};
 use crate::base::{Reason, error_chain};
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeId};
 use crate::program::run_concurrently;
 use crate::quorum::{PeerLink, StopFinding};
-use crate::sidecar::cluster_queries::ClusterEndpoints;
 
 /// Keeps the connections of the last check, so that a repeated check costs Kafka no handshake.
 #[derive(Default)]

@@ -11,12 +11,11 @@ use nix::errno::Errno;
 use nix::sys::statvfs::statvfs;
 use tokio::task::spawn_blocking;
 
+use crate::agent::{BackgroundTask, SnapshotPublisher};
 use crate::base::disk::{SymlinkHandling, device_name};
 use crate::base::reporting::{BoundedText, ReasonText};
 use crate::base::{Reason, disk, steady_now};
 use crate::health::{FreeSpaceHistory, LogDirSnapshot, is_read_only};
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::storage::TopicSizes;
 
 type ObservedLogDirs = Vec<(PathBuf, io::Result<LogDirSnapshot>)>;

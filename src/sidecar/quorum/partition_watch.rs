@@ -6,17 +6,15 @@ use std::time::{Duration, SystemTime};
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 
+use crate::agent::{BackgroundTask, ClusterEndpoints, SnapshotPublisher};
 use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
 use crate::base::{Reason, error_chain, steady_now};
 use crate::quorum::{
     BrokerStatus, ControllerEndpoint, MAX_OBSERVATION_AGE, QuorumEvaluator, QuorumObservation, ReplicationHistory,
     STATUS, condition_with_remedy,
 };
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::cluster_queries::ClusterEndpoints;
 use crate::sidecar::quorum::metadata_follower::ObservedLeader;
 use crate::sidecar::quorum::partition_reader::{PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 #[derive(Default)]
 pub(crate) struct PartitionWatch {

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use crate::agent::SidecarContext;
 use crate::agent_api::PeerCheckRequest;
 use crate::base::steady_now;
 use crate::cluster::ClusterNode;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::quorum::peer_queries::{PeerQueries, peers};
 use crate::sidecar::quorum::stop_check::StopCheck;
 
@@ -113,11 +113,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::agent::testing;
     use crate::base::Reason;
     use crate::quorum::PeerLink;
     use crate::quorum::testing::{at, failed_link, node, node_config};
     use crate::sidecar::quorum::peer_queries::PeerReports;
-    use crate::sidecar::testing;
 
     #[test]
     fn idle_agent_queries_two_of_a_hundred_peers() {

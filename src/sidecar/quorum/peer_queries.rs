@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
+use crate::agent::{ClusterEndpoints, SidecarContext, agent_tls_client};
 use crate::agent_api;
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::network::DialError;
@@ -15,8 +16,6 @@ use crate::health::PeerStatus;
 use crate::kafka::NodeId;
 use crate::program::run_concurrently;
 use crate::quorum::{PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer};
-use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::context::{SidecarContext, agent_tls_client};
 use crate::sidecar::quorum::listener_checks::ListenerChecks;
 
 /// The result of one query of some peers. A peer on which no agent runs has only its link.

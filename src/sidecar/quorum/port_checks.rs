@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::agent::{ClusterEndpoints, SidecarContext};
 use crate::base::error_chain;
 use crate::base::network::connect_tcp;
 use crate::base::reporting::BoundedText;
@@ -11,8 +12,6 @@ use crate::cluster::SecurityProtocol;
 use crate::program::run_concurrently;
 use crate::quorum::{AccessObstacles, ListenerPort};
 use crate::reload::{ListenerName, ListenerPurpose, NodeListener};
-use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::context::SidecarContext;
 
 /// Why the agent cannot query the controllers or its broker at `endpoints`; `None` unless it is attached.
 pub(crate) fn access_obstacles(context: &SidecarContext, endpoints: &ClusterEndpoints) -> Option<AccessObstacles> {

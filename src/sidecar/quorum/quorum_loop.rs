@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep_until, timeout_at};
 
+use crate::agent::{BackgroundTask, ClusterEndpoints, SidecarContext, SnapshotPublisher};
 use crate::base::reporting::{HealthCondition, ReasonText};
 use crate::base::{Reason, steady_now};
 use crate::kafka::{MetaProperties, Uuid};
@@ -21,15 +22,11 @@ use crate::quorum::{
     OwnListenerObservation, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller, QuorumState,
     ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
 };
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::cluster_queries::ClusterEndpoints;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::membership::upgrade_check::UpgradeCheck;
 use crate::sidecar::membership::voter_changes::VoterChanges;
 use crate::sidecar::quorum::partition_watch::PartitionWatch;
 use crate::sidecar::quorum::port_checks::{access_obstacles, check_ports};
 use crate::sidecar::quorum::stop_check::StopCheck;
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::{cluster, membership, storage};
 
 /// The interval between observations. Each node adds its own offset, so that the agents of a cluster do not query

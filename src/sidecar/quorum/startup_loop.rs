@@ -9,10 +9,9 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use crate::agent::{BackgroundTask, SidecarContext};
 use crate::quorum;
 use crate::quorum::{LogDir, RecoveryScanner, StartupTracker};
-use crate::sidecar::background_task::BackgroundTask;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::quorum::log_dir_observer::LogDirObserver;
 
 /// A check of the locks takes a few system calls. Kafka cannot restart and lock its directories again in this time.

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::agent::{CertificateProfile, LastVerification, SidecarContext};
 use crate::base::disk::DiskStep;
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, disk};
@@ -19,8 +20,6 @@ use crate::reload::{
     ChannelName, ChannelObservations, EngineState, EngineUsage, InstalledFingerprints, LeafStatus, ListenerCheck,
     ListenerName, ListenerReport, ListenerVerdict, StoreFingerprint, TlsChannelStatus, channel_statuses,
 };
-use crate::sidecar::certificate_stores::CertificateProfile;
-use crate::sidecar::context::{LastVerification, SidecarContext};
 use crate::sidecar::tls::publish_renewal::issuing_anchor;
 use crate::sidecar::tls::reload::listener_checks;
 use crate::{certificates, reload};

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
+use crate::agent::{CertificateProfile, SidecarContext};
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError, TaskResult};
 use crate::cluster::ReloadSetting;
@@ -20,8 +21,6 @@ use crate::reload::{
     EngineState, ExpectedLeaf, ListenerCheck, ListenerName, ListenerPurpose, ListenerReport, ListenerVerdict,
     NodeListener, ReloadMethod, first_not_served,
 };
-use crate::sidecar::certificate_stores::CertificateProfile;
-use crate::sidecar::context::SidecarContext;
 use crate::sidecar::tls::renewal_executor::RenewalExecutor;
 use crate::{pki, reload};
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::agent::{CertificateStores, SidecarContext};
 use crate::base::Reason;
 use crate::certificates::{
     AnchorFingerprints, CertificateBundle, FetchedContent, LeafIdentity, RenewalError, RenewalTask, StoreRole,
@@ -13,8 +14,6 @@ use crate::certificates::{
 };
 use crate::pki::{Certificate, Fingerprint};
 use crate::reload::ReloadMethod;
-use crate::sidecar::certificate_stores::CertificateStores;
-use crate::sidecar::context::SidecarContext;
 
 pub(crate) struct RenewalExecutor {
     pub context: Rc<SidecarContext>,

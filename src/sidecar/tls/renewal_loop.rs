@@ -10,14 +10,12 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use crate::agent::{CertificateOrder, CertificateStores, SidecarContext};
 use crate::certificates;
 use crate::certificates::{
     CertificateBundle, LeafIssuance, NodeJitter, RenewalAction, RenewalEvent, RenewalPolicy, RenewalState, RenewalTask,
     RollbackSupport, TaskResult,
 };
-use crate::sidecar::certificate_stores::CertificateStores;
-use crate::sidecar::context::SidecarContext;
-use crate::sidecar::orders::CertificateOrder;
 use crate::sidecar::tls::file_watch::FileWatch;
 use crate::sidecar::tls::open_orders::OpenOrders;
 use crate::sidecar::tls::publish_renewal;
@@ -158,6 +156,8 @@ mod tests {
     use tokio::time::{Instant, advance, timeout};
 
     use super::*;
+    use crate::agent::testing::{FakeFetch, MemoryStores, bundle, memory_stores};
+    use crate::agent::{OrderProgress, SnapshotPublisher, testing};
     use crate::base::Reason;
     use crate::base::reporting::{BoundedText, ReasonText};
     use crate::certificates::{RenewalError, StoreRole};
@@ -165,10 +165,6 @@ mod tests {
     use crate::health::testing::full_snapshot;
     use crate::health::{CertificateSnapshot as Shown, OrderKind, OrderState, OrderStatus, Snapshot};
     use crate::pki::testing::{TestCertificate, leaf_params, now, root};
-    use crate::sidecar::orders::OrderProgress;
-    use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-    use crate::sidecar::testing;
-    use crate::sidecar::testing::{FakeFetch, MemoryStores, bundle, memory_stores};
 
     /// How a verification ends.
     enum FakeVerification {

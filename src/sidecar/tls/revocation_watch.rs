@@ -4,9 +4,9 @@ use std::future::pending;
 
 use tokio::sync::watch;
 
+use crate::agent::NodeState;
 use crate::certificates::LeafIdentity;
 use crate::pki::Fingerprint;
-use crate::sidecar::context::NodeState;
 
 pub(crate) struct RevocationWatch {
     revoked_leaves: watch::Receiver<Vec<Fingerprint>>,

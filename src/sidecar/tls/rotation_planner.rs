@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep_until};
 
+use crate::agent::{SidecarContext, agent_tls_client};
 use crate::agent_api::AgentTarget;
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
@@ -19,7 +20,6 @@ use crate::node::peer_tls_client;
 use crate::pki::{Certificate, TlsClient};
 use crate::program::run_concurrently;
 use crate::reload::PeerProbe;
-use crate::sidecar::context::{SidecarContext, agent_tls_client};
 use crate::sidecar::tls::renewal_executor::{RenewalExecutor, read_source};
 use crate::{agent_api, certificates, reload};
 
@@ -278,12 +278,10 @@ mod tests {
     use tokio::time::{advance, timeout};
 
     use super::*;
+    use crate::agent::testing::{MemoryStores, memory_stores};
+    use crate::agent::{CertificateStores, SnapshotPublisher, testing};
     use crate::health::testing::full_snapshot;
     use crate::pki::testing::{TestCertificate, ca_params, days, leaf_params, now, root};
-    use crate::sidecar::certificate_stores::CertificateStores;
-    use crate::sidecar::snapshot_publisher::SnapshotPublisher;
-    use crate::sidecar::testing;
-    use crate::sidecar::testing::{MemoryStores, memory_stores};
 
     fn executor(stores: &Rc<MemoryStores>) -> RenewalExecutor {
         let (publisher, _) = SnapshotPublisher::new(full_snapshot());

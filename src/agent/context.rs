@@ -9,6 +9,8 @@ use std::time::SystemTime;
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
+use crate::agent::certificate_stores::CertificateStores;
+use crate::agent::snapshot_publisher::SnapshotPublisher;
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError};
 use crate::cluster::{ClientAuth, ReloadSetting};
@@ -21,8 +23,6 @@ use crate::quorum::{OwnListenerObservation, ShutdownTimeouts};
 use crate::reload::{
     ListenerName, ListenerPurpose, ListenerReport, NodeChannels, NodeListener, StartNote, StoreFingerprint, TlsChannel,
 };
-use crate::sidecar::certificate_stores::CertificateStores;
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 use crate::{cluster, reload};
 
 pub(crate) struct SidecarContext {

@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::agent::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};
+use crate::agent::context::{NodeState, SidecarContext};
+use crate::agent::snapshot_publisher::SnapshotPublisher;
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, LeafIssuance, RenewalError, RenewalSchedule, StoreRole};
 use crate::cluster::ReloadSetting;
@@ -17,9 +20,6 @@ use crate::node::{InputArgs, NodeInputs, QuorumClientConfig, node_channels};
 use crate::pki::{Certificate, RenewPoint, testing};
 use crate::quorum::ShutdownTimeouts;
 use crate::reload::{NodeChannels, NodeProperties};
-use crate::sidecar::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};
-use crate::sidecar::context::{NodeState, SidecarContext};
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// The result of a fetch.
 #[allow(clippy::large_enum_variant, reason = "there is one of it at a time")]

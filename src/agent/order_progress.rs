@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::SystemTime;
 
+use crate::agent::snapshot_publisher::SnapshotPublisher;
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::health::{OrderKind, OrderState, OrderStatus, RebalanceStep};
-use crate::sidecar::snapshot_publisher::SnapshotPublisher;
 
 /// An order for one certificate.
 pub(crate) struct CertificateOrder {

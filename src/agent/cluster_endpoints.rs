@@ -5,13 +5,13 @@ use std::rc::Rc;
 
 use rustls::server::WebPkiClientVerifier;
 
+use crate::agent::context::SidecarContext;
 use crate::certificates::CertificateBundle;
 use crate::kafka::{Endpoint, NodeId};
 use crate::node::{QuorumClientConfig, peer_tls_client};
 use crate::pki;
 use crate::quorum::ControllerEndpoint;
 use crate::reload::{ListenerName, ListenerPurpose};
-use crate::sidecar::context::SidecarContext;
 
 #[derive(Default)]
 pub(crate) struct ClusterEndpoints {
