@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::base::{Reason, error_chain};
-use crate::doctor::agents::MAX_CONCURRENT;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::node_files::NodeFiles;
 use crate::kafka::Endpoint;
+use crate::on_call::MAX_CONCURRENT;
 use crate::{kafka, program};
 
 /// As for a round of queries to the quorum.

@@ -4,9 +4,8 @@ use std::time::SystemTime;
 
 use crate::base::Reason;
 use crate::cluster::ClusterNode;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport};
 use crate::doctor::checks::engine::EngineReport;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
-use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{
     agents, changed_node, clock, disk, engine, formation, listeners, properties, quorum, recovery, restart_advice,
     stores,

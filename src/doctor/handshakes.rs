@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::base::Reason;
 use crate::cluster::{ClusterNode, Listener, host_port};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::listeners::HandshakeResult;
 use crate::doctor::node_files::NodeFiles;
 use crate::kafka::{Endpoint, EndpointTls};

@@ -15,13 +15,12 @@ mod observation;
 mod evaluation;
 mod output;
 
-pub use agents::{MAX_CONCURRENT, fetch_status, query_agent};
+pub use agents::query_agent;
 pub use checks::agents::{AgentReport, check_agents, snapshots, unexplained_health};
 pub use checks::changed_node::{DownNode, check_changed_nodes, nodes_that_cannot_join};
 pub use checks::clients::{check_clients, is_waiting_application, waiting_applications};
 pub use checks::comparison::{NodeDetails, add_differences, compare_clocks, compare_links, lacks_cause};
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
-pub use checks::finding::{DoctorFinding, DoctorSeverity, NextCommand};
 pub use checks::installation::{
     SIGNER, WEBHOOK, check_agent_versions, check_ca_bundles, check_images, check_kubernetes_version, check_permission,
     check_replicas, check_signer_ca, check_signer_leader, check_webhook, injected_image, installation_exists,
@@ -30,10 +29,8 @@ pub use checks::installation::{
 pub use checks::kafka_log::{last_error, own_denied_request};
 pub use checks::lost_quorum::check_lost_quorum;
 pub use checks::machines::check_machine;
-pub use checks::next_command::{DoctorLocation, ShellQuoted};
 pub use checks::pods::{check_pods, different_reports};
 pub use checks::recovery::check_recovery;
-pub use checks::report::DoctorReport;
 pub use checks::restart_advice::withdraw_harmful_restarts;
 pub use checks::settings::check_settings;
 pub use checks::single_failure::{PlacedNode, check_single_failures};
@@ -50,7 +47,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::Reason;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorLocation, DoctorReport, NextCommand};
 use crate::doctor::node_files::DoctorNodes;
 use crate::doctor::observation::ClusterObservation;
 use crate::node::{AttachedAgent, InputArgs};

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use crate::base::{Reason, error_chain};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::node::{CertificateProvisioner, InputArgs, NodeInputs};
 use crate::program::CommandError;
 use crate::{agent_api, node};

@@ -9,7 +9,7 @@ use crate::base::disk::FileContent;
 use crate::base::{Reason, error_chain};
 use crate::certificates::{CertificateBundle, InstalledStores, StoreRole};
 use crate::cluster::{ClusterNode, Listener, SECRETS_FILE};
-use crate::doctor::checks::next_command::DoctorLocation;
+use crate::diagnosis::DoctorLocation;
 use crate::doctor::checks::properties::{CheckedFile, PropertiesFile};
 use crate::doctor::checks::stores::CheckedStores;
 use crate::doctor::next_start;

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use crate::base::ReportedError;
 use crate::base::disk::{FileContent, device_name};
+use crate::diagnosis::DoctorFinding;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::engine::EngineReport;
-use crate::doctor::checks::finding::DoctorFinding;
 use crate::doctor::checks::listeners::HandshakeResult;
 use crate::doctor::checks::quorum::reported_state;
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};

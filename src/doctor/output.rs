@@ -11,9 +11,7 @@ use crate::base::Reason;
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::deprecated;
 use crate::deprecated::DOCTOR_KEYS;
-use crate::doctor::checks::finding::{DoctorFinding, DoctorSeverity};
-use crate::doctor::checks::next_command::DoctorLocation;
-use crate::doctor::checks::report::DoctorReport;
+use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity};
 use crate::program::{BOLD, CommandError, CommandOutput, Exit, GREEN, OutputFormat, RED, YELLOW};
 
 pub struct DoctorView<'a> {
@@ -108,7 +106,7 @@ impl DoctorView<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::checks::finding::{CheckedObject, DoctorArea, NextCommand};
+    use crate::diagnosis::{CheckedObject, DoctorArea, NextCommand};
 
     fn view<'a>(report: &'a DoctorReport, location: &'a DoctorLocation) -> DoctorView<'a> {
         let nodes = vec!["demo-0".to_owned(), "demo-1".to_owned()];

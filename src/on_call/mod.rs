@@ -4,8 +4,11 @@ mod table;
 mod quorum_table;
 mod agents;
 mod orders;
+mod agent_status;
 mod status;
 
+pub use agent_status::{MAX_CONCURRENT, fetch_status};
+pub(crate) use agent_status::{MAX_ENTRIES, check_status};
 pub use agents::SelectedAgent;
 pub use orders::{
     ForgetOldTrustArgs, OldTrustArgs, RenewArgs, forget_old_trust, parse_timeout, print_line, progress_bar, renew,

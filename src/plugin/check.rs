@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::base::Reason;
+use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity};
 use crate::doctor;
-use crate::doctor::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity, DoctorView, SIGNER, WEBHOOK};
+use crate::doctor::{DoctorView, SIGNER, WEBHOOK};
 use crate::kubernetes::{
     ApiClient, ApiResource, ApiResult, ResourcePath, SERVING_CA_CONFIG_MAP, SETTINGS_KEY, SIGNER_LEASE,
 };

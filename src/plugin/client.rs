@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::base::{Reason, ReportedError, yaml};
 use crate::cluster::{Listener, parse_lifetime};
-use crate::doctor::ShellQuoted;
+use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::CLUSTER_ANNOTATION;
 use crate::on_call::date;
 use crate::pki::{Certificate, KeyAlgorithm, PrivateKey, StorePassword, generate_key, random_hex};

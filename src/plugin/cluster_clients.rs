@@ -7,7 +7,7 @@ use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
-use crate::doctor::MAX_CONCURRENT;
+use crate::on_call::MAX_CONCURRENT;
 use crate::plugin::session::{ClusterSession, RESPONSE_TIMEOUT};
 use crate::{agent_api, program};
 

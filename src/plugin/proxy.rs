@@ -24,7 +24,7 @@ use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
 use crate::base::Reason;
-use crate::doctor::ShellQuoted;
+use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::ApiClient;
 use crate::plugin::kubectl_process::KubectlProcess;
 use crate::program::{CommandError, Exit};

@@ -18,7 +18,7 @@ use crate::base::reporting::pluralize;
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
 use crate::deprecated::PodsFlag;
-use crate::doctor::NextCommand;
+use crate::diagnosis::NextCommand;
 use crate::health::{AgentMode, Snapshot};
 use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, CLUSTER_ANNOTATION, ResourcePath};
 use crate::on_call::{parse_timeout, span};

@@ -7,10 +7,9 @@ use indicatif::ProgressBar;
 
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
-use crate::doctor::MAX_CONCURRENT;
 use crate::health::OrderKind;
 use crate::kubernetes::ResourcePath;
-use crate::on_call::SelectedAgent;
+use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
 use crate::plugin::application_pods;
 use crate::plugin::decisions::rotation_stage::RotationAction;
 use crate::plugin::progress::CommandProgress;

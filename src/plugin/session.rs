@@ -13,7 +13,7 @@ use crate::agent_api::AgentTarget;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
 use crate::cluster::{ClusterPod, DEFAULT_ORDERS_PORT};
-use crate::doctor::DoctorLocation;
+use crate::diagnosis::DoctorLocation;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ObjectMeta};
 use crate::on_call::{AgentResponse, SelectedAgent};

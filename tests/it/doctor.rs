@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use kraftlet::doctor::{DoctorLocation, NextCommand};
+use kraftlet::diagnosis::{DoctorLocation, NextCommand};
 use serde_json::Value as Json;
 
 use crate::program::{LocalCluster, assert_exit, text};

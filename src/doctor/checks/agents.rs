@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use crate::agent_api::AgentError;
 use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use crate::base::{Reason, error_chain};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
 use crate::doctor::checks::{expired_ca, recovery, unfinished};
 use crate::health::{ChannelSnapshot, NodeHealth, Snapshot};
@@ -215,7 +215,7 @@ fn condition_area(condition: &HealthCondition, snapshot: &Snapshot) -> DoctorAre
 mod tests {
     use super::*;
     use crate::base::reporting::BoundedText;
-    use crate::doctor::checks::next_command::DoctorLocation;
+    use crate::diagnosis::DoctorLocation;
     use crate::health::testing::{at, full_snapshot};
     use crate::health::{LeafInUse, RenewalOutcome};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::health::Snapshot;
 
 /// A node that does not start.

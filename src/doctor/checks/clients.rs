@@ -6,8 +6,7 @@ use crate::access::{ClusterClients, FailedHandshakes, FailureCause, expiring_cli
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, rfc3339};
 use crate::cluster::ClusterPod;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::doctor::checks::kafka_log::without_secrets;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand, without_secrets};
 use crate::health::Snapshot;
 use crate::kubernetes::{CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, SettingsReference};
 

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::base::reporting::rfc3339;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 
 /// A query to the leader. Two times are by this machine's clock.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,9 +5,9 @@ use std::time::{Duration, SystemTime};
 use crate::base::reporting::{BoundedText, pluralize, rfc3339};
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand, without_secrets};
 use crate::doctor::checks::kafka_log;
-use crate::doctor::checks::kafka_log::{LoggedError, without_secrets};
+use crate::doctor::checks::kafka_log::LoggedError;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiError, ContainerExit, ExitSequel, INIT_CONTAINER, SIDECAR_CONTAINER};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::Reason;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::health::{MIN_FREE_BYTES, MIN_FREE_INODES};
 use crate::storage::{
     DesiredStorage, DirectoryAccess, LogDirState, LogDirStatus, ObservedLogDir, ObservedStorage, StorageCheck,

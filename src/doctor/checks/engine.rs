@@ -7,7 +7,7 @@ use crate::base::disk::FileContent;
 use crate::base::reporting::rfc3339;
 use crate::base::{Reason, ReportedError, error_chain};
 use crate::certificates::CertificateBundle;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::CheckedFile;
 use crate::reload::EngineState;
 

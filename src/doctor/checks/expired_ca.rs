@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use crate::base::Reason;
 use crate::base::reporting::rfc3339;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::{AnchorSnapshot, CertificateSnapshot};
 
 pub(crate) fn evaluate(pod: &str, certificate: &CertificateSnapshot, now: SystemTime) -> Option<DoctorFinding> {

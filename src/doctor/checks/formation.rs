@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::doctor::checks::agents::AgentReport;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::health::Snapshot;
 use crate::quorum::QuorumState;
 use crate::storage::ClusterFormation;

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::kubernetes::{ApiError, ApiResult, list, object_name, text};
 use crate::pki;
 

@@ -5,7 +5,7 @@
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::cluster;
+use crate::diagnosis::without_secrets;
 
 /// The error with which Kafka has ended. Its texts have no passwords.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,30 +120,6 @@ pub fn own_denied_request(log: &str) -> Option<BoundedText> {
     recent.find(|line| line.contains("controller returned error CLUSTER_AUTHORIZATION_FAILED")).map(without_secrets)
 }
 
-/// A line of a log up to the first place where a password or a key may follow. People paste findings into tickets.
-pub(crate) fn without_secrets(line: &str) -> BoundedText {
-    if let Some((before, rest)) = line.split_once("Invalid value ")
-        && let Some((_, after)) = rest.rsplit_once(" for configuration ")
-        && let Some(key) = after.split([':', ' ']).next().filter(|key| cluster::is_secret(key))
-    {
-        return BoundedText::new(format_args!("{before}Invalid value <redacted> for configuration {key}"));
-    }
-    let is_secret_value = |position: &usize| {
-        let before = line.get(..*position).unwrap_or_default().trim_end();
-        let key = before.rsplit([' ', ',', '(']).next().unwrap_or_default();
-        // `PlainLoginModule` has the password of each user in `user_<name>`.
-        cluster::is_secret(key) || key.starts_with("user_")
-    };
-    let value = line.match_indices('=').map(|(position, _)| position).find(is_secret_value);
-    // `JaasConfig` quotes the word that it cannot parse, which may be a part of a password.
-    let quote = if line.contains("JAAS") { line.find(['\'', '"']) } else { None };
-    let secret = [value.map(|position| position + 1), quote, line.find("-----BEGIN")].into_iter().flatten().min();
-    match secret.and_then(|position| line.get(..position)) {
-        Some(harmless) => BoundedText::new(format_args!("{harmless}<redacted>")),
-        None => BoundedText::new(line),
-    }
-}
-
 fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
     let mut entries: Vec<ErrorEntry<'_>> = Vec::new();
     let mut is_in_error = false;
@@ -235,27 +211,5 @@ mod tests {
         let class = "java.lang.ClassNotFoundException: kafka.Kafka";
         let log = format!("Error: Could not find or load main class kafka.Kafka\nCaused by: {class}");
         check(&log, "KafkaClassNotFound", class, true);
-    }
-
-    #[test]
-    fn secrets_and_control_characters_are_removed() {
-        for (line, want) in [
-            (
-                "Invalid value a b for configuration ssl.key.password: a b is short",
-                "Invalid value <redacted> for configuration ssl.key.password",
-            ),
-            (
-                "Invalid value x for configuration num.io.threads: no",
-                "Invalid value x for configuration num.io.threads: no",
-            ),
-            ("required username=\"a\" password=\"b c\";", "required username=\"a\" password=<redacted>"),
-            ("required user_ann=\"b\";", "required user_ann=<redacted>"),
-            ("sasl.jaas.config = a", "sasl.jaas.config =<redacted>"),
-            ("Value not specified for key 'b' in JAAS config", "Value not specified for key <redacted>"),
-            ("bad key -----BEGIN PRIVATE KEY----- MIIE", "bad key <redacted>"),
-            ("/etc/secrets/a.jks: id=0\u{1b}[2J\u{202e}", "/etc/secrets/a.jks: id=0 [2J"),
-        ] {
-            assert_eq!(without_secrets(line).as_str(), want);
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! Tells a majority that has lost its disks from controllers that are only down.
 
 use crate::base::{Reason, ReportedError};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::recovery;
 use crate::recovery::{RecoveryAssessment, RecoveryNode};
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster::ClusterPod;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::kubernetes::{ApiResult, list, text};
 
 /// After the grace period, the kubelet kills the containers and unmounts the volumes.

@@ -1,9 +1,5 @@
 //! The checks of `kraftlet doctor`. Each module evaluates a part of the observation and returns findings.
 
-pub(super) mod finding;
-pub(super) mod fault_stage;
-pub(super) mod report;
-pub(super) mod next_command;
 pub(super) mod properties;
 pub(super) mod stores;
 pub(super) mod unfinished;

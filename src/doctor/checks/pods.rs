@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::cluster::ClusterPod;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::difference_reason;
 use crate::health::{NodeInfo, Snapshot};
 use crate::{agent_api, health};
@@ -107,7 +107,7 @@ mod tests {
 
     use super::*;
     use crate::cluster;
-    use crate::doctor::checks::finding::DoctorSeverity;
+    use crate::diagnosis::DoctorSeverity;
     use crate::health::testing::{at, full_snapshot};
 
     fn snapshot_of_node(node_id: i32) -> Snapshot {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::base::Reason;
 use crate::base::disk::FileContent;
 use crate::cluster::{PropertyDifference, PropertyLine};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::Snapshot;
 use crate::{cluster, kafka};
 

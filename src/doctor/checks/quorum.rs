@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::base::reporting::ReasonText;
 use crate::base::{NamedEnum, Reason};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::quorum::{
     ControllerEvaluation, ControllerStatus, ListenerState, QuorumEvaluator, QuorumState, RejectingController,
     describe_voter, majority,

@@ -2,7 +2,7 @@
 //! the recovery again.
 
 use crate::base::Reason;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::Snapshot;
 use crate::quorum::{ControllerStatus, LogRecovery};
 

@@ -5,8 +5,7 @@
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::doctor::checks::fault_stage::FaultStage;
-use crate::doctor::checks::finding::{DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{DoctorArea, DoctorFinding, DoctorSeverity, FaultStage, NextCommand};
 use crate::health::START_REFUSALS;
 
 /// The reasons whose messages ask for a restart.
@@ -71,7 +70,7 @@ fn advises_restart(finding: &DoctorFinding) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::checks::finding::CheckedObject;
+    use crate::diagnosis::CheckedObject;
 
     /// `want` is the beginning of the cause of the advice to restart demo-0.
     fn check(other: DoctorFinding, want: &str, want_next: NextCommand) {

@@ -3,7 +3,7 @@
 use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::Cluster;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::health::Snapshot;
 use crate::kubernetes::SETTINGS_KEY;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::base::Reason;
 use crate::cluster::ClusterPod;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::health::Snapshot;
 
 /// A pod, and what its agent reports.

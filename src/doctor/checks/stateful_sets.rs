@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::changed_node::DownNode;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::kubernetes::{ApiError, text};
 
 /// A broker that was fenced, or whose container has restarted, is usually ready again within this time.
@@ -84,7 +84,7 @@ pub fn blocked_update(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::checks::finding::DoctorSeverity;
+    use crate::diagnosis::DoctorSeverity;
 
     #[test]
     fn health_is_unknown_if_stateful_sets_cannot_be_read() {

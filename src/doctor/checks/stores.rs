@@ -9,7 +9,7 @@ use crate::base::{Reason, error_chain};
 use crate::certificates::{
     CertificateBundle, PreflightFinding, RenewalSchedule, subject_or_fingerprint, verifying_anchors,
 };
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::properties::{CheckedFile, exposed_secret};
 use crate::pki::{Certificate, TlsClient};
 

@@ -1,7 +1,7 @@
 //! Names the changes of a cluster that were begun and are not finished. Kafka still serves, so each is a warning.
 
 use crate::base::Reason;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot, UnfinishedChanges};
 use crate::quorum::join_ids;
 

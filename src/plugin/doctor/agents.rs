@@ -6,8 +6,10 @@ use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::ClusterPod;
-use crate::doctor::{AgentReport, DoctorFinding, MAX_CONCURRENT};
+use crate::diagnosis::DoctorFinding;
+use crate::doctor::AgentReport;
 use crate::kafka::NodeId;
+use crate::on_call::MAX_CONCURRENT;
 use crate::plugin::doctor::dependencies::ClusterSettings;
 use crate::plugin::session::{ClusterSession, RESPONSE_TIMEOUT};
 use crate::{agent_api, doctor, program};

@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use crate::base::error_chain;
 use crate::cluster::ClusterPod;
+use crate::diagnosis::DoctorReport;
 use crate::doctor;
-use crate::doctor::DoctorReport;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER};
 use crate::plugin::cluster_clients::collect_clients;

@@ -5,7 +5,8 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use crate::cluster::ClusterPod;
-use crate::doctor::{ContainerFault, DoctorReport, DownNode, NodeDetails, PlacedNode};
+use crate::diagnosis::DoctorReport;
+use crate::doctor::{ContainerFault, DownNode, NodeDetails, PlacedNode};
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, object_name};
 use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::error_chain;
 use crate::cluster::{CertificateConfig, Cluster, ClusterPod};
+use crate::diagnosis::{DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
 use crate::doctor;
-use crate::doctor::{DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
 use crate::health::Snapshot;
 use crate::kubernetes::{CLUSTER_ANNOTATION, MODE_ANNOTATION, SETTINGS_KEY};
 use crate::plugin::check;

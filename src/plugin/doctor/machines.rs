@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::base::error_chain;
 use crate::cluster::ClusterPod;
-use crate::doctor::DoctorReport;
+use crate::diagnosis::DoctorReport;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, MachineZone};
 use crate::plugin::doctor::logs::MAX_CONCURRENT_READS;
 use crate::plugin::session::ClusterSession;

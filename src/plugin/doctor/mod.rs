@@ -17,7 +17,8 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use crate::doctor::{DoctorLocation, DoctorReport, DoctorView};
+use crate::diagnosis::{DoctorLocation, DoctorReport};
+use crate::doctor::DoctorView;
 use crate::plugin::doctor::cluster_report::check_cluster;
 use crate::plugin::session::{
     ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, OrdersPortArgs, with_api,

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use crate::base::error_chain;
 use crate::cluster::ClusterPod;
+use crate::diagnosis::DoctorReport;
 use crate::doctor;
-use crate::doctor::DoctorReport;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION};
 use crate::plugin::decisions::pod_owner::PodOwner;
 use crate::plugin::session::ClusterSession;

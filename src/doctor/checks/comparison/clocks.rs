@@ -7,10 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::base::reporting::rfc3339;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::clock::{HARMFUL_DIFFERENCE, MIN_DIFFERENCE};
 use crate::doctor::checks::comparison::join_pods;
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 
 /// By how many seconds a clock is ahead of this machine's.
 #[derive(Debug, Clone, Copy)]

@@ -12,10 +12,10 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::cluster::ClusterPod;
+use crate::diagnosis::{
+    CheckedObject, DoctorArea, DoctorFinding, DoctorReport, DoctorSeverity, FaultStage, FindingRank, NextCommand,
+};
 use crate::doctor::checks::comparison::join_pods;
-use crate::doctor::checks::fault_stage::{FaultStage, FindingRank};
-use crate::doctor::checks::finding::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::doctor::checks::report::DoctorReport;
 use crate::doctor::checks::{kafka_log, pods};
 use crate::health::Snapshot;
 use crate::kubernetes::{list, text};

@@ -8,8 +8,8 @@ use std::fmt;
 
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, ReasonText};
-use crate::doctor::checks::fault_stage::{CHAINS, FaultStage, FindingRank, is_direct_cause};
-use crate::doctor::checks::finding::{DoctorArea, DoctorFinding, DoctorSeverity};
+use crate::diagnosis::fault_stage::{CHAINS, FaultStage, FindingRank, is_direct_cause};
+use crate::diagnosis::finding::{DoctorArea, DoctorFinding, DoctorSeverity};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DoctorReport {
@@ -152,7 +152,7 @@ fn describe_consequences(consequences: &[&DoctorFinding]) -> Vec<BoundedText> {
 mod tests {
     use super::*;
     use crate::base::NamedEnum;
-    use crate::doctor::checks::finding::CheckedObject;
+    use crate::diagnosis::finding::CheckedObject;
 
     fn report(lines: &[&str]) -> DoctorReport {
         let mut report = DoctorReport::default();

@@ -6,7 +6,7 @@ use FaultStage::{
 };
 
 use crate::base::Reason;
-use crate::doctor::checks::finding::{DoctorArea, DoctorFinding};
+use crate::diagnosis::finding::{DoctorArea, DoctorFinding};
 
 /// Findings with the same causes and the same consequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

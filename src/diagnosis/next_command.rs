@@ -5,7 +5,7 @@
 use std::fmt;
 
 use crate::base::reporting::BoundedText;
-use crate::doctor::checks::finding::NextCommand;
+use crate::diagnosis::finding::NextCommand;
 
 /// Where the doctor runs. The commands depend on it.
 #[derive(Debug, Clone, PartialEq, Eq)]

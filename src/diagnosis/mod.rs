@@ -1,0 +1,16 @@
+//! The findings of `doctor`, and the report that reduces them to their causes.
+//!
+//! The checks of the mission are in [`crate::doctor`], and the others in the folder of their operation.
+
+mod finding;
+mod fault_stage;
+mod report;
+mod next_command;
+mod log_line;
+
+pub(crate) use fault_stage::{FaultStage, FindingRank};
+pub(crate) use finding::CheckedObject;
+pub use finding::{DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+pub(crate) use log_line::without_secrets;
+pub use next_command::{DoctorLocation, ShellQuoted};
+pub use report::DoctorReport;
