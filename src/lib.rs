@@ -165,6 +165,7 @@ pub mod node;
 pub mod agent;
 pub mod diagnosis;
 pub mod on_call;
+pub mod session;
 pub mod adoption;
 pub mod init;
 pub mod sidecar;

@@ -16,10 +16,9 @@ use crate::base::{Reason, disk, error_chain};
 use crate::inject::KafkaContainer;
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{INIT_CONTAINER, has_named, list};
-use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::pod_reader::PodReader;
-use crate::plugin::session::ClusterArgs;
 use crate::program::{CommandError, CommandOutput, Exit, print_note};
+use crate::session::{ClusterArgs, ObjectName};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

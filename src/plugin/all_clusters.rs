@@ -8,8 +8,8 @@ use crate::agent_api::health_label;
 use crate::base::Reason;
 use crate::health::NodeHealth;
 use crate::on_call::{Cell, StatusView, span};
-use crate::plugin::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
 use crate::program::{CommandError, CommandOutput, OutputFormat, RED};
+use crate::session::{ClusterSession, MAX_CONCURRENT_CLUSTERS};
 use crate::{on_call, program};
 
 struct ClusterSummary {

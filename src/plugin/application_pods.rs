@@ -18,7 +18,7 @@ use crate::kubernetes::{
 use crate::on_call::parse_timeout;
 use crate::plugin::cluster_clients::{collect_clients, collect_revocations};
 use crate::plugin::decisions::client_evidence::{ApplicationPod, ClientEvidence};
-use crate::plugin::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
 use crate::{agent_api, program};
 
 #[derive(Debug, Args)]

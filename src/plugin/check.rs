@@ -13,8 +13,8 @@ use crate::doctor::{DoctorView, SIGNER, WEBHOOK};
 use crate::kubernetes::{
     ApiClient, ApiResource, ApiResult, ResourcePath, SERVING_CA_CONFIG_MAP, SETTINGS_KEY, SIGNER_LEASE,
 };
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
 use crate::program::{CommandError, CommandOutput, OutputFormat};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
 use crate::signer::COMPONENT;
 
 #[derive(Debug, Args)]

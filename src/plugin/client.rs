@@ -22,9 +22,8 @@ use crate::plugin::decisions::client_access::{
     librdkafka_config,
 };
 use crate::plugin::kubectl_arguments;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
-use crate::plugin::settings::SettingsConfigMap;
 use crate::program::{CommandError, Exit, print_note};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, SettingsConfigMap, with_cluster};
 use crate::signer::parse_client_name;
 use crate::{kafka, pki};
 

@@ -7,14 +7,13 @@ use tokio::time::{Instant, sleep};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::kubernetes::{ApiError, ApiResource, roots_key};
-use crate::pki;
 use crate::pki::{Certificate, LeafRequest, MAX_BACKDATED_BY, PrivateKey, public_key_info, random_serial};
-use crate::plugin::session::{ClusterSession, CommandAccess};
-use crate::plugin::signer;
 use crate::program::{CommandError, Exit};
+use crate::session::{ClusterSession, CommandAccess};
 use crate::signer::{
     COMPONENT, COMPONENT_CA, CaSecret, ClientRequest, SignerRefusal, new_client_request, parse_ca_secret,
 };
+use crate::{pki, session};
 
 #[derive(Debug)]
 pub(crate) struct WantedCertificate<'a> {
@@ -125,7 +124,7 @@ impl WantedCertificate<'_> {
 
 /// The trust anchors and the CAs above them, as PEM.
 async fn published_trust(session: &ClusterSession) -> Result<Option<(String, String)>, CommandError> {
-    let mut data = signer::published_data(session).await?;
+    let mut data = session::published_data(session).await?;
     let roots = data.remove(&roots_key(&session.cluster)).unwrap_or_default();
     Ok(data.remove(&format!("{}.crt", session.cluster)).map(|anchors| (anchors, roots)))
 }

@@ -11,8 +11,8 @@ use crate::base::reporting::pluralize;
 use crate::cluster::parse_duration;
 use crate::on_call::{Cell, date, render_table, section, span};
 use crate::plugin::cluster_clients::collect_clients;
-use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::{CommandError, CommandOutput, Exit, OutputFormat, RED};
+use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

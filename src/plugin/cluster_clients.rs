@@ -8,7 +8,7 @@ use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
 use crate::on_call::MAX_CONCURRENT;
-use crate::plugin::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
 use crate::{agent_api, program};
 
 /// A node that does not respond, or that cannot see its clients, has a gap in the result.

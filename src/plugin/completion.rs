@@ -4,7 +4,7 @@
 use clap::{Arg, Command, FromArgMatches};
 
 use crate::cluster;
-use crate::plugin::session::{ClusterArgs, CommandAccess, list_labelled_pods, with_api};
+use crate::session::{ClusterArgs, CommandAccess, list_labelled_pods, with_api};
 
 /// Cobra's `ShellCompDirectiveDefault`: the shell completes the names of files.
 const FILE_NAMES: &str = ":0\n";

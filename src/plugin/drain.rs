@@ -12,10 +12,9 @@ use crate::cluster::Pool;
 use crate::kubernetes::PodName;
 use crate::membership::REQUEST_LIFETIME;
 use crate::on_call::{parse_timeout, span};
-use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::scale::{PoolScaling, read_settings};
-use crate::plugin::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::program::{CommandError, Exit};
+use crate::session::{ClusterArgs, CommandAccess, ObjectName, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

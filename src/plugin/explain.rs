@@ -14,10 +14,8 @@ use crate::cluster::{Cluster, ClusterNode, ImageProfile, PropertyLine, StoreType
 use crate::deprecated::PodFlag;
 use crate::kubernetes::IMAGE_PROFILE_VARIABLE;
 use crate::node::PodInputs;
-use crate::plugin::decisions::object_name::ObjectName;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
-use crate::plugin::settings::SettingsConfigMap;
 use crate::program::{BOLD, CommandError, Exit, OutputFormat};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, ObjectName, SettingsConfigMap, with_cluster};
 use crate::{cluster, init, kubernetes, node};
 
 #[derive(Debug, Args)]

@@ -7,10 +7,10 @@ use crate::certificates::AnchorFingerprints;
 use crate::on_call;
 use crate::on_call::OldTrustArgs;
 use crate::plugin::application_pods::{QuietPeriodArgs, observe_clients};
-use crate::plugin::pod_selection::PodSelectionArgs;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
-use crate::plugin::settings::SettingsConfigMap;
 use crate::program::{CommandError, print_note};
+use crate::session::{
+    ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, PodSelectionArgs, SettingsConfigMap, with_cluster,
+};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:

@@ -4,9 +4,8 @@ use clap::Args;
 
 use crate::health::{LogLevel, OrderKind};
 use crate::on_call;
-use crate::plugin::pod_selection::PodSelectionArgs;
-use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster};
 use crate::program::CommandError;
+use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArgs, RESPONSE_TIMEOUT, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -3,14 +3,7 @@
 //! They use the person's own permissions and need no others: to list pods and forward their ports for status and
 //! orders, to evict pods for restarts, and to change settings and StatefulSets for scaling.
 
-mod kubectl_process;
-mod proxy;
 mod decisions;
-mod session;
-mod pod_selection;
-mod field_owners;
-mod settings;
-mod progress;
 mod all_clusters;
 mod cluster_clients;
 mod status;
@@ -39,7 +32,6 @@ mod log_level;
 mod upgrade;
 mod rebalance;
 mod recover_quorum;
-mod next_pod_check;
 mod replaced_pod;
 mod replace;
 mod restart;
@@ -72,11 +64,11 @@ use crate::plugin::restart::KubectlRestartArgs;
 use crate::plugin::revoke::KubectlRevokeArgs;
 use crate::plugin::rotate_ca::KubectlRotateCaArgs;
 use crate::plugin::scale::KubectlScaleArgs;
-use crate::plugin::session::{ClusterArgs, OrdersPortArgs};
 use crate::plugin::signer::KubectlSignerCommand;
 use crate::plugin::status::KubectlStatusArgs;
 use crate::plugin::upgrade::KubectlUpgradeArgs;
 use crate::program::{CommandError, CommandOutput};
+use crate::session::{ClusterArgs, OrdersPortArgs};
 
 /// Inspect, renew, restart and scale the pods of a Kafka cluster that run kraftlet
 #[derive(Debug, Parser)]

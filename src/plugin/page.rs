@@ -24,8 +24,8 @@ use crate::base::network::{HttpPort, HttpResponse};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain, network};
 use crate::plugin::cluster_clients::collect_clients;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
 use crate::program::{CommandError, Exit, print_note};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};
 use crate::{agent_api, pki, program};
 
 /// How long a page is cached, so that several browsers cause no more requests to the agents than one.

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::adoption::KafkaProcess;
 use crate::certificates::SmallFileError;
-use crate::plugin::proxy::KubeconfigArgs;
+use crate::session::KubeconfigArgs;
 
 pub(crate) struct PodReader<'a> {
     pub kubeconfig: &'a KubeconfigArgs,

@@ -14,10 +14,11 @@ use crate::cluster::ClusterPod;
 use crate::health::{OrderKind, OrderStatus, RebalanceStep};
 use crate::on_call;
 use crate::on_call::SelectedAgent;
-use crate::plugin::pod_selection::PodSelectionArgs;
-use crate::plugin::progress::{CommandProgress, StepError};
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::{CommandError, Exit};
+use crate::session::{
+    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, PodSelectionArgs, StepError,
+    with_cluster,
+};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -7,14 +7,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::Reason;
 use crate::on_call::{Cell, parse_timeout, render_table, span};
-use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::doctor;
-use crate::plugin::progress::CommandProgress;
 use crate::plugin::recovery_pods::RecoveryPods;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::program::{CommandError, CommandOutput, Exit};
 use crate::recovery;
 use crate::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, RecoverySettings};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, CommandProgress, ObjectName, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -15,14 +15,13 @@ use crate::health::Snapshot;
 use crate::kafka::{ClusterId, NodeId};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
 use crate::on_call::MAX_CONCURRENT;
-use crate::plugin::session::ClusterSession;
-use crate::plugin::settings::SettingsConfigMap;
 use crate::program::{CommandError, Exit, print_note};
 use crate::quorum::QuorumState;
 use crate::recovery::{
     NodeReport, RECOVERY_KEY, RecoveryCluster, RecoveryNode, RecoveryRecord, RecoveryRequest, RecoveryResponse,
     RecoverySettings,
 };
+use crate::session::{ClusterSession, SettingsConfigMap};
 use crate::state::{RecordPlace, StateRecord};
 use crate::{agent_api, doctor, program, recovery};
 

@@ -9,9 +9,8 @@ use crate::deprecated::PodsFlag;
 use crate::health::OrderKind;
 use crate::on_call;
 use crate::on_call::parse_timeout;
-use crate::plugin::pod_selection::PodSelectionArgs;
-use crate::plugin::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::CommandError;
+use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArgs, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

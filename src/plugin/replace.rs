@@ -8,13 +8,11 @@ use tokio::time::{Instant, sleep};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::on_call::{Cell, parse_timeout, render_table, span};
-use crate::plugin::decisions::object_name::ObjectName;
-use crate::plugin::progress::CommandProgress;
 use crate::plugin::replaced_pod::ReplacedPod;
-use crate::plugin::session::{ClusterArgs, CommandAccess, with_cluster};
 use crate::program::{CommandError, Exit};
 use crate::replacement;
 use crate::replacement::{DiskId, ReplacementObservation, ReplacementPlan, ReplacementStep};
+use crate::session::{ClusterArgs, CommandAccess, CommandProgress, ObjectName, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -8,21 +8,19 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::agent_api;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
 use crate::cluster::{Cluster, ClusterNode, ClusterPod};
 use crate::kafka::NodeId;
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta};
-use crate::plugin::next_pod_check;
-use crate::plugin::session::{ClusterSession, CommandAccess, RESPONSE_TIMEOUT};
-use crate::plugin::settings::SettingsConfigMap;
 use crate::program::{CommandError, Exit};
 use crate::recovery::{RecoveryRequest, RecoveryResponse};
 use crate::replacement::{
     CopyQuery, CopyReport, DiskId, DiskOwner, DiskPlace, MachineObject, MachinePower, NodeDisk, NodePod, ReplacedNode,
     ReplacementObservation, ReplacementPlan, VolumeObject,
 };
+use crate::session::{ClusterSession, CommandAccess, RESPONSE_TIMEOUT, SettingsConfigMap};
+use crate::{agent_api, session};
 
 pub(crate) struct ReplacedPod<'a> {
     pub session: &'a ClusterSession,
@@ -234,7 +232,7 @@ impl ReplacedPod<'_> {
             Ok(Err(blocker)) => return Some(blocker.to_string()),
             Err(error) => return Some(error_chain(&error)),
         }
-        match next_pod_check::find_obstacle(&self.session.api, pod).await {
+        match session::find_obstacle(&self.session.api, pod).await {
             Ok(obstacle) => obstacle.map(|cause| format!("it would not be created again: {cause}")),
             Err(error) => Some(error_chain(&error)),
         }

@@ -13,7 +13,6 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
-use crate::agent_api;
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
@@ -24,16 +23,15 @@ use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, CLUSTER_ANNOTA
 use crate::on_call::{parse_timeout, span};
 use crate::plugin::decisions::restart_order;
 use crate::plugin::decisions::restart_order::ObservedPod;
-use crate::plugin::next_pod_check;
-use crate::plugin::pod_selection::PodSelectionArgs;
-use crate::plugin::progress::{CommandProgress, StepError};
 use crate::plugin::rebalance::elect_leaders;
-use crate::plugin::session::{
-    ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
-};
 use crate::program::{CommandError, Exit};
 use crate::quorum::StopDecision;
+use crate::session::{
+    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, PodSelectionArgs, RESPONSE_TIMEOUT,
+    StepError, with_cluster,
+};
 use crate::webhook::outage_warnings;
+use crate::{agent_api, session};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -343,7 +341,7 @@ impl RollingRestart<'_> {
     /// Returns the warnings. The agent is queried last, so that its verdict is recent when the pod is evicted.
     async fn check_stop(&self, pod: &ClusterPod) -> Result<Vec<String>, StopRefusal> {
         self.check_settings(pod).await?;
-        if let Some(cause) = next_pod_check::find_obstacle(&self.session.api, pod).await? {
+        if let Some(cause) = session::find_obstacle(&self.session.api, pod).await? {
             let accept = format!("annotate it with {ACCEPT_ANNOTATION}={}", Reason::DisruptionUnsafe);
             let message = format!("it could not start again: {cause}. To restart it anyway, {accept}");
             return Err(StopRefusal::NotReplaceable(Reason::DisruptionUnsafe, message));

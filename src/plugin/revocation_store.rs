@@ -9,8 +9,8 @@ use crate::base::error_chain;
 use crate::base::reporting::BoundedText;
 use crate::health::EventType;
 use crate::kubernetes::{ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
-use crate::plugin::session::ClusterSession;
 use crate::program::{CommandError, EventReporter, InvolvedObject, NewEvent, print_note};
+use crate::session::ClusterSession;
 use crate::state::{RecordPlace, STATE_CONFIG_MAP, StateRecord};
 use crate::{program, state};
 

@@ -20,13 +20,12 @@ use crate::pki::Certificate;
 use crate::plugin::cluster_clients::{collect_clients, collect_revocations, query_agents};
 use crate::plugin::decisions::revocation_limits;
 use crate::plugin::revocation_store::{RevocationStore, user_name};
-use crate::plugin::session::{
-    ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, with_cluster,
-};
-use crate::plugin::settings::SettingsConfigMap;
-use crate::plugin::{revocation_table, revoked_pod, signer};
+use crate::plugin::{revocation_table, revoked_pod};
 use crate::program::{CommandError, CommandOutput, Exit, OutputFormat, print_note};
-use crate::{agent_api, cluster, on_call, pki};
+use crate::session::{
+    ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, SettingsConfigMap, with_cluster,
+};
+use crate::{agent_api, cluster, on_call, pki, session};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -198,7 +197,7 @@ async fn select(
 /// Empty for a cluster without the signer. If they cannot be read, the nodes still report their issuer.
 async fn signer_anchors(session: &ClusterSession) -> Vec<Certificate> {
     let published =
-        signer::published_data(session).await.unwrap_or_default().remove(&format!("{}.crt", session.cluster));
+        session::published_data(session).await.unwrap_or_default().remove(&format!("{}.crt", session.cluster));
     published.and_then(|text| pki::parse_pem(text.as_bytes()).ok()).unwrap_or_default()
 }
 

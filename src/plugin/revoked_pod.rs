@@ -10,8 +10,8 @@ use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::kubernetes::{ApiResource, CLIENT_ANNOTATION, annotation, list, text};
 use crate::plugin::application_pods;
-use crate::plugin::session::ClusterSession;
 use crate::program::{CommandError, Exit, print_note};
+use crate::session::ClusterSession;
 
 /// The pod need not exist any more: the serial numbers of the signer name it.
 pub(crate) async fn observe(

@@ -15,11 +15,10 @@ use crate::plugin::decisions::client_evidence::{RotationHold, UNKNOWN_CLIENTS};
 use crate::plugin::decisions::rotation_stage::{
     RotationAction, RotationOverrides, RotationStage, RotationStep, next_step,
 };
-use crate::plugin::progress::CommandProgress;
 use crate::plugin::rotation_actions::RotationActor;
 use crate::plugin::rotation_observer::{ObservedRotation, RotationObserver};
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::{CommandError, Exit};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

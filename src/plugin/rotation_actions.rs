@@ -12,10 +12,9 @@ use crate::kubernetes::ResourcePath;
 use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
 use crate::plugin::application_pods;
 use crate::plugin::decisions::rotation_stage::RotationAction;
-use crate::plugin::progress::CommandProgress;
 use crate::plugin::rotation_observer::ObservedRotation;
-use crate::plugin::session::ClusterSession;
 use crate::program::CommandError;
+use crate::session::{ClusterSession, CommandProgress};
 use crate::{on_call, program};
 
 pub(crate) struct RotationActor<'a> {

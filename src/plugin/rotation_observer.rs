@@ -9,17 +9,15 @@ use crate::cluster::{CertificateConfig, Cluster, ClusterPod, ConfiguredSource, R
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
 use crate::kubernetes::{ApiResource, MODE_ANNOTATION, ResourcePath, TRUST_CONFIG_MAP};
 use crate::on_call::AgentResponse;
-use crate::pki;
 use crate::pki::Certificate;
+use crate::plugin::application_pods;
 use crate::plugin::decisions::client_evidence::RotationHold;
 use crate::plugin::decisions::rotation_stage::{NodeStore, RotationObservation};
-use crate::plugin::progress::StepError;
-use crate::plugin::session::ClusterSession;
-use crate::plugin::settings::SettingsConfigMap;
-use crate::plugin::{application_pods, signer};
 use crate::program::{CommandError, Exit};
 use crate::reload::LeafStatus;
+use crate::session::{ClusterSession, SettingsConfigMap, StepError};
 use crate::signer::{CaGenerations, CaSecret, parse_ca_secret};
+use crate::{pki, session};
 
 pub(crate) struct RotationObserver<'a> {
     session: &'a ClusterSession,
@@ -51,7 +49,7 @@ impl<'a> RotationObserver<'a> {
         if !used_certificates(&settings).any(CertificateConfig::is_from_signer) {
             return Err(other_source_refusal(&settings, &session.flags));
         }
-        let mut published = signer::published_data(session).await?;
+        let mut published = session::published_data(session).await?;
         let ca_namespace = published.remove(&format!("{}.ca-namespace", session.cluster));
         let name = format!("{}.{}", session.api.namespace(), session.cluster);
         let secret_path = ApiResource::SECRETS.named(ca_namespace.as_deref().unwrap_or(CA_NAMESPACE), &name);

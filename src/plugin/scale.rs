@@ -15,15 +15,14 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::{ClusterPod, Pool};
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, PodName, ResourcePath};
 use crate::on_call::{parse_timeout, span};
-use crate::plugin::decisions::object_name::ObjectName;
 use crate::plugin::decisions::scaling;
 use crate::plugin::decisions::scaling::{ScalePlan, ScaleRefusal};
-use crate::plugin::field_owners::FieldOwners;
-use crate::plugin::progress::{CommandProgress, StepError};
 use crate::plugin::rebalance::rebalance;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, with_cluster};
-use crate::plugin::settings::SettingsConfigMap;
 use crate::program::{CommandError, Exit};
+use crate::session::{
+    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, FieldOwners, ObjectName, RESPONSE_TIMEOUT,
+    SettingsConfigMap, StepError, with_cluster,
+};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

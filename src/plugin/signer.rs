@@ -1,6 +1,5 @@
 //! `kubectl kraftlet signer policy`: prints the published policy by which the signer issues certificates to a cluster.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -10,8 +9,8 @@ use crate::base::reporting::BoundedText;
 use crate::kubernetes;
 use crate::kubernetes::TRUST_CONFIG_MAP;
 use crate::on_call::span;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_cluster};
 use crate::program::{CommandError, Exit, OutputFormat};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, published_data, with_cluster};
 use crate::signer::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
 
 #[derive(Debug, Subcommand)]
@@ -35,16 +34,6 @@ pub(crate) fn run(cluster: &ClusterArgs, command: &KubectlSignerCommand) -> Resu
         let policy = published_policy(&session).await?;
         Ok(output.render(|| table(&session.cluster, &policy), || serde_json::json!(policy)))
     })
-}
-
-/// The trust anchors and policies that the signer has published in the namespace; empty before its first certificate.
-pub(crate) async fn published_data(session: &ClusterSession) -> Result<BTreeMap<String, String>, CommandError> {
-    let name = TRUST_CONFIG_MAP;
-    match session.config_map(name).await.map(|found| found.data) {
-        Err(error) if error.is_not_found() => Ok(BTreeMap::new()),
-        Err(error) => Err(CommandAccess::Change.api_failure(&format!("cannot read ConfigMap {name}"), &error)),
-        Ok(data) => Ok(data),
-    }
 }
 
 async fn published_policy(session: &ClusterSession) -> Result<ClusterSigningPolicy, CommandError> {

@@ -7,9 +7,8 @@ use crate::cluster::ClusterPod;
 use crate::on_call;
 use crate::on_call::Cell;
 use crate::plugin::all_clusters;
-use crate::plugin::pod_selection::PodSelectionArgs;
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, with_api};
 use crate::program::{CommandError, CommandOutput, OutputFormat};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, with_api};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

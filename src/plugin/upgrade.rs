@@ -12,8 +12,8 @@ use crate::base::Reason;
 use crate::health::{FeatureUpgrade, OrderKind};
 use crate::on_call;
 use crate::on_call::{SelectedAgent, span};
-use crate::plugin::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 use crate::program::{CommandError, Exit};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, with_cluster};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

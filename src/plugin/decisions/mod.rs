@@ -2,8 +2,6 @@
 //! steps to scale a cluster, what a client needs, the stages of a CA rotation, and the limits of a revocation. The
 //! commands observe and act.
 
-pub(super) mod object_name;
-pub(super) mod pod_owner;
 pub(super) mod restart_order;
 pub(super) mod scaling;
 pub(super) mod client_access;

@@ -11,7 +11,7 @@ use crate::doctor::AgentReport;
 use crate::kafka::NodeId;
 use crate::on_call::MAX_CONCURRENT;
 use crate::plugin::doctor::dependencies::ClusterSettings;
-use crate::plugin::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
 use crate::{agent_api, doctor, program};
 
 /// An agent waits for less than two seconds for its peers.

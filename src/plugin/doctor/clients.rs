@@ -11,8 +11,7 @@ use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER};
 use crate::plugin::cluster_clients::collect_clients;
 use crate::plugin::doctor::dependencies::ClusterSettings;
-use crate::plugin::doctor::logs::read_last_lines;
-use crate::plugin::session::ClusterSession;
+use crate::session::{ClusterSession, read_last_lines};
 
 pub(super) async fn check_clients(
     session: &ClusterSession,

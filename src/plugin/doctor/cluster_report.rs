@@ -13,8 +13,8 @@ use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};
 use crate::plugin::doctor::machines::Machines;
 use crate::plugin::doctor::{agents, clients, dependencies, logs, stateful_sets};
 use crate::plugin::recovery_pods;
-use crate::plugin::session::ClusterSession;
-use crate::{doctor, program};
+use crate::session::ClusterSession;
+use crate::{doctor, program, session};
 
 pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) -> DoctorReport {
     let mut report = DoctorReport::default();
@@ -96,7 +96,7 @@ async fn compare_details(
 ) {
     let reads = session.pods.iter().map(|pod| {
         let kafka = pod.kafka_container().unwrap_or_default();
-        logs::read_last_lines(session.api.clone(), pod.name().to_owned(), kafka.to_owned())
+        session::read_last_lines(session.api.clone(), pod.name().to_owned(), kafka.to_owned())
     });
     let logs = program::run_concurrently(MAX_CONCURRENT_READS, reads).await;
     let manifests = list_manifests(session).await.unwrap_or_default();

@@ -11,7 +11,7 @@ use crate::doctor;
 use crate::health::Snapshot;
 use crate::kubernetes::{CLUSTER_ANNOTATION, MODE_ANNOTATION, SETTINGS_KEY};
 use crate::plugin::check;
-use crate::plugin::session::ClusterSession;
+use crate::session::ClusterSession;
 
 /// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
 pub(super) type ClusterSettings = BTreeMap<String, Cluster>;

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use crate::doctor::{ContainerFault, ContainerLog};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource};
-use crate::plugin::session::ClusterSession;
+use crate::session::{ClusterSession, FEW_LOG_LINES};
 use crate::{doctor, program};
 
 /// A fault of the containers of a pod, and the log that has its details.
@@ -16,9 +16,6 @@ pub(super) struct LoggedFault<'a> {
 
 /// After a fatal error, Kafka logs hundreds of lines while it shuts down.
 const LOG_LINES: u32 = 2000;
-
-/// For a log whose lines are so long that [`LOG_LINES`] exceed the limit of a response, and for the logs of all pods.
-const FEW_LOG_LINES: u32 = 100;
 
 /// Logs, machines and the installation are read at the same time. Together they stay below the number of requests that
 /// the client sends at a time, so that none times out while it waits for its turn.
@@ -33,12 +30,6 @@ pub(super) async fn read_faults(session: &ClusterSession) -> Vec<LoggedFault<'_>
     let reads = faults.iter().map(|(pod, fault)| read_fault_log(session.api.clone(), (*pod).to_owned(), fault.clone()));
     let logs = program::run_concurrently(MAX_CONCURRENT_READS, reads).await;
     faults.into_iter().zip(logs).map(|((pod, fault), log)| LoggedFault { pod, fault, log }).collect()
-}
-
-/// The last lines of a container that runs.
-pub(super) async fn read_last_lines(api: ApiClient, pod: String, container: String) -> ContainerLog {
-    let pod = ApiResource::PODS.named(api.namespace(), &pod)?;
-    api.get_text(&pod.container_log(&container, false, FEW_LOG_LINES)?).await
 }
 
 async fn read_fault_log(api: ApiClient, pod: String, fault: ContainerFault) -> ContainerLog {

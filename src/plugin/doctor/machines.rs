@@ -11,7 +11,7 @@ use crate::cluster::ClusterPod;
 use crate::diagnosis::DoctorReport;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, MachineZone};
 use crate::plugin::doctor::logs::MAX_CONCURRENT_READS;
-use crate::plugin::session::ClusterSession;
+use crate::session::ClusterSession;
 use crate::{doctor, program};
 
 /// The `Node` objects by their names; `None` for one that does not exist.

@@ -20,11 +20,9 @@ use tokio::time::Instant;
 use crate::diagnosis::{DoctorLocation, DoctorReport};
 use crate::doctor::DoctorView;
 use crate::plugin::doctor::cluster_report::check_cluster;
-use crate::plugin::session::{
-    ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, OrdersPortArgs, with_api,
-};
 use crate::program;
 use crate::program::{BOLD, CommandError, CommandOutput, OutputFormat};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_CLUSTERS, OrdersPortArgs, with_api};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

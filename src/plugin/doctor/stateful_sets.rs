@@ -8,8 +8,7 @@ use crate::cluster::ClusterPod;
 use crate::diagnosis::DoctorReport;
 use crate::doctor;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION};
-use crate::plugin::decisions::pod_owner::PodOwner;
-use crate::plugin::session::ClusterSession;
+use crate::session::{ClusterSession, PodOwner};
 
 /// Returns the names of the pods that were created from an earlier template.
 pub(super) async fn check_stateful_sets<'a>(session: &'a ClusterSession, report: &mut DoctorReport) -> Vec<&'a str> {

@@ -17,10 +17,10 @@ use crate::diagnosis::DoctorLocation;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ObjectMeta};
 use crate::on_call::{AgentResponse, SelectedAgent};
-use crate::plugin::decisions::object_name::ObjectName;
-use crate::plugin::decisions::pod_owner::PodOwner;
-use crate::plugin::proxy::{KubeconfigArgs, KubectlProxy};
 use crate::program::{CommandError, Exit};
+use crate::session::object_name::ObjectName;
+use crate::session::pod_owner::PodOwner;
+use crate::session::proxy::{KubeconfigArgs, KubectlProxy};
 use crate::{agent_api, cluster, on_call, program};
 
 #[derive(Debug, Clone, Args)]

@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use crate::base::{Reason, error_chain};
 use crate::kubernetes::ApiError;
 use crate::on_call::{print_line, progress_bar, span};
-use crate::plugin::session::CommandAccess;
 use crate::program::{CommandError, Exit};
+use crate::session::cluster_session::CommandAccess;
 
 pub(crate) struct CommandProgress {
     pub bar: ProgressBar,

@@ -7,9 +7,9 @@ use crate::cluster::ClusterPod;
 use crate::deprecated::PodsFlag;
 use crate::kubernetes::ApiResource;
 use crate::on_call::SelectedAgent;
-use crate::plugin::decisions::object_name::ObjectName;
-use crate::plugin::session::{ClusterSession, OrdersPortArgs};
 use crate::program::{CommandError, Exit};
+use crate::session::cluster_session::{ClusterSession, OrdersPortArgs};
+use crate::session::object_name::ObjectName;
 
 #[derive(Debug, Clone, Args)]
 #[group(multiple = false)]

@@ -26,8 +26,8 @@ use tokio::time::{Instant, sleep};
 use crate::base::Reason;
 use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::ApiClient;
-use crate::plugin::kubectl_process::KubectlProcess;
 use crate::program::{CommandError, Exit};
+use crate::session::kubectl_process::KubectlProcess;
 
 /// The flags that are passed to kubectl, with the same names.
 #[derive(Debug, Clone, Default, Args)]

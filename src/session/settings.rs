@@ -5,9 +5,9 @@ use serde_json::json;
 use crate::base::Reason;
 use crate::cluster::{Cluster, ClusterPod};
 use crate::kubernetes::{ApiError, ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
-use crate::plugin::field_owners::FieldOwners;
-use crate::plugin::session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::program::{CommandError, Exit};
+use crate::session::cluster_session::{ClusterSession, CommandAccess, ConfigMap};
+use crate::session::field_owners::FieldOwners;
 use crate::{cluster, state};
 
 pub(crate) struct SettingsConfigMap {
