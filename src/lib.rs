@@ -166,7 +166,7 @@ pub mod agent;
 pub mod diagnosis;
 pub mod on_call;
 pub mod session;
-pub mod adoption;
+pub mod operations;
 pub mod init;
 pub mod sidecar;
 pub mod client_sidecar;

@@ -13,8 +13,6 @@ mod recovery_pods;
 mod check;
 mod doctor;
 mod explain;
-mod pod_reader;
-mod adopt;
 mod signer;
 mod client_signing;
 mod client;
@@ -47,7 +45,8 @@ use std::path::Path;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use crate::plugin::adopt::KubectlAdoptArgs;
+use crate::operations::adoption;
+use crate::operations::adoption::KubectlAdoptArgs;
 use crate::plugin::check::KubectlCheckArgs;
 use crate::plugin::client::KubectlClientArgs;
 use crate::plugin::clients::KubectlClientsArgs;
@@ -187,7 +186,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         }
         KubectlCommand::Doctor(args) => doctor::run(cluster, args),
         KubectlCommand::Check(args) => check::run(cluster, args),
-        KubectlCommand::Adopt(args) => adopt::run(cluster, args),
+        KubectlCommand::Adopt(args) => adoption::adopt(cluster, args),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Revoke(args) => revoke::run(cluster, args),
         KubectlCommand::RotateCa(args) => rotate_ca::run(cluster, args).map(|()| CommandOutput::default()),

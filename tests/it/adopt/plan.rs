@@ -8,9 +8,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use kraftlet::adoption::{AdoptionPlan, KafkaProcess, RunningCluster, RunningNode, RunningStatefulSet, plan_adoption};
 use kraftlet::base::yaml;
 use kraftlet::certificates::SmallFileError;
+use kraftlet::operations::adoption::{
+    AdoptionPlan, KafkaProcess, RunningCluster, RunningNode, RunningStatefulSet, plan_adoption,
+};
 
 use crate::adopt::{CLUSTER_ID, PROCESS, RunningSet, bitnami_with_tls, service, store};
 

@@ -10,11 +10,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::adoption::draft::{AdoptionDraft, SECRET_FOLDER, mapping};
-use crate::adoption::running::RunningNode;
 use crate::base::error_chain;
 use crate::certificates::{CertificateBundle, preflight};
 use crate::cluster::SecurityProtocol;
+use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, mapping};
+use crate::operations::adoption::running::RunningNode;
 use crate::pki;
 use crate::pki::{Certificate, PrivateKey};
 use crate::reload::{ListenerName, ListenerPurpose};

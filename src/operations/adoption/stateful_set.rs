@@ -4,9 +4,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::adoption::draft::{AdoptionDraft, SECRET_FOLDER, secret_key};
-use crate::adoption::running::RunningStatefulSet;
-use crate::adoption::settings::AdoptedSettings;
 use crate::cluster;
 use crate::cluster::Cluster;
 use crate::inject::{InjectionConfig, InjectionRefusal, KafkaContainer, Reinjection, plan_template};
@@ -15,6 +12,9 @@ use crate::kubernetes::{
     LOGIN_SECRET_ANNOTATION, MODE_ANNOTATION, SECRETS_ANNOTATION, SERVER_PROPERTIES_ANNOTATION, annotation, list,
     object_name, text,
 };
+use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, secret_key};
+use crate::operations::adoption::running::RunningStatefulSet;
+use crate::operations::adoption::settings::AdoptedSettings;
 
 pub(crate) struct AdoptedStatefulSet {
     pub object: Value,

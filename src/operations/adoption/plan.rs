@@ -7,17 +7,17 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
-use crate::adoption::draft::{AdoptionDraft, inline, secret_key};
-use crate::adoption::properties::PROPERTIES_FOLDER;
-use crate::adoption::running::RunningCluster;
-use crate::adoption::settings::AdoptedSettings;
-use crate::adoption::{comparison, settings, stateful_set};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError, yaml};
 use crate::cluster;
 use crate::cluster::Cluster;
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{SETTINGS_KEY, object_name};
+use crate::operations::adoption::draft::{AdoptionDraft, inline, secret_key};
+use crate::operations::adoption::properties::PROPERTIES_FOLDER;
+use crate::operations::adoption::running::RunningCluster;
+use crate::operations::adoption::settings::AdoptedSettings;
+use crate::operations::adoption::{comparison, settings, stateful_set};
 
 /// It has no `Debug`, because two of the manifests may contain passwords.
 #[derive(Default)]

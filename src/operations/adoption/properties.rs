@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zeroize::Zeroizing;
 
-use crate::adoption::draft::AdoptionDraft;
-use crate::adoption::running::RunningNode;
 use crate::cluster::{AUTHORIZER_KEY, STANDARD_AUTHORIZER};
 use crate::kafka::{ConfigLineEffect, KafkaVersion};
+use crate::operations::adoption::draft::AdoptionDraft;
+use crate::operations::adoption::running::RunningNode;
 use crate::{cluster, kafka};
 
 /// Keys and values by the name of their group: `all`, or a role.

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::adoption::draft::{AdoptionDraft, SECRET_FOLDER, mapping};
-use crate::adoption::listeners::AdoptedListener;
 use crate::kafka::LoginMechanism;
+use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, mapping};
+use crate::operations::adoption::listeners::AdoptedListener;
 
 #[derive(PartialEq, Eq)]
 struct AcceptedLogin<'a> {

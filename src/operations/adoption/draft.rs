@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::adoption::running::{RunningCluster, RunningNode};
 use crate::base::yaml;
+use crate::operations::adoption::running::{RunningCluster, RunningNode};
 
 pub(crate) struct AdoptionDraft<'a> {
     pub running: &'a RunningCluster,

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::adoption::certificates::{AdoptedCertificates, DEFAULT_CERTIFICATE};
-use crate::adoption::draft::{AdoptionDraft, mapping};
-use crate::adoption::running::RunningNode;
-use crate::adoption::templates::{common_template, nearest_template};
 use crate::cluster::default_cluster_domain;
+use crate::operations::adoption::certificates::{AdoptedCertificates, DEFAULT_CERTIFICATE};
+use crate::operations::adoption::draft::{AdoptionDraft, mapping};
+use crate::operations::adoption::running::RunningNode;
+use crate::operations::adoption::templates::{common_template, nearest_template};
 use crate::reload;
 use crate::reload::{ListenerName, ListenerPurpose, NodeListener, NodeProperties};
 

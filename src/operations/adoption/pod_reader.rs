@@ -12,8 +12,8 @@ use std::time::Duration;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::adoption::KafkaProcess;
 use crate::certificates::SmallFileError;
+use crate::operations::adoption::running::KafkaProcess;
 use crate::session::KubeconfigArgs;
 
 pub(crate) struct PodReader<'a> {

@@ -1,7 +1,7 @@
 //! Finds the template of the settings that gives each node its present value, such as `{30000+ordinal}`.
 
-use crate::adoption::running::RunningNode;
 use crate::cluster::{Template, TemplateError, TemplateVariable};
+use crate::operations::adoption::running::RunningNode;
 
 /// A template for these values of the nodes; `None` if there are no values, or if they follow no rule.
 pub(crate) fn common_template(values: &[(&RunningNode, String)]) -> Option<String> {

@@ -5,15 +5,15 @@ use std::time::SystemTime;
 
 use serde_json::{Value, json};
 
-use crate::adoption::draft::{AdoptionDraft, SECRET_FOLDER, inline, mapping};
-use crate::adoption::properties::{AdoptedProperties, PROPERTIES_FOLDER};
-use crate::adoption::running::{RunningNode, RunningStatefulSet, log_dirs};
-use crate::adoption::templates::nearest_template;
-use crate::adoption::{certificates, listeners, login, properties};
 use crate::base::error_chain;
 use crate::cluster::default_cluster_domain;
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::object_name;
+use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, inline, mapping};
+use crate::operations::adoption::properties::{AdoptedProperties, PROPERTIES_FOLDER};
+use crate::operations::adoption::running::{RunningNode, RunningStatefulSet, log_dirs};
+use crate::operations::adoption::templates::nearest_template;
+use crate::operations::adoption::{certificates, listeners, login, properties};
 
 pub(crate) struct AdoptedSettings<'a> {
     pub text: String,

@@ -9,14 +9,15 @@ use std::time::SystemTime;
 use clap::Args;
 use serde_json::Value;
 
-use crate::adoption::{AdoptionPlan, RunningCluster, RunningNode, RunningStatefulSet, plan_adoption};
 use crate::base::disk::DiskStep;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, disk, error_chain};
 use crate::inject::KafkaContainer;
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{INIT_CONTAINER, has_named, list};
-use crate::plugin::pod_reader::PodReader;
+use crate::operations::adoption::plan::{AdoptionPlan, plan_adoption};
+use crate::operations::adoption::pod_reader::PodReader;
+use crate::operations::adoption::running::{RunningCluster, RunningNode, RunningStatefulSet};
 use crate::program::{CommandError, CommandOutput, Exit, print_note};
 use crate::session::{ClusterArgs, ObjectName};
 

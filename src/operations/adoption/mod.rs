@@ -14,6 +14,9 @@ mod settings;
 mod stateful_set;
 mod comparison;
 mod plan;
+mod pod_reader;
+mod command;
 
+pub(crate) use command::{KubectlAdoptArgs, run as adopt};
 pub use plan::{AdoptionPlan, plan_adoption};
 pub use running::{KafkaProcess, RunningCluster, RunningNode, RunningStatefulSet};

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zeroize::Zeroizing;
 
-use crate::adoption::properties::{is_replaced, is_store_key, may_be_secret, without_listener};
-use crate::adoption::running::{RunningNode, log_dirs};
 use crate::base::error_chain;
 use crate::cluster::{ClientAuth, Cluster, ImageProfile, SecurityProtocol, host_port};
 use crate::node::PodInputs;
+use crate::operations::adoption::properties::{is_replaced, is_store_key, may_be_secret, without_listener};
+use crate::operations::adoption::running::{RunningNode, log_dirs};
 use crate::reload::{ListenerPurpose, NodeChannels, NodeListener, NodeProperties};
 use crate::{cluster, kafka, node, reload};
 

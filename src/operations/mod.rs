@@ -1,0 +1,15 @@
+//! The procedures beyond the start and the certificates of a node. No module of the node depends on them.
+//!
+//! Each folder has all parts of one operation, and the programs have one call for each part:
+//!
+//! | file or folder | content |
+//! |---|---|
+//! | `init.rs` | its part in `kraftlet init` |
+//! | `agent.rs`, `agent/` | its part in the sidecar |
+//! | `doctor.rs` | its checks for `doctor` |
+//! | `command.rs`, `commands/` | its commands in `kubectl kraftlet` |
+//! | the other files | its decisions, and what these parts share |
+//!
+//! What other modules read is defined below: the status in [`crate::health`], and the stored records in [`crate::state`].
+
+pub mod adoption;
