@@ -153,7 +153,6 @@ pub mod certificates;
 pub mod reload;
 pub mod access;
 pub mod quorum;
-pub mod membership;
 pub mod replacement;
 pub mod recovery;
 pub mod state;

@@ -30,12 +30,12 @@ use crate::base::network::{
 };
 use crate::base::reporting::{BoundedText, rfc3339};
 use crate::base::{Reason, ReportedError, error_chain, network, steady_now};
+use crate::cluster::{ScaleDownPolicy, ScaleDownRequest};
 use crate::health;
 use crate::health::{
     AcceptedOrder, METRICS_CONTENT_TYPE, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, PrestopWait, Probe,
     ProbeDurations, ScaleDownBody, Snapshot, Watchdog,
 };
-use crate::membership::{ScaleDownPolicy, ScaleDownRequest};
 use crate::quorum::{StopDecision, StopFinding};
 
 #[derive(Debug)]

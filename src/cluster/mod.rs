@@ -35,6 +35,7 @@ mod parse;
 mod io;
 mod image;
 mod pods;
+mod pool_size;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -45,7 +46,7 @@ pub use certificate_names::{
     advertised_names, bootstrap_address, certificate_names, external_names, node_specific_name, service_names,
 };
 pub use client_policy::ClientPolicy;
-pub use derived_properties::{RenderContext, client_lines, derived_lines, host_port, super_users};
+pub use derived_properties::{RenderContext, client_lines, host_port, super_users};
 pub use dynamic_configs::{ConfigComparison, ConfigTool, config_number, overridden_keys};
 pub use identity::{ClusterIdentity, IDENTITY_KEY};
 pub use image::console_log::{CONSOLE_LOG_FILES, console_log_options};
@@ -54,19 +55,17 @@ pub use image::entry_point::{
 };
 pub use image::profile::ImageProfile;
 pub use io::{random_identity, read_file, read_folder, read_no_follow, read_standard_input};
-pub use kafka_rules::{ignored_properties, rejected_properties, rule_violations};
+pub use kafka_rules::{ignored_properties, rejected_properties};
 pub use listener::Listener;
 pub use listener_settings::{ClientAuth, SecurityProtocol};
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub use parse::{max_memory_bytes, parse_settings, settings_schema};
-pub use plugin_clients::{UnreloadedClient, tiered_storage_lines, unreloaded_clients};
+pub use plugin_clients::{UnreloadedClient, unreloaded_clients};
 pub use pods::{ClusterPod, choose_cluster, pods_by_cluster};
 pub use pool::{Pool, ProcessRoles};
-pub use principal_mapping::{
-    BUILDER_KEY, RULES_KEY, has_own_builder, has_rules, is_node_subject, listener_value, mapping_lines,
-    mapping_violations,
-};
+pub use pool_size::{PoolSize, REQUEST_LIFETIME, ScaleDownPolicy, ScaleDownRequest};
+pub use principal_mapping::{BUILDER_KEY, RULES_KEY, has_own_builder, has_rules, is_node_subject, listener_value};
 pub use property_check::{PropertyFinding, UNKNOWN_VALUE, UnseenInputs};
 pub(crate) use property_keys::key_rejection;
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};

@@ -9,7 +9,6 @@ use crate::cluster::{
     TemplateError, host_port,
 };
 use crate::kafka::{Endpoint, EndpointTls, NodeId, SaslLogin};
-use crate::membership::WantedController;
 use crate::node::inputs::NodeInputs;
 use crate::pki::TlsClient;
 use crate::program::CommandError;
@@ -245,6 +244,15 @@ fn parse_node_config(properties: &NodeProperties, channels: &NodeChannels, contr
         no_op_interval: Some(no_op_interval).filter(|interval| !interval.is_zero()),
         session_timeout: milliseconds("broker.session.timeout.ms", SESSION_TIMEOUT),
     }
+}
+
+/// A controller that should be a voter, from the present settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WantedController {
+    pub node_id: NodeId,
+    pub listener_name: String,
+    pub host: String,
+    pub port: u16,
 }
 
 #[cfg(test)]

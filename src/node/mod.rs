@@ -23,7 +23,7 @@ pub use certificates::{
     CertificateProvisioner, CheckedCertificate, certificate_source, renewal_schedule, stores_folder, tls_client,
 };
 pub use channels::{node_channels, peer_tls_client};
-pub use controllers::QuorumClientConfig;
+pub use controllers::{QuorumClientConfig, WantedController};
 pub use desired_storage::{observe_storage, other_controllers, random_ids, required_storage};
 pub use engine::{engine_steps, kafka_environment, read_jar};
 pub use first_start::check_first_start;

@@ -13,3 +13,4 @@
 //! What other modules read is defined below: the status in [`crate::health`], and the stored records in [`crate::state`].
 
 pub mod adoption;
+pub mod membership;

@@ -27,45 +27,37 @@ mod rotation_actions;
 mod rotate_ca;
 mod forget_old_trust;
 mod log_level;
-mod upgrade;
-mod rebalance;
 mod recover_quorum;
 mod replaced_pod;
 mod replace;
 mod restart;
-mod scale;
-mod drain;
 mod completion;
 
 pub use decisions::restart_order::{ObservedPod, check_restarted};
-pub use decisions::scaling::check_member;
 
 use std::ffi::OsString;
 use std::path::Path;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use crate::operations::adoption;
 use crate::operations::adoption::KubectlAdoptArgs;
+use crate::operations::membership::{KubectlDrainArgs, KubectlRebalanceArgs, KubectlScaleArgs, KubectlUpgradeArgs};
+use crate::operations::{adoption, membership};
 use crate::plugin::check::KubectlCheckArgs;
 use crate::plugin::client::KubectlClientArgs;
 use crate::plugin::clients::KubectlClientsArgs;
 use crate::plugin::doctor::KubectlDoctorArgs;
-use crate::plugin::drain::KubectlDrainArgs;
 use crate::plugin::explain::KubectlExplainArgs;
 use crate::plugin::forget_old_trust::KubectlForgetOldTrustArgs;
 use crate::plugin::log_level::KubectlLogLevelArgs;
-use crate::plugin::rebalance::KubectlRebalanceArgs;
 use crate::plugin::recover_quorum::KubectlRecoverQuorumArgs;
 use crate::plugin::renew::KubectlRenewArgs;
 use crate::plugin::replace::KubectlReplaceArgs;
 use crate::plugin::restart::KubectlRestartArgs;
 use crate::plugin::revoke::KubectlRevokeArgs;
 use crate::plugin::rotate_ca::KubectlRotateCaArgs;
-use crate::plugin::scale::KubectlScaleArgs;
 use crate::plugin::signer::KubectlSignerCommand;
 use crate::plugin::status::KubectlStatusArgs;
-use crate::plugin::upgrade::KubectlUpgradeArgs;
 use crate::program::{CommandError, CommandOutput};
 use crate::session::{ClusterArgs, OrdersPortArgs};
 
@@ -192,15 +184,17 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::RotateCa(args) => rotate_ca::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::ForgetOldTrust(args) => forget_old_trust::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::LogLevel(args) => log_level::run(cluster, args).map(|()| CommandOutput::default()),
-        KubectlCommand::Upgrade(args) => upgrade::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::Upgrade(args) => membership::upgrade_command(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Explain(args) => explain::run(cluster, args).map(CommandOutput::from),
         KubectlCommand::Client(args) => client::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Signer(command) => signer::run(cluster, command).map(CommandOutput::from),
-        KubectlCommand::Rebalance(args) => rebalance::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::Rebalance(args) => {
+            membership::rebalance_command(cluster, args).map(|()| CommandOutput::default())
+        }
         KubectlCommand::Replace(args) => replace::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::RecoverQuorum(args) => recover_quorum::run(cluster, args),
-        KubectlCommand::Scale(args) => scale::run(cluster, args).map(|()| CommandOutput::default()),
-        KubectlCommand::Drain(args) => drain::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::Scale(args) => membership::scale_command(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::Drain(args) => membership::drain_command(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Restart(args) => restart::run(cluster, args).map(|()| CommandOutput::default()),
     }
 }

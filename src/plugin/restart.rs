@@ -21,9 +21,9 @@ use crate::diagnosis::NextCommand;
 use crate::health::{AgentMode, Snapshot};
 use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, CLUSTER_ANNOTATION, ResourcePath};
 use crate::on_call::{parse_timeout, span};
+use crate::operations::membership::elect_leaders;
 use crate::plugin::decisions::restart_order;
 use crate::plugin::decisions::restart_order::ObservedPod;
-use crate::plugin::rebalance::elect_leaders;
 use crate::program::{CommandError, Exit};
 use crate::quorum::StopDecision;
 use crate::session::{

@@ -9,8 +9,8 @@ use crate::agent::{CertificateOrder, OrderProgress, RebalanceOrder, SidecarConte
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::health::{AcceptedOrder, OrderKind, OrderState};
+use crate::operations::membership;
 use crate::program;
-use crate::sidecar::membership::feature_upgrade;
 
 /// Dispatches orders to the broker loop or to the renewal loops of their certificates, and executes the others. Returns
 /// when `orders` is closed.
@@ -23,7 +23,7 @@ pub(crate) async fn dispatch(
     while let Some(order) = orders.recv().await {
         let progress = Rc::new(OrderProgress::new(context.publisher.clone(), order.number));
         if let OrderKind::UpgradeFeatures(upgrade) = order.kind {
-            let (state, reason, message) = feature_upgrade::execute(&context, upgrade).await;
+            let (state, reason, message) = membership::upgrade_features(&context, upgrade).await;
             progress.report(state, reason, &message);
             continue;
         }

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use kraftlet::agent_api::{AgentServerContext, AgentSockets, AgentTarget, MAX_WAITING_PER_SOURCE};
 use kraftlet::base::Reason;
 use kraftlet::base::reporting::HealthCondition;
+use kraftlet::cluster::ScaleDownPolicy;
 use kraftlet::health::{Snapshot, Watchdog};
-use kraftlet::membership::ScaleDownPolicy;
 use kraftlet::quorum::{
     ControllerStatus, LogRecovery, PeerShutdownPhase, QuorumState, StartupProgress, StopDecision, StopFinding,
 };

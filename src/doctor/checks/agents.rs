@@ -11,9 +11,10 @@ use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use crate::base::{Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
-use crate::doctor::checks::{expired_ca, recovery, unfinished};
+use crate::doctor::checks::{ca_rotation, expired_ca, recovery};
 use crate::health::{ChannelSnapshot, NodeHealth, Snapshot};
 use crate::kafka::NodeId;
+use crate::operations::membership;
 use crate::quorum::QuorumState;
 
 #[derive(Debug)]
@@ -97,7 +98,8 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         let found = agent.critical(Reason::LoopStuck, cause).with_evidence(error_chain(error));
         findings.push(found.with_next(NextCommand::Describe));
     }
-    findings.extend(unfinished::evaluate(&report.pod, snapshot));
+    findings.extend(membership::check_unfinished_changes(&report.pod, snapshot));
+    findings.extend(ca_rotation::evaluate(&report.pod, snapshot));
     let certificates = snapshot.certificates.iter();
     findings.extend(certificates.filter_map(|certificate| expired_ca::evaluate(&report.pod, certificate, now)));
     let expired = snapshot.channels.iter().filter_map(|channel| {

@@ -2,7 +2,6 @@
 
 pub(super) mod properties;
 pub(super) mod stores;
-pub(super) mod unfinished;
 pub(super) mod engine;
 pub(super) mod kafka_log;
 pub(super) mod clients;
@@ -13,6 +12,7 @@ pub(super) mod quorum;
 pub(super) mod expired_ca;
 pub(super) mod recovery;
 pub(super) mod lost_quorum;
+pub(super) mod ca_rotation;
 pub(super) mod agents;
 pub(super) mod changed_node;
 pub(super) mod restart_advice;

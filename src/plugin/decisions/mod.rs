@@ -3,7 +3,6 @@
 //! commands observe and act.
 
 pub(super) mod restart_order;
-pub(super) mod scaling;
 pub(super) mod client_access;
 pub(super) mod client_evidence;
 pub(super) mod rotation_stage;

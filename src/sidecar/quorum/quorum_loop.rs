@@ -17,17 +17,17 @@ use crate::base::reporting::{HealthCondition, ReasonText};
 use crate::base::{Reason, steady_now};
 use crate::kafka::{MetaProperties, Uuid};
 use crate::node::QuorumClientConfig;
+use crate::operations::membership;
+use crate::operations::membership::{UpgradeCheck, VoterChanges};
 use crate::quorum::{
     BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, ListenerPort, ListenerState, NodeConfig,
     OwnListenerObservation, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller, QuorumState,
     ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
 };
-use crate::sidecar::membership::upgrade_check::UpgradeCheck;
-use crate::sidecar::membership::voter_changes::VoterChanges;
 use crate::sidecar::quorum::partition_watch::PartitionWatch;
 use crate::sidecar::quorum::port_checks::{access_obstacles, check_ports};
 use crate::sidecar::quorum::stop_check::StopCheck;
-use crate::{cluster, membership, storage};
+use crate::{cluster, storage};
 
 /// The interval between observations. Each node adds its own offset, so that the agents of a cluster do not query
 /// all at once.

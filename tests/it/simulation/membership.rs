@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use kraftlet::kafka::{NodeId, QuorumInfo, ReplicaState, Uuid};
-use kraftlet::membership::{VoterChange, VoterPlan, VoterPlanner, WantedController};
+use kraftlet::node::WantedController;
+use kraftlet::operations::membership::{VoterChange, VoterPlan, VoterPlanner};
 
 use super::{SeededRandom, is_full_size, seeds};
 

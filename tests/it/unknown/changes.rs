@@ -9,13 +9,15 @@ use kraftlet::certificates::{
 };
 use kraftlet::cluster::{ProcessRoles, ReloadSetting};
 use kraftlet::kafka::{NodeFeatures, TopicPartitionInfo};
-use kraftlet::membership::{VoterPlan, VoterPlanner, WantedController};
+use kraftlet::node::WantedController;
+use kraftlet::operations::membership;
+use kraftlet::operations::membership::{VoterPlan, VoterPlanner};
 use kraftlet::pki::Fingerprint;
 use kraftlet::storage::{
     BrokerDiskObservation, ClusterFormation, DesiredStorage, FormationEvidence, LeaderUnknown, LostReplicas,
     PartitionsUnknown, QuorumQueryError, QuorumQueryResponse,
 };
-use kraftlet::{certificates, sidecar, storage};
+use kraftlet::{certificates, storage};
 
 use crate::unknown::agent::{leader_response, node};
 use crate::unknown::{Gap, Verdict};
@@ -52,7 +54,7 @@ pub(super) fn features_are_finalized(gap: Option<Gap>) -> Verdict {
         Some(Gap::Partial) => nodes[1].1.supported.clear(),
         _ => {}
     }
-    let (levels, (_, _, message)) = sidecar::evaluate_feature_upgrade(&nodes);
+    let (levels, (_, _, message)) = membership::evaluate_feature_upgrade(&nodes);
     if levels.is_empty() { Err(message) } else { Ok(()) }
 }
 

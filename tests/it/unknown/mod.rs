@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use kraftlet::agent_api::AgentError;
 use kraftlet::health::{PrestopWait, ProbeResult, Snapshot};
 use kraftlet::kubernetes::ApiError;
+use kraftlet::operations::membership;
 use kraftlet::plugin::ObservedPod;
 use kraftlet::{agent_api, health, plugin};
 use serde_json::json;
@@ -88,7 +89,7 @@ fn only_complete_knowledge_permits() {
             ["has not observed the quorum", OLD, FUTURE, HIDDEN, REJECTED, REJECTED, REJECTED]),
         ("restart continues, by the status", |gap| restarted(fetched_status(gap)),
             ["did not respond", OLD, FUTURE, "missing field", "refused the request", LARGE, INVALID]),
-        ("scale continues", |gap| plugin::check_member(&snapshot(Controller, Quorum, gap)),
+        ("scale continues", |gap| membership::check_member(&snapshot(Controller, Quorum, gap)),
             ["has not been observed yet", OLD, FUTURE, NO_STATUS, NO_STATUS, NO_STATUS, NO_STATUS]),
         ("a voter is added", changes::voter_is_added,
             ["must follow the leader", "must follow the leader", "not committed", "not committed", NONE, NONE, NONE]),

@@ -15,10 +15,13 @@ use crate::kafka::{
     ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicPage,
     TopicReference, describe_log_dirs,
 };
-use crate::membership::{DiskSpace, DrainPlan, DrainPlanner, PreferredElections, RebalancePlanner};
+use crate::operations::membership::agent::cordon::BrokerCordon;
+use crate::operations::membership::agent::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
+use crate::operations::membership::broker_removal::{DrainPlan, DrainPlanner};
+use crate::operations::membership::disk_space::DiskSpace;
+use crate::operations::membership::preferred_leaders::PreferredElections;
+use crate::operations::membership::rebalance::RebalancePlanner;
 use crate::program::run_concurrently;
-use crate::sidecar::membership::cordon::BrokerCordon;
-use crate::sidecar::membership::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
 
 pub(crate) struct ReplicaMover {
     context: Rc<SidecarContext>,

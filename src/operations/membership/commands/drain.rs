@@ -8,11 +8,10 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::base::Reason;
-use crate::cluster::Pool;
+use crate::cluster::{Pool, REQUEST_LIFETIME};
 use crate::kubernetes::PodName;
-use crate::membership::REQUEST_LIFETIME;
 use crate::on_call::{parse_timeout, span};
-use crate::plugin::scale::{PoolScaling, read_settings};
+use crate::operations::membership::commands::scale::{PoolScaling, read_settings};
 use crate::program::{CommandError, Exit};
 use crate::session::{ClusterArgs, CommandAccess, ObjectName, with_cluster};
 

@@ -1,12 +1,13 @@
-//! Names the changes of a cluster that were begun and are not finished. Kafka still serves, so each is a warning.
+//! Names the changes of members and features that were begun and are not finished. Kafka still serves, so each is a
+//! warning.
 
 use crate::base::Reason;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot, UnfinishedChanges};
+use crate::health::{Snapshot, UnfinishedChanges};
 use crate::quorum::join_ids;
 
 /// The findings in the status of the agent of `pod`.
-pub(crate) fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
+pub(crate) fn check_unfinished_changes(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
     let UnfinishedChanges { removed_controllers, removed_brokers, feature_upgrade, quorum_migration, rebalance } =
         &snapshot.unfinished;
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
@@ -37,42 +38,7 @@ pub(crate) fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
         let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "broker").warning(Reason::BrokerRebalancing, cause);
         findings.push(found.with_next(NextCommand::Rebalance));
     }
-    findings.extend(snapshot.certificates.iter().filter_map(|certificate| retained_ca(pod, certificate)));
-    findings.extend(snapshot.certificates.iter().filter_map(ca_rotation));
     findings
-}
-
-/// The signer's CAs of one cluster differ only in the last word of their subjects (`CaOwner::common_name`). A node trusts
-/// two of them only during a rotation.
-fn ca_rotation(certificate: &CertificateSnapshot) -> Option<DoctorFinding> {
-    let anchors = &certificate.trust.anchors;
-    let leaf_anchor = certificate.installed.as_ref()?.anchor?;
-    let issuer = anchors.iter().find(|anchor| anchor.fingerprint == leaf_anchor)?;
-    let stem = subject_stem(issuer).filter(|stem| stem.starts_with("CN=kraftlet CA "))?;
-    let other = anchors.iter().find(|anchor| *anchor != issuer && subject_stem(anchor) == Some(stem))?;
-    if certificate.trust.stage == Reason::OldCaRetained {
-        return None;
-    }
-    let cause = "a rotation is in progress, or was interrupted; without kubectl kraftlet rotate-ca, the signer \
-                 completes it in its own time, and does not wait for clients";
-    let found = CheckedObject::new(DoctorArea::Certificates, "CA").warning(Reason::CaRotationUnfinished, cause);
-    let evidence = format!("nodes have a leaf of {}, and also trust {}", issuer.subject, other.subject);
-    Some(found.with_evidence(evidence).with_next(NextCommand::RotateCa))
-}
-
-fn subject_stem(anchor: &AnchorSnapshot) -> Option<&str> {
-    anchor.subject.as_str().rsplit_once(' ').map(|(stem, _)| stem)
-}
-
-fn retained_ca(pod: &str, certificate: &CertificateSnapshot) -> Option<DoctorFinding> {
-    let name = &certificate.name;
-    let cause = format!(
-        "the old CA is still trusted after a rotation; when all clients have new certificates, run kubectl kraftlet \
-         forget-old-trust --certificate {name}"
-    );
-    let truststore = CheckedObject::of_pod(DoctorArea::Certificates, pod, "truststore");
-    (certificate.trust.stage == Reason::OldCaRetained)
-        .then(|| truststore.warning(Reason::OldCaRetained, cause).with_next(NextCommand::Status))
 }
 
 fn removal(pod: &str, snapshot: &Snapshot) -> Option<DoctorFinding> {

@@ -5,7 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Cluster, MembershipMode, Pool};
+use crate::cluster::model::Cluster;
+use crate::cluster::pool::Pool;
+use crate::cluster::settings::MembershipMode;
 use crate::kafka::NodeId;
 
 /// The wish to scale the pool down, as the agents of the pods to remove receive it.

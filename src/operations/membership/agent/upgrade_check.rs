@@ -14,8 +14,8 @@ use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::Reason;
 use crate::health::UnfinishedChanges;
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, MetadataVersion, NodeFeatures, NodeId, QuorumInfo};
-use crate::membership::is_released;
-use crate::sidecar::membership::removed_nodes::{find_removed, release_controllers};
+use crate::operations::membership::agent::removed_nodes::{find_removed, release_controllers};
+use crate::operations::membership::removed_controllers::is_released;
 
 #[derive(Default)]
 pub(crate) struct UpgradeCheck {

@@ -13,8 +13,8 @@ use crate::agent::{BackgroundTask, SidecarContext, SnapshotPublisher};
 use crate::base::reporting::HealthCondition;
 use crate::base::{Reason, error_chain, steady_now};
 use crate::kafka::{ClusterId, ConnectionError, Endpoint, InitialVoter, KafkaConnection, NodeId, QuorumInfo};
-use crate::membership::{VoterChange, VoterPlan, VoterPlanner};
 use crate::node::NodeInputs;
+use crate::operations::membership::voter_change::{VoterChange, VoterPlan, VoterPlanner};
 use crate::quorum::{STATUS, condition_with_remedy};
 
 #[derive(Default)]

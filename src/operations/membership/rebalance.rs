@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::kafka::{
     ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicDescription, TopicPage, TopicPartitionInfo,
 };
-use crate::membership::disk_space::DiskSpace;
-use crate::membership::portion::{MAX_MOVES, MovePortion};
+use crate::operations::membership::disk_space::DiskSpace;
+use crate::operations::membership::portion::{MAX_MOVES, MovePortion};
 
 /// Reads all topics twice: first with [`Self::count_page`], then with [`Self::plan_page`].
 pub struct RebalancePlanner {
@@ -181,7 +181,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::membership::disk_space::tests::space;
+    use crate::operations::membership::disk_space::tests::space;
     use crate::quorum::testing::{listed, node, partition};
 
     /// Topics with so many partitions and replicas, in turn on brokers 0, 1 and 2.

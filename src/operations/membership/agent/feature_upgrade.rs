@@ -16,9 +16,9 @@ use crate::kafka::{
     ConnectionError, Endpoint, ErrorCode, KafkaConnection, KafkaVersion, MetadataVersion, NodeFeatures, NodeId,
     ResponseError, default_levels,
 };
+use crate::operations::membership::agent::min_isr_check::{min_isr_change, query_min_isr};
+use crate::operations::membership::agent::removed_nodes::release_controllers;
 use crate::program::run_concurrently;
-use crate::sidecar::membership::min_isr_check::{min_isr_change, query_min_isr};
-use crate::sidecar::membership::removed_nodes::release_controllers;
 
 /// For the requests of one step. Kafka responds within tens of milliseconds.
 const TIMEOUT: Duration = Duration::from_secs(5);

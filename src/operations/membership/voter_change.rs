@@ -7,16 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crate::kafka::{NodeId, QuorumInfo, ReplicaState, Uuid};
+use crate::node::WantedController;
 use crate::quorum::majority;
-
-/// A controller that should be a voter, from the present settings.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WantedController {
-    pub node_id: NodeId,
-    pub listener_name: String,
-    pub host: String,
-    pub port: u16,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum VoterChange {

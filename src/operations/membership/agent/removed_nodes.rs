@@ -15,8 +15,8 @@ use crate::kafka::{
     ConnectionError, Endpoint, EndpointType, KafkaConnection, ListedBroker, MetadataVersion, NodeId,
     UnlimitedRegistration, default_levels,
 };
-use crate::membership;
-use crate::membership::{RELEASED_HOST, is_released};
+use crate::operations::membership::removed_controllers;
+use crate::operations::membership::removed_controllers::{RELEASED_HOST, is_released};
 
 /// What [`release_controllers`] has found and done, in one sentence for each controller.
 #[derive(Debug, Default)]
@@ -79,7 +79,11 @@ pub(crate) async fn find_removed(
 ) -> Result<Vec<ListedBroker>, ConnectionError> {
     let registered = leader.registered_nodes(EndpointType::Controllers).await?;
     let quorum = leader.describe_quorum().await?;
-    Ok(membership::find_removed_controllers(registered, &quorum, &context.controllers().node_config.controllers))
+    Ok(removed_controllers::find_removed_controllers(
+        registered,
+        &quorum,
+        &context.controllers().node_config.controllers,
+    ))
 }
 
 /// Whether nothing listens at the address of a node, nor at the port of its agent.

@@ -15,7 +15,7 @@ use crate::kafka::{
     OngoingReassignments, ReplicaAssignment, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, TopicDescription,
     TopicReference,
 };
-use crate::membership;
+use crate::operations::membership::throttled_replicas;
 
 /// By topic, each partition that is being moved with each of its new replicas.
 type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;
@@ -150,8 +150,8 @@ impl ReplicationThrottle {
             let mut values = Vec::new();
             for key in THROTTLED_REPLICAS_KEYS {
                 let present = present.get(key).map_or("", String::as_str);
-                let planned = membership::plan_throttle(present, own_id, moving.get(topic).unwrap_or(&none));
-                if membership::is_throttle_marked(planned.as_deref().unwrap_or(present)) {
+                let planned = throttled_replicas::plan_throttle(present, own_id, moving.get(topic).unwrap_or(&none));
+                if throttled_replicas::is_throttle_marked(planned.as_deref().unwrap_or(present)) {
                     marked.insert(topic.clone());
                 }
                 if let Some(list) = planned {
@@ -207,7 +207,7 @@ async fn find_marked_topics(broker: &mut KafkaConnection) -> Result<BTreeSet<Str
     begin_step(broker).read_all_topics(|page| all.extend(page.topics.iter().map(|topic| topic.name.clone()))).await?;
     let mut marked = BTreeSet::new();
     let add = |topic, lists: ConfigValues| {
-        if lists.values().any(|list| membership::is_throttle_marked(list)) {
+        if lists.values().any(|list| throttled_replicas::is_throttle_marked(list)) {
             marked.insert(topic);
         }
     };

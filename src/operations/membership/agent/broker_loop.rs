@@ -18,12 +18,13 @@ use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain, steady_now};
 use crate::health::{ClusterMembers, OrderState, RebalanceStep, UnfinishedChanges};
 use crate::kafka::{ConnectionError, Endpoint, ListedBroker, NodeId, TopicPage};
-use crate::membership::{DrainPlan, DrainProgress, StoppedBrokers};
+use crate::operations::membership::agent::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
+use crate::operations::membership::agent::removed_nodes::has_stopped;
+use crate::operations::membership::agent::replica_mover::{ReplicaMover, connect, replica_bytes};
+use crate::operations::membership::agent::replication_throttle::begin_step;
+use crate::operations::membership::broker_removal::{DrainPlan, StoppedBrokers};
+use crate::operations::membership::drain_progress::DrainProgress;
 use crate::quorum::BrokerStatus;
-use crate::sidecar::membership::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
-use crate::sidecar::membership::removed_nodes::has_stopped;
-use crate::sidecar::membership::replica_mover::{ReplicaMover, connect, replica_bytes};
-use crate::sidecar::membership::replication_throttle::begin_step;
 
 /// The interval between the moves of a few replicas each.
 const DRAIN_INTERVAL: Duration = Duration::from_secs(3);

@@ -12,8 +12,8 @@ use crate::kafka::{
     ListedBroker, NodeId, OngoingReassignment, OngoingReassignments, PartitionSet, ReplicaAssignment, TopicPage,
     TopicPartitionInfo,
 };
-use crate::membership::disk_space::DiskSpace;
-use crate::membership::portion::{MAX_MOVES, MovePortion};
+use crate::operations::membership::disk_space::DiskSpace;
+use crate::operations::membership::portion::{MAX_MOVES, MovePortion};
 
 /// The next moves of a broker's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -308,7 +308,7 @@ impl StoppedBrokers {
 mod tests {
     use super::*;
     use crate::kafka::TopicDescription;
-    use crate::membership::disk_space::tests::space;
+    use crate::operations::membership::disk_space::tests::space;
     use crate::quorum::testing::{listed, node, partition};
 
     fn nodes(ids: &[i32]) -> Vec<NodeId> {

@@ -15,9 +15,9 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::{ClusterPod, Pool};
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, PodName, ResourcePath};
 use crate::on_call::{parse_timeout, span};
-use crate::plugin::decisions::scaling;
-use crate::plugin::decisions::scaling::{ScalePlan, ScaleRefusal};
-use crate::plugin::rebalance::rebalance;
+use crate::operations::membership::commands::rebalance::rebalance;
+use crate::operations::membership::scaling;
+use crate::operations::membership::scaling::{ScalePlan, ScaleRefusal};
 use crate::program::{CommandError, Exit};
 use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, CommandProgress, FieldOwners, ObjectName, RESPONSE_TIMEOUT,
