@@ -6,6 +6,7 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, header};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
@@ -29,7 +30,6 @@ use crate::health::{
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
 use crate::quorum::{PeerShutdownPhase, REMEDIES};
-use crate::recovery::{RecoveryRequest, RecoveryResponse};
 
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]
@@ -272,11 +272,11 @@ async fn fetch_long_document<T: DeserializeOwned>(
 }
 
 /// Sends a request of a recovery to the orders port of a sidecar, or of an `init` that waits.
-pub async fn ask_for_recovery(
+pub async fn ask_for_recovery<Answer: DeserializeOwned>(
     target: &AgentTarget,
-    request: &RecoveryRequest,
+    request: &impl Serialize,
     deadline: Instant,
-) -> Result<RecoveryResponse, ReportedError> {
+) -> Result<Answer, ReportedError> {
     let request =
         AgentRequest { max_bytes: MAX_RECOVERY_BYTES, ..AgentRequest::post(routes::RECOVERY_PATH, &json!(request)) };
     let response = async {

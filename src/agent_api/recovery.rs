@@ -5,6 +5,8 @@
 
 use hyper::body::Bytes;
 use hyper::{Request, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -12,16 +14,34 @@ use crate::agent_api::routes;
 use crate::agent_api::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::base::network::{HttpPort, HttpResponse, READ_TIMEOUT, RefusalBody, response};
 use crate::base::{Reason, ReportedError, error_chain, network};
-use crate::recovery::{RecoveryRequest, RecoveryResponse};
 
+/// A request with its JSON body. The operations define the messages.
 #[derive(Debug)]
 pub struct RecoveryCall {
-    pub request: RecoveryRequest,
-    pub response: oneshot::Sender<Result<RecoveryResponse, ReportedError>>,
+    body: Bytes,
+    response: oneshot::Sender<HttpResponse>,
 }
 
 /// A chunk of the seed in base64, with room to spare.
 pub(crate) const MAX_RECOVERY_BYTES: usize = 2 << 20;
+
+impl RecoveryCall {
+    /// Responds with the result of `execute`, or refuses a body that is no `Message`.
+    pub async fn respond<Message: DeserializeOwned, Answer: Serialize>(
+        self,
+        execute: impl AsyncFnOnce(Message) -> Result<Answer, ReportedError>,
+    ) {
+        let answer = match serde_json::from_slice(&self.body) {
+            Ok(request) => result_response(execute(request).await),
+            Err(_) => {
+                let refusal = ReportedError::new(Reason::OrderInvalid, "the request is not one of a recovery");
+                refusal_response(StatusCode::BAD_REQUEST, &refusal)
+            }
+        };
+        // A command that has disconnected repeats its request.
+        let _ = self.response.send(answer);
+    }
+}
 
 /// Serves only this route until `stopped` closes.
 pub async fn serve_recovery(listener: TcpListener, calls: mpsc::Sender<RecoveryCall>, stopped: watch::Receiver<()>) {
@@ -34,7 +54,7 @@ pub async fn serve_recovery(listener: TcpListener, calls: mpsc::Sender<RecoveryC
             let route =
                 routes::route(AgentPort::Orders, &HostNames::default(), &head.method, head.uri.path(), &head.headers);
             match route {
-                Ok(HttpRoute::Recovery) => recovery_response(&calls, &body).await,
+                Ok(HttpRoute::Recovery) => recovery_response(&calls, body).await,
                 other => {
                     let refusal = other.err().unwrap_or(RouteRefusal::NotFound);
                     let (status, reason) = refusal.status_and_reason();
@@ -46,16 +66,18 @@ pub async fn serve_recovery(listener: TcpListener, calls: mpsc::Sender<RecoveryC
     network::serve(port, respond, stopped).await;
 }
 
-pub(crate) async fn recovery_response(calls: &mpsc::Sender<RecoveryCall>, body: &[u8]) -> HttpResponse {
-    let Ok(request) = serde_json::from_slice(body) else {
-        let refusal = ReportedError::new(Reason::OrderInvalid, "the request is not one of a recovery");
-        return refusal_response(StatusCode::BAD_REQUEST, &refusal);
-    };
-    let (sender, receiver) = oneshot::channel();
-    let is_queued = calls.try_send(RecoveryCall { request, response: sender }).is_ok();
-    let result = if is_queued { receiver.await.ok() } else { None };
-    let busy = || Err(ReportedError::retryable(Reason::OrderLimitExceeded, "the agent is busy or stops; try again"));
-    match result.unwrap_or_else(busy) {
+pub(crate) async fn recovery_response(calls: &mpsc::Sender<RecoveryCall>, body: Bytes) -> HttpResponse {
+    let (response, responded) = oneshot::channel();
+    // If the queue is full or closed, the call is dropped together with its sender.
+    let _ = calls.try_send(RecoveryCall { body, response });
+    responded.await.unwrap_or_else(|_| {
+        let busy = ReportedError::retryable(Reason::OrderLimitExceeded, "the agent is busy or stops; try again");
+        refusal_response(StatusCode::SERVICE_UNAVAILABLE, &busy)
+    })
+}
+
+fn result_response(result: Result<impl Serialize, ReportedError>) -> HttpResponse {
+    match result {
         Ok(answer) => response(StatusCode::OK, "application/json", serde_json::to_vec(&answer).unwrap_or_default()),
         Err(error) if error.is_retryable() => refusal_response(StatusCode::SERVICE_UNAVAILABLE, &error),
         Err(error) => refusal_response(StatusCode::CONFLICT, &error),

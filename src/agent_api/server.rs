@@ -170,7 +170,7 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::UpgradeFeatures(upgrade)) => accept_order(&server, Ok(OrderKind::UpgradeFeatures(upgrade))),
         Ok(HttpRoute::Rebalance(step)) => accept_order(&server, Ok(OrderKind::Rebalance(step))),
         Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, &body),
-        Ok(HttpRoute::Recovery) => recovery_response(&server.context.recovery_calls, &body).await,
+        Ok(HttpRoute::Recovery) => recovery_response(&server.context.recovery_calls, body).await,
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
         Ok(HttpRoute::Status) => json_response(StatusCode::OK, &health::status_to_json(&snapshots.borrow())),
         Ok(HttpRoute::PeerStatus) => {

@@ -9,13 +9,13 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::agent_api::RecoveryCall;
 use crate::base::{Reason, ReportedError, network};
 use crate::cluster::{ProcessRoles, QuorumVoters};
 use crate::kafka::InitialVoter;
 use crate::node::{NodeInputs, RecoveryParticipant, read_recovery_record};
 use crate::program::{CommandError, Exit, print_note};
-use crate::recovery::{MetadataCopy, NodePhase, NodeStart, RecoveryRecord, RecoveryRequest, RecoveryResponse};
+use crate::recovery::{MetadataCopy, NodePhase, NodeStart, RecoveryRequest, RecoveryResponse};
+use crate::state::RecoveryRecord;
 use crate::storage::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::{agent_api, program, recovery};
 
@@ -116,10 +116,7 @@ impl NodeRecovery {
         while self.start == NodeStart::Wait {
             tokio::select! {
                 () = &mut signal => return Err(CommandError::new(Exit::Retryable, reason, "ended during a recovery")),
-                Some(RecoveryCall { request, response }) = calls.recv() => {
-                    // A command that has disconnected repeats its request.
-                    let _ = response.send(self.respond(request, inputs).await);
-                }
+                Some(call) = calls.recv() => call.respond(async |request| self.respond(request, inputs).await).await,
                 () = sleep(POLL_INTERVAL) => {
                     self.read_mounted_record(inputs).map_err(|error| CommandError::from_reported(&error))?;
                 }

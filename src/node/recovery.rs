@@ -14,8 +14,8 @@ use crate::base::{Reason, ReportedError, disk};
 use crate::cluster::TemplateError;
 use crate::kafka::{ClusterId, NodeId};
 use crate::node::inputs::NodeInputs;
-use crate::recovery::{MAX_RECORD_BYTES, NodeDisks, NodePhase, NodeReport, RecoveryRecord, RecoveryResponse};
-use crate::state::StateRecord;
+use crate::recovery::{NodeDisks, NodePhase, NodeReport, RecoveryResponse};
+use crate::state::{MAX_RECORD_BYTES, RecoveryRecord, StateRecord};
 use crate::{cluster, program};
 
 #[derive(Debug, Clone)]

@@ -192,7 +192,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
             membership::rebalance_command(cluster, args).map(|()| CommandOutput::default())
         }
         KubectlCommand::Replace(args) => replace::run(cluster, args).map(|()| CommandOutput::default()),
-        KubectlCommand::RecoverQuorum(args) => recover_quorum::run(cluster, args),
+        KubectlCommand::RecoverQuorum(args) => recover_quorum::run(cluster, args, doctor::check),
         KubectlCommand::Scale(args) => membership::scale_command(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Drain(args) => membership::drain_command(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Restart(args) => restart::run(cluster, args).map(|()| CommandOutput::default()),

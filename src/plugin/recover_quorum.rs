@@ -7,7 +7,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::Reason;
 use crate::on_call::{Cell, parse_timeout, render_table, span};
-use crate::plugin::doctor;
 use crate::plugin::recovery_pods::RecoveryPods;
 use crate::program::{CommandError, CommandOutput, Exit};
 use crate::recovery;
@@ -47,7 +46,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Brokers may need much longer to copy their partitions. `doctor` then reports that.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRecoverQuorumArgs) -> Result<CommandOutput, CommandError> {
+/// `doctor` checks the cluster afterwards. It gets the orders port of the agents.
+pub(crate) fn run(
+    cluster: &ClusterArgs,
+    args: &KubectlRecoverQuorumArgs,
+    doctor: impl AsyncFn(ClusterSession, u16) -> CommandOutput,
+) -> Result<CommandOutput, CommandError> {
     let mut has_begun = false;
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
         let operation = format!("cannot recover the quorum of {}", session.cluster);
@@ -61,7 +65,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRecoverQuorumArgs) -> Res
         has_begun = true;
         recover(&mut pods, &settings, args.timeout, &progress).await?;
         has_begun = false;
-        check_health(&session, pods.cluster.agent.orders_port, &progress).await
+        check_health(&session, pods.cluster.agent.orders_port, &progress, doctor).await
     });
     let advice = "the same command continues this recovery; --without POD gives up a node that does not come back";
     result.map_err(|error| {
@@ -144,12 +148,13 @@ async fn check_health(
     session: &ClusterSession,
     orders_port: u16,
     progress: &CommandProgress,
+    doctor: impl AsyncFn(ClusterSession, u16) -> CommandOutput,
 ) -> Result<CommandOutput, CommandError> {
     progress.print("The quorum is recovered. Checking the cluster.\n");
     let deadline = Instant::now() + HEALTH_TIMEOUT;
     loop {
         let pods = session.list_pods().await.map_err(|error| progress.api_failure(&error))?;
-        let output = doctor::check(ClusterSession { pods, ..session.clone() }, orders_port).await;
+        let output = doctor(ClusterSession { pods, ..session.clone() }, orders_port).await;
         if output.exit_error.is_none() || Instant::now() >= deadline {
             return Ok(output);
         }

@@ -17,12 +17,9 @@ use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, Co
 use crate::on_call::MAX_CONCURRENT;
 use crate::program::{CommandError, Exit, print_note};
 use crate::quorum::QuorumState;
-use crate::recovery::{
-    NodeReport, RECOVERY_KEY, RecoveryCluster, RecoveryNode, RecoveryRecord, RecoveryRequest, RecoveryResponse,
-    RecoverySettings,
-};
+use crate::recovery::{NodeReport, RecoveryCluster, RecoveryNode, RecoveryRequest, RecoveryResponse, RecoverySettings};
 use crate::session::{ClusterSession, SettingsConfigMap};
-use crate::state::{RecordPlace, StateRecord};
+use crate::state::{RECOVERY_KEY, RecordPlace, RecoveryRecord, StateRecord};
 use crate::{agent_api, doctor, program, recovery};
 
 pub(crate) struct RecoveryPods<'a> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -14,7 +14,6 @@ use crate::cluster::{Cluster, ClusterNode, ClusterPod};
 use crate::kafka::NodeId;
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta};
 use crate::program::{CommandError, Exit};
-use crate::recovery::{RecoveryRequest, RecoveryResponse};
 use crate::replacement::{
     CopyQuery, CopyReport, DiskId, DiskOwner, DiskPlace, MachineObject, MachinePower, NodeDisk, NodePod, ReplacedNode,
     ReplacementObservation, ReplacementPlan, VolumeObject,
@@ -60,6 +59,12 @@ struct ClaimObject {
 struct ClaimSpec {
     /// Empty until the claim is bound.
     volume_name: String,
+}
+
+/// The request and the response, on the route of a recovery.
+#[derive(Serialize, Deserialize)]
+struct CopiesMessage<T> {
+    copies: T,
 }
 
 /// The agent watches the voters for 3 s, waits for nodes that are down, and reads all topics.
@@ -207,10 +212,9 @@ impl ReplacedPod<'_> {
         let mut errors = Vec::new();
         for pod in reporters.into_iter().take(MAX_REPORTERS) {
             let agent = self.session.orders_port(pod, orders_port).address;
-            let request = RecoveryRequest::Copies(query.clone());
+            let request = CopiesMessage { copies: query };
             match agent_api::ask_for_recovery(&agent, &request, Instant::now() + REPORT_TIMEOUT).await {
-                Ok(RecoveryResponse::Copies(report)) => return Ok(Ok(*report)),
-                Ok(_) => return Ok(Err(format!("the agent of {} has responded to another request", pod.name()))),
+                Ok(CopiesMessage { copies }) => return Ok(Ok(copies)),
                 Err(error) => errors.push(error),
             }
         }

@@ -11,8 +11,8 @@ use crate::recovery::messages::{
 };
 use crate::recovery::node_start::{NodeStart, node_start};
 use crate::recovery::plan::{RecoveryNode, RecoverySettings, names_of};
-use crate::recovery::record::{RecoveryPreparation, RecoveryRecord};
 use crate::recovery::steps::{RecoveryStep, next_step};
+use crate::state::{RecoveryPreparation, RecoveryRecord};
 
 /// What a recovery needs of its environment. After a retryable error, the step is derived again.
 #[expect(async_fn_in_trait, reason = "a recovery runs on one thread")]

@@ -59,7 +59,8 @@ pub(crate) fn plan_elections(brokers: &BTreeMap<NodeId, BrokerPartitions>) -> El
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recovery::messages::{LeaderlessReplica, LogPosition};
+    use crate::recovery::messages::LeaderlessReplica;
+    use crate::state::LogPosition;
 
     fn node(id: i32) -> NodeId {
         NodeId::try_from(id).unwrap()

@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::kafka::{NodeId, Uuid};
 use crate::replacement::{CopyQuery, CopyReport};
+use crate::state::LogPosition;
 
 /// A waiting `init` accepts all requests. A sidecar cannot write to the disks, and accepts those that do not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,14 +114,6 @@ pub struct IntactCopy {
     pub pieces: Vec<SeedPiece>,
 }
 
-/// The end of a log. Positions are ordered as in Raft: by epoch first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct LogPosition {
-    pub epoch: i32,
-    pub end_offset: i64,
-}
-
 /// A range of bytes in a file of a copy, which becomes a file of the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -206,12 +199,6 @@ impl MetadataCopy {
     pub fn intact(&self) -> Option<&IntactCopy> {
         let Self::Intact(copy) = self else { return None };
         Some(copy)
-    }
-}
-
-impl fmt::Display for LogPosition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "epoch {}, offset {}", self.epoch, self.end_offset)
     }
 }
 

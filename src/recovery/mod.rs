@@ -16,7 +16,6 @@
 //! while it has to. The command derives each step from the record and from the reports of the nodes.
 
 mod messages;
-mod record;
 mod node_start;
 mod plan;
 mod plan_text;
@@ -26,15 +25,14 @@ mod driver;
 mod copy;
 mod seed;
 
-pub use copy::io::{NodeDisks, read_copy, read_position};
+pub use copy::io::{NodeDisks, read_copy};
 pub use driver::{RecoveryCluster, RecoveryProgress, advance, begin, take_over};
 pub use elections::MAX_LEADERLESS;
 pub use messages::{
-    BrokerPartitions, DiskReport, IntactCopy, LeaderElection, LeaderlessReplica, LogPosition, MAX_SEED_CHUNK_BYTES,
-    MetadataCopy, NodePhase, NodeReport, QuorumLeader, RecoveryRequest, RecoveryResponse, SeedChunk, SeedPiece,
+    BrokerPartitions, DiskReport, IntactCopy, LeaderElection, LeaderlessReplica, MetadataCopy, NodePhase, NodeReport,
+    QuorumLeader, RecoveryRequest, RecoveryResponse, SeedChunk, SeedPiece,
 };
 pub use node_start::{NodeStart, controller_only_properties, is_copy_outdated, node_start};
-pub use plan::{RecoveryNode, RecoveryPlan, RecoverySettings, plan_recovery};
+pub use plan::{RecoveryNode, RecoverySettings, plan_recovery};
 pub use plan_text::{describe_node, render_plan};
-pub use record::{MAX_RECORD_BYTES, RECOVERY_KEY, RecoveryRecord};
 pub use steps::{RecoveryAssessment, assess};

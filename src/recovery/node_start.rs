@@ -2,8 +2,7 @@
 
 use crate::cluster::{Cluster, ProcessRoles, PropertyLine};
 use crate::kafka::NodeId;
-use crate::recovery::messages::LogPosition;
-use crate::recovery::record::{RecoveryRecord, RecoveryStage, StartedRecovery};
+use crate::state::{LogPosition, RecoveryRecord, RecoveryStage, StartedRecovery};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeStart {

@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, MembershipMode, ProcessRoles, QuorumVoters};
 use crate::kafka::{KafkaVersion, NodeId};
 use crate::quorum::majority;
 use crate::recovery::messages::{IntactCopy, MetadataCopy, NodePhase, NodeReport};
-use crate::recovery::record::{RecoveryPreparation, RecoveryRecord, SeedPlan};
+use crate::state::{RecoveryPreparation, RecoveryRecord, SeedPlan};
 
 /// A node of the cluster, with its report or why there is none.
 #[derive(Debug, Clone)]

@@ -9,7 +9,7 @@ use crate::base::{Reason, ReportedError};
 use crate::kafka::NodeId;
 use crate::recovery::messages::{NodePhase, QuorumLeader, SeedPiece};
 use crate::recovery::plan::{RecoveryNode, RecoveryPlan, RecoverySettings, names_of, plan_recovery, pod_names};
-use crate::recovery::record::{RecoveryPreparation, RecoveryRecord, RecoveryStage, SeedPlan, StartedRecovery};
+use crate::state::{RecoveryPreparation, RecoveryRecord, RecoveryStage, SeedPlan, StartedRecovery};
 
 /// What a confirmed command would do.
 #[derive(Debug, Clone)]

@@ -37,10 +37,9 @@ pub(crate) async fn run(
     snapshots: watch::Receiver<Arc<Snapshot>>,
     mut calls: mpsc::Receiver<RecoveryCall>,
 ) {
-    while let Some(RecoveryCall { request, response }) = calls.recv().await {
+    while let Some(call) = calls.recv().await {
         let state = snapshots.borrow().quorum.as_ref().map(|quorum| quorum.state).unwrap_or_default();
-        // A command that has disconnected repeats its request.
-        let _ = response.send(respond(&context, request, state, &settings_file).await);
+        call.respond(async |request| respond(&context, request, state, &settings_file).await).await;
     }
 }
 
@@ -221,7 +220,7 @@ mod tests {
     use crate::base::disk;
     use crate::base::disk::DiskStep;
     use crate::kafka::OngoingReassignment;
-    use crate::recovery::{RECOVERY_KEY, RecoveryRecord};
+    use crate::state::{RECOVERY_KEY, RecoveryRecord};
 
     #[test]
     fn reassignment_gets_its_target_back() {

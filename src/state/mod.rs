@@ -14,6 +14,7 @@
 //!                     +--> ConfigMap of the settings -+--> also those of 0.2.0
 //! ```
 
+mod recovery_record;
 mod records;
 mod io;
 
@@ -21,3 +22,5 @@ pub use io::{RecordPlace, StoredSettings, copy_from_settings, read_identity, wit
 pub use records::{
     ConfigMapData, STATE_CONFIG_MAP, StateRecord, identity_file, identity_key, lost_records, volume_source,
 };
+pub use recovery_record::{LogPosition, MAX_RECORD_BYTES, RECOVERY_KEY, RecoveryRecord};
+pub(crate) use recovery_record::{RecoveryPreparation, RecoveryStage, SeedPlan, StartedRecovery};

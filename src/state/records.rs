@@ -10,7 +10,7 @@ use crate::access::{REVOCATIONS_KEY, RevocationList};
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY};
 use crate::kafka::ClusterId;
-use crate::recovery::{RECOVERY_KEY, RecoveryRecord};
+use crate::state::recovery_record::{RECOVERY_KEY, RecoveryRecord};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateRecord {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kraftlet::access::{REVOCATIONS_KEY, RevocationList};
 use kraftlet::kafka::ClusterId;
-use kraftlet::recovery::{RECOVERY_KEY, RecoveryRecord};
+use kraftlet::state::{RECOVERY_KEY, RecoveryRecord};
 use serde_json::{Value, json};
 use tokio::task::yield_now;
 use tokio::time::timeout;

@@ -11,9 +11,8 @@ use kraftlet::agent_api::{AgentTarget, ask_for_recovery, listen_addresses};
 use kraftlet::base::{Reason, ReportedError};
 use kraftlet::cluster::{Cluster, ClusterNode};
 use kraftlet::kafka::NodeId;
-use kraftlet::recovery::{
-    NodeReport, RECOVERY_KEY, RecoveryCluster, RecoveryNode, RecoveryRecord, RecoveryRequest, RecoveryResponse,
-};
+use kraftlet::recovery::{NodeReport, RecoveryCluster, RecoveryNode, RecoveryRequest, RecoveryResponse};
+use kraftlet::state::{RECOVERY_KEY, RecoveryRecord};
 
 use crate::cluster::TestCluster;
 use crate::cluster::files::replace_file;

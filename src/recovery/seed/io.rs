@@ -18,7 +18,7 @@ use crate::recovery::copy::io::{
 };
 use crate::recovery::messages::{MetadataCopy, SeedChunk};
 use crate::recovery::node_start::is_copy_outdated;
-use crate::recovery::record::{RECOVERY_KEY, RecoveryPreparation, RecoveryRecord, RecoveryStage};
+use crate::state::{RECOVERY_KEY, RecoveryPreparation, RecoveryRecord, RecoveryStage};
 use crate::storage::META_PROPERTIES;
 
 /// In the metadata log directory: the record of the last recovery that this disk has taken part in.

@@ -9,8 +9,9 @@ use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::NodeId;
 use kraftlet::recovery::{
     BrokerPartitions, DiskReport, MetadataCopy, NodePhase, NodeReport, QuorumLeader, RecoveryCluster, RecoveryNode,
-    RecoveryProgress, RecoveryRecord, RecoveryRequest, RecoveryResponse, RecoverySettings, advance,
+    RecoveryProgress, RecoveryRequest, RecoveryResponse, RecoverySettings, advance,
 };
+use kraftlet::state::RecoveryRecord;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -137,7 +138,7 @@ async fn agent_without_the_route_is_unsupported() {
     };
     let request = RecoveryRequest::Report;
     let deadline = Instant::now() + Duration::from_secs(30);
-    let (response, ()) = tokio::join!(ask_for_recovery(&target, &request, deadline), agent);
+    let (response, ()) = tokio::join!(ask_for_recovery::<RecoveryResponse>(&target, &request, deadline), agent);
     let error = response.unwrap_err();
     assert_eq!((error.reason(), error.is_retryable()), (Reason::RecoveryUnsupported, false));
 }

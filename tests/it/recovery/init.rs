@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use kraftlet::recovery::{MetadataCopy, NodeReport, RECOVERY_KEY};
+use kraftlet::recovery::{MetadataCopy, NodeReport};
+use kraftlet::state::RECOVERY_KEY;
 use serde_json::json;
 
 use super::{batches, write_segment};

@@ -7,9 +7,10 @@ use kraftlet::cluster::ProcessRoles;
 use kraftlet::doctor::check_lost_quorum;
 use kraftlet::kafka::{NodeId, Uuid};
 use kraftlet::recovery::{
-    DiskReport, IntactCopy, LogPosition, MetadataCopy, NodePhase, NodeReport, QuorumLeader, RecoveryAssessment,
-    RecoveryNode, RecoveryRecord, RecoverySettings, assess, render_plan,
+    DiskReport, IntactCopy, MetadataCopy, NodePhase, NodeReport, QuorumLeader, RecoveryAssessment, RecoveryNode,
+    RecoverySettings, assess, render_plan,
 };
+use kraftlet::state::{LogPosition, RecoveryRecord};
 
 struct Loss {
     nodes: Vec<RecoveryNode>,

@@ -11,11 +11,11 @@ use kraftlet::base::{Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{NodeId, Uuid};
 use kraftlet::recovery::{
-    BrokerPartitions, DiskReport, IntactCopy, LeaderlessReplica, LogPosition, MetadataCopy, NodePhase, NodeReport,
-    NodeStart, QuorumLeader, RecoveryAssessment, RecoveryCluster, RecoveryNode, RecoveryProgress, RecoveryRecord,
-    RecoveryRequest, RecoveryResponse, RecoverySettings, SeedChunk, SeedPiece, advance, assess, begin,
-    is_copy_outdated, node_start,
+    BrokerPartitions, DiskReport, IntactCopy, LeaderlessReplica, MetadataCopy, NodePhase, NodeReport, NodeStart,
+    QuorumLeader, RecoveryAssessment, RecoveryCluster, RecoveryNode, RecoveryProgress, RecoveryRequest,
+    RecoveryResponse, RecoverySettings, SeedChunk, SeedPiece, advance, assess, begin, is_copy_outdated, node_start,
 };
+use kraftlet::state::{LogPosition, RecoveryRecord};
 use serde::{Deserialize, Serialize};
 
 use super::{SeededRandom, is_full_size, seeds};

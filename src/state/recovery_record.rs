@@ -3,12 +3,12 @@
 //! The kubelet mounts both together with the settings, so an `init` that can read the settings can read the record.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::{Reason, ReportedError};
 use crate::kafka::{ClusterId, NodeId};
-use crate::recovery::messages::LogPosition;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -157,6 +157,20 @@ impl RecoveryRecord {
     /// The next revision, in another stage of the recovery that has started.
     pub(crate) fn at_stage(&self, stage: RecoveryStage) -> Self {
         self.changed(|record| record.current.iter_mut().for_each(|current| current.stage = stage))
+    }
+}
+
+/// The end of a log. Positions are ordered as in Raft: by epoch first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LogPosition {
+    pub epoch: i32,
+    pub end_offset: i64,
+}
+
+impl fmt::Display for LogPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "epoch {}, offset {}", self.epoch, self.end_offset)
     }
 }
 
