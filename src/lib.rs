@@ -84,7 +84,7 @@
 //! # Invariants
 //!
 //! 1. A refusal has changed no log directory, no store and no property file. After a recovery of the quorum, `init`
-//!    first moves an older metadata log aside (`src/recovery/node_start.rs`).
+//!    first moves an older metadata log aside (`src/operations/recovery/node_start.rs`).
 //! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data. Only
 //!    `kubectl kraftlet replace` deletes a volume, and only while other nodes have its data (`src/replacement`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
@@ -153,9 +153,7 @@ pub mod certificates;
 pub mod reload;
 pub mod access;
 pub mod quorum;
-pub mod replacement;
 pub mod state;
-pub mod recovery;
 pub mod health;
 pub mod agent_api;
 pub mod inject;

@@ -9,7 +9,7 @@ use crate::base::error_chain;
 use crate::certificates::preflight;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, DoctorSeverity, NextCommand};
 use crate::doctor::agents::{QUERY_TIMEOUT, query_agent};
-use crate::doctor::checks::{agents, listeners, recovery, stores};
+use crate::doctor::checks::{agents, listeners, log_recovery, stores};
 use crate::doctor::handshakes;
 use crate::node::AttachedAgent;
 use crate::reload;
@@ -37,7 +37,7 @@ pub(crate) async fn check(agent: &AttachedAgent) -> DoctorReport {
     let responses = [query_agent(pod.to_owned(), node_id, target, QUERY_TIMEOUT).await];
     let now = SystemTime::now();
     report.add_checks(2, agents::check_agents(&responses, &report.all, now));
-    recovery::check_recovery(&agents::snapshots(&responses), &mut report.all);
+    log_recovery::check_recovery(&agents::snapshots(&responses), &mut report.all);
     report.all.extend(agents::unexplained_health(&responses, &report.all, now));
     report
 }

@@ -7,7 +7,7 @@ use crate::cluster::ClusterNode;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport};
 use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::{
-    agents, changed_node, clock, disk, engine, formation, listeners, properties, quorum, recovery, restart_advice,
+    agents, changed_node, clock, disk, engine, formation, listeners, log_recovery, properties, quorum, restart_advice,
     stores,
 };
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
@@ -39,7 +39,7 @@ impl ClusterObservation<'_> {
             report.all.extend(formation::evaluate(local.required_storage.formation, &self.agents, now));
         }
         let snapshots = agents::snapshots(&self.agents);
-        recovery::check_recovery(&snapshots, &mut report.all);
+        log_recovery::check_recovery(&snapshots, &mut report.all);
         let down = changed_node::nodes_without_listeners(&report.all, &snapshots);
         changed_node::check_changed_nodes(&down, &snapshots, &[], &mut report.all);
         report.all.extend(agents::unexplained_health(&self.agents, &report.all, now));

@@ -27,10 +27,9 @@ pub use checks::installation::{
     installation_missing,
 };
 pub use checks::kafka_log::{last_error, own_denied_request};
-pub use checks::lost_quorum::check_lost_quorum;
+pub use checks::log_recovery::check_recovery;
 pub use checks::machines::check_machine;
 pub use checks::pods::{check_pods, different_reports};
-pub use checks::recovery::check_recovery;
 pub use checks::restart_advice::withdraw_harmful_restarts;
 pub use checks::settings::check_settings;
 pub use checks::single_failure::{PlacedNode, check_single_failures};

@@ -2,7 +2,6 @@
 
 mod peers;
 mod broker_queries;
-mod recovery;
 mod storage;
 mod explain;
 
@@ -20,10 +19,10 @@ use crate::base::reporting::rfc3339;
 use crate::base::yaml::YamlNode;
 use crate::base::{Reason, disk};
 use crate::cluster::{PropertyLine, SECRETS_FILE};
-use crate::init::recovery::NodeRecovery;
 use crate::node::{
     ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs,
 };
+use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
 use crate::state::STATE_CONFIG_MAP;
 use crate::storage::{LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};

@@ -9,7 +9,6 @@ mod engine;
 mod revocations;
 mod notes;
 mod desired_storage;
-mod recovery;
 mod next_start;
 mod controllers;
 mod start_inputs;
@@ -32,10 +31,9 @@ pub use inputs::{
     read_pod_inputs, read_with_settings, read_with_stateful_set, server_properties,
 };
 pub use local_agent::{AttachedAgent, accepted_inputs};
-pub use next_start::{certificate_refusals, needs_other_mounts, record_refusal, storage_refusals};
+pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 pub use password_file::{password_warning, read_password};
-pub use recovery::{RecoveryParticipant, read_recovery_record};
 pub use revocations::{
     InstalledBundles, RevocationFiles, node_certificates, plan_revocations, read_saved_revocations, revocation_steps,
 };

@@ -3,15 +3,13 @@
 //! These are the checks of `init` that write nothing and contact no other program. The next pod may have other mounts
 //! than this one. So a file that this pod cannot have is never a refusal: a restart would be blocked for ever.
 
-use std::path::Path;
 use std::time::SystemTime;
 
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::error_chain;
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource};
 use crate::node::certificates::CertificateProvisioner;
 use crate::node::desired_storage;
 use crate::node::inputs::NodeInputs;
-use crate::node::recovery::{RecoveryParticipant, read_recovery_record};
 use crate::program::CommandError;
 use crate::storage;
 use crate::storage::{ObservedFile, StorageRefusal};
@@ -46,15 +44,6 @@ pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, Com
     let mut ids = desired_storage::random_ids(&found)?.into_iter();
     let fresh_id = || ids.next().expect("there is an id for each directory");
     Ok(storage::plan_storage(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
-}
-
-/// Why `init` would refuse the mounted record of a recovery, or the absence of one that the disk remembers.
-pub fn record_refusal(present: &NodeInputs, settings: &Path) -> Option<ReportedError> {
-    let disks = RecoveryParticipant::new(present).ok()?.disks;
-    let record = read_recovery_record(settings, &present.cluster_id);
-    let refusal = record.and_then(|record| disks.check_record_is_current(&record)).err();
-    // The sidecar may be unable to read a disk that `init` can.
-    refusal.filter(|error| matches!(error.reason(), Reason::RecoveryRecordMissing | Reason::RecoveryRecordInvalid))
 }
 
 /// Whether the present settings name files of certificates that this pod was not created with.

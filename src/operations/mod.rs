@@ -14,3 +14,5 @@
 
 pub mod adoption;
 pub mod membership;
+pub mod replacement;
+pub mod recovery;

@@ -9,7 +9,6 @@ mod cluster_clients;
 mod status;
 mod clients;
 mod page;
-mod recovery_pods;
 mod check;
 mod doctor;
 mod explain;
@@ -27,9 +26,6 @@ mod rotation_actions;
 mod rotate_ca;
 mod forget_old_trust;
 mod log_level;
-mod recover_quorum;
-mod replaced_pod;
-mod replace;
 mod restart;
 mod completion;
 
@@ -42,7 +38,9 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::operations::adoption::KubectlAdoptArgs;
 use crate::operations::membership::{KubectlDrainArgs, KubectlRebalanceArgs, KubectlScaleArgs, KubectlUpgradeArgs};
-use crate::operations::{adoption, membership};
+use crate::operations::recovery::KubectlRecoverQuorumArgs;
+use crate::operations::replacement::KubectlReplaceArgs;
+use crate::operations::{adoption, membership, recovery, replacement};
 use crate::plugin::check::KubectlCheckArgs;
 use crate::plugin::client::KubectlClientArgs;
 use crate::plugin::clients::KubectlClientsArgs;
@@ -50,9 +48,7 @@ use crate::plugin::doctor::KubectlDoctorArgs;
 use crate::plugin::explain::KubectlExplainArgs;
 use crate::plugin::forget_old_trust::KubectlForgetOldTrustArgs;
 use crate::plugin::log_level::KubectlLogLevelArgs;
-use crate::plugin::recover_quorum::KubectlRecoverQuorumArgs;
 use crate::plugin::renew::KubectlRenewArgs;
-use crate::plugin::replace::KubectlReplaceArgs;
 use crate::plugin::restart::KubectlRestartArgs;
 use crate::plugin::revoke::KubectlRevokeArgs;
 use crate::plugin::rotate_ca::KubectlRotateCaArgs;
@@ -191,8 +187,8 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Rebalance(args) => {
             membership::rebalance_command(cluster, args).map(|()| CommandOutput::default())
         }
-        KubectlCommand::Replace(args) => replace::run(cluster, args).map(|()| CommandOutput::default()),
-        KubectlCommand::RecoverQuorum(args) => recover_quorum::run(cluster, args, doctor::check),
+        KubectlCommand::Replace(args) => replacement::replace(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::RecoverQuorum(args) => recovery::recover_quorum(cluster, args, doctor::check),
         KubectlCommand::Scale(args) => membership::scale_command(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Drain(args) => membership::drain_command(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Restart(args) => restart::run(cluster, args).map(|()| CommandOutput::default()),

@@ -5,8 +5,6 @@
 //! pod.
 
 mod config_loop;
-mod copy_queries;
-mod recovery_loop;
 mod settings_loop;
 mod events_loop;
 mod start_warnings;
@@ -38,7 +36,7 @@ use crate::agent_api::{AgentServerContext, PeerCheckRequest};
 use crate::base::Reason;
 use crate::kubernetes::RUN_FOLDER_VARIABLE;
 use crate::node::{AttachArgs, InputArgs};
-use crate::operations::membership;
+use crate::operations::{membership, recovery};
 use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs};
 use crate::sidecar::access::access_loop;
 use crate::sidecar::quorum::stop_check::StopCheck;
@@ -123,7 +121,7 @@ async fn run_loops(
     let (stop, mut stopped) = watch_channel::channel(());
     let prestop_calls = Arc::new(Notify::new());
     let (recovery_calls, received_calls) = mpsc::channel(ORDER_QUEUE_LENGTH);
-    loops.spawn_local(recovery_loop::run(
+    loops.spawn_local(recovery::run_loop(
         Rc::clone(&context),
         inputs.settings.clone(),
         snapshots.clone(),

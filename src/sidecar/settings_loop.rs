@@ -19,6 +19,7 @@ use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, ReportedError, error_chain};
 use crate::cluster::{Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, property_differences};
 use crate::node::{InputArgs, NodeInputs};
+use crate::operations::recovery;
 use crate::quorum::QuorumEvaluation;
 use crate::{cluster, kafka, node};
 
@@ -105,7 +106,7 @@ fn compare(args: &InputArgs, started_with: &Cluster, run_folder: &Path) -> Setti
         Ok(inputs) => node::certificate_refusals(inputs, started_with, SystemTime::now()),
         Err(_) => Vec::new(),
     };
-    let record_refusal = of_pod.as_ref().ok().and_then(|inputs| node::record_refusal(inputs, &args.settings));
+    let record_refusal = of_pod.as_ref().ok().and_then(|inputs| recovery::record_refusal(inputs, &args.settings));
     let changed_keys = of_pod.and_then(|inputs| {
         check_storage(&inputs, started_with)?;
         Ok(changed_keys(&inputs, run_folder))

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use kraftlet::base::{Reason, ReportedError};
-use kraftlet::recovery;
-use kraftlet::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, RecoverySettings};
+use kraftlet::operations::recovery;
+use kraftlet::operations::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, RecoverySettings};
 use tokio::runtime::Runtime;
 
 use crate::cluster::files::replace_file;

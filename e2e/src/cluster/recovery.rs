@@ -11,7 +11,7 @@ use kraftlet::agent_api::{AgentTarget, ask_for_recovery, listen_addresses};
 use kraftlet::base::{Reason, ReportedError};
 use kraftlet::cluster::{Cluster, ClusterNode};
 use kraftlet::kafka::NodeId;
-use kraftlet::recovery::{NodeReport, RecoveryCluster, RecoveryNode, RecoveryRequest, RecoveryResponse};
+use kraftlet::operations::recovery::{NodeReport, RecoveryCluster, RecoveryNode, RecoveryRequest, RecoveryResponse};
 use kraftlet::state::{RECOVERY_KEY, RecoveryRecord};
 
 use crate::cluster::TestCluster;

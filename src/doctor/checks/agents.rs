@@ -11,7 +11,7 @@ use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use crate::base::{Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
-use crate::doctor::checks::{ca_rotation, expired_ca, recovery};
+use crate::doctor::checks::{ca_rotation, expired_ca, log_recovery};
 use crate::health::{ChannelSnapshot, NodeHealth, Snapshot};
 use crate::kafka::NodeId;
 use crate::operations::membership;
@@ -64,7 +64,7 @@ pub fn unexplained_health(all: &[AgentReport], known: &[DoctorFinding], now: Sys
         return Vec::new();
     }
     let mut findings = Vec::new();
-    for snapshot in snapshots(all).into_iter().filter(|snapshot| recovery::ongoing(snapshot).is_none()) {
+    for snapshot in snapshots(all).into_iter().filter(|snapshot| log_recovery::ongoing(snapshot).is_none()) {
         let node = CheckedObject::of_pod(DoctorArea::Agent, snapshot.node.pod.as_str(), "node");
         let (health, causes) = snapshot.health_and_causes(now);
         let finding = match health {

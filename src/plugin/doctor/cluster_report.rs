@@ -9,10 +9,10 @@ use crate::diagnosis::DoctorReport;
 use crate::doctor::{ContainerFault, DownNode, NodeDetails, PlacedNode};
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, object_name};
+use crate::operations::recovery;
 use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};
 use crate::plugin::doctor::machines::Machines;
 use crate::plugin::doctor::{agents, clients, dependencies, logs, stateful_sets};
-use crate::plugin::recovery_pods;
 use crate::session::ClusterSession;
 use crate::{doctor, program, session};
 
@@ -40,7 +40,7 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     report.add_check(doctor::different_reports(&snapshots));
     report.add_checks(5, doctor::check_single_failures(&place_nodes(&session.pods, &snapshots, &machines)));
     report.add_checks(2 * responses.len(), doctor::check_agents(&responses, &report.all, now));
-    match recovery_pods::lost_quorum_finding(session, &snapshots).await {
+    match recovery::lost_quorum_finding(session, &snapshots).await {
         Ok(finding) => report.all.extend(finding),
         Err(cause) => report.add_unchecked(format_args!("whether the quorum needs a recovery: {cause}")),
     }

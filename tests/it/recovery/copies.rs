@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use kraftlet::kafka::{METADATA_PARTITION, NodeId, encode_first_snapshot};
-use kraftlet::recovery::{MetadataCopy, NodeDisks, read_copy};
+use kraftlet::operations::recovery::{MetadataCopy, NodeDisks, read_copy};
 use kraftlet::state::RecoveryRecord;
 
 use super::{batches, write_segment};

@@ -7,7 +7,7 @@ use kraftlet::agent_api::{AgentTarget, ask_for_recovery};
 use kraftlet::base::{Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::NodeId;
-use kraftlet::recovery::{
+use kraftlet::operations::recovery::{
     BrokerPartitions, DiskReport, MetadataCopy, NodePhase, NodeReport, QuorumLeader, RecoveryCluster, RecoveryNode,
     RecoveryProgress, RecoveryRequest, RecoveryResponse, RecoverySettings, advance,
 };

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kraftlet::recovery::{MetadataCopy, NodeReport};
+use kraftlet::operations::recovery::{MetadataCopy, NodeReport};
 use kraftlet::state::RECOVERY_KEY;
 use serde_json::json;
 

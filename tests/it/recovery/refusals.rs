@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use kraftlet::base::Reason;
 use kraftlet::cluster::ProcessRoles;
-use kraftlet::doctor::check_lost_quorum;
 use kraftlet::kafka::{NodeId, Uuid};
-use kraftlet::recovery::{
+use kraftlet::operations::recovery::{
     DiskReport, IntactCopy, MetadataCopy, NodePhase, NodeReport, QuorumLeader, RecoveryAssessment, RecoveryNode,
-    RecoverySettings, assess, render_plan,
+    RecoverySettings, assess, check_lost_quorum, render_plan,
 };
 use kraftlet::state::{LogPosition, RecoveryRecord};
 

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use kraftlet::base::{Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{NodeId, Uuid};
-use kraftlet::recovery::{
+use kraftlet::operations::recovery::{
     BrokerPartitions, DiskReport, IntactCopy, LeaderlessReplica, MetadataCopy, NodePhase, NodeReport, NodeStart,
     QuorumLeader, RecoveryAssessment, RecoveryCluster, RecoveryNode, RecoveryProgress, RecoveryRequest,
     RecoveryResponse, RecoverySettings, SeedChunk, SeedPiece, advance, assess, begin, is_copy_outdated, node_start,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{NodeId, TopicPartitionInfo};
-use kraftlet::replacement::{
+use kraftlet::operations::replacement::{
     CopyQuery, CopyReport, DiskId, DiskOwner, DiskPlace, MachinePower, MetadataCopies, NodeDisk, NodePod, NodeProcess,
     PartitionCopies, ReplacedNode, ReplacementObservation, ReplacementPlan, ReplacementStep, next_step,
 };

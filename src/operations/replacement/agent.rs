@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use crate::agent::ClusterEndpoints;
 use crate::base::{Reason, ReportedError};
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, QuorumInfo, TopicPage};
+use crate::operations::replacement::copies::{CopyQuery, CopyReport, MetadataCopies, PartitionCopies};
 use crate::program;
-use crate::replacement::{CopyQuery, CopyReport, MetadataCopies, PartitionCopies};
 
 /// A busy JVM may need seconds for a handshake.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);

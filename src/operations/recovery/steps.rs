@@ -7,8 +7,10 @@ use std::collections::BTreeSet;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError};
 use crate::kafka::NodeId;
-use crate::recovery::messages::{NodePhase, QuorumLeader, SeedPiece};
-use crate::recovery::plan::{RecoveryNode, RecoveryPlan, RecoverySettings, names_of, plan_recovery, pod_names};
+use crate::operations::recovery::messages::{NodePhase, QuorumLeader, SeedPiece};
+use crate::operations::recovery::plan::{
+    RecoveryNode, RecoveryPlan, RecoverySettings, names_of, plan_recovery, pod_names,
+};
 use crate::state::{RecoveryPreparation, RecoveryRecord, RecoveryStage, SeedPlan, StartedRecovery};
 
 /// What a confirmed command would do.

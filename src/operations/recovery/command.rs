@@ -7,10 +7,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::Reason;
 use crate::on_call::{Cell, parse_timeout, render_table, span};
-use crate::plugin::recovery_pods::RecoveryPods;
+use crate::operations::recovery::driver::{RecoveryCluster, RecoveryProgress};
+use crate::operations::recovery::plan::RecoverySettings;
+use crate::operations::recovery::recovery_pods::RecoveryPods;
+use crate::operations::recovery::steps::RecoveryAssessment;
+use crate::operations::recovery::{driver, plan, plan_text, steps};
 use crate::program::{CommandError, CommandOutput, Exit};
-use crate::recovery;
-use crate::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, RecoverySettings};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, CommandProgress, ObjectName, with_cluster};
 
 #[derive(Debug, Args)]
@@ -84,25 +86,25 @@ async fn plan(
     let reported = |error| CommandError::from_reported(&error);
     let record = pods.load_record().await.map_err(reported)?;
     let nodes = pods.observe().await.map_err(reported)?;
-    let rows: Vec<_> = nodes.iter().map(|node| recovery::describe_node(node).map(Cell::plain)).collect();
+    let rows: Vec<_> = nodes.iter().map(|node| plan_text::describe_node(node).map(Cell::plain)).collect();
     progress.print(&render_table(["POD", "ROLES", "STATE", "METADATA LOG"], &rows));
-    match recovery::assess(&record, &nodes, settings).map_err(reported)? {
+    match steps::assess(&record, &nodes, settings).map_err(reported)? {
         RecoveryAssessment::Unfinished => {
             progress.print("A recovery has begun and is not complete.");
             // Its voters may have been lost too. Then this refusal says what a person has to do.
             if record.preparing.is_none()
-                && let Err(refusal) = recovery::plan_recovery(&record, &nodes, settings)
+                && let Err(refusal) = plan::plan_recovery(&record, &nodes, settings)
             {
                 progress.print(&format!("It is not replaced by a new one: {refusal} [{}]", refusal.reason()));
             }
             if is_confirmed {
-                recovery::take_over(pods, &record).await.map_err(reported)?;
+                driver::take_over(pods, &record).await.map_err(reported)?;
             }
         }
         RecoveryAssessment::New(plan) => {
-            progress.print(&recovery::render_plan(&plan, &nodes, settings));
+            progress.print(&plan_text::render_plan(&plan, &nodes, settings));
             if is_confirmed {
-                recovery::begin(pods, &record).await.map_err(reported)?;
+                driver::begin(pods, &record).await.map_err(reported)?;
             }
         }
     }
@@ -121,7 +123,7 @@ async fn recover(
     let mut last_wait = String::new();
     progress.print("");
     loop {
-        let state = recovery::advance(pods, settings).await.map_err(|error| CommandError::from_reported(&error))?;
+        let state = driver::advance(pods, settings).await.map_err(|error| CommandError::from_reported(&error))?;
         let elapsed = span(begun.elapsed());
         let message = match state {
             RecoveryProgress::Complete => return Ok(()),

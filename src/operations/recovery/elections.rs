@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kafka::NodeId;
-use crate::recovery::messages::{BrokerPartitions, LeaderElection};
+use crate::operations::recovery::messages::{BrokerPartitions, LeaderElection};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ElectionPlan {
@@ -59,7 +59,7 @@ pub(crate) fn plan_elections(brokers: &BTreeMap<NodeId, BrokerPartitions>) -> El
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recovery::messages::LeaderlessReplica;
+    use crate::operations::recovery::messages::LeaderlessReplica;
     use crate::state::LogPosition;
 
     fn node(id: i32) -> NodeId {

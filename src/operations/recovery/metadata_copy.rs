@@ -16,7 +16,9 @@ use zeroize::Zeroizing;
 use crate::base::disk::SymlinkHandling;
 use crate::base::{disk, error_chain};
 use crate::kafka::{ClusterId, LogBatch, METADATA_PARTITION, MetaProperties, NodeId};
-use crate::recovery::messages::{DiskReport, IntactCopy, MAX_SEED_CHUNK_BYTES, MetadataCopy, SeedChunk, SeedPiece};
+use crate::operations::recovery::messages::{
+    DiskReport, IntactCopy, MAX_SEED_CHUNK_BYTES, MetadataCopy, SeedChunk, SeedPiece,
+};
 use crate::state::LogPosition;
 use crate::storage::META_PROPERTIES;
 use crate::{kafka, storage};

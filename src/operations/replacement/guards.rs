@@ -3,10 +3,12 @@
 //! A refusal is retryable if the cluster can end it by itself. The command then waits.
 
 use crate::base::{Reason, ReportedError};
+use crate::operations::replacement::copies::{CopyReport, MetadataCopies, PartitionCopies};
+use crate::operations::replacement::machines::{DiskPlace, MachinePower, OUT_OF_SERVICE_TAINT};
+use crate::operations::replacement::observation::{
+    NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation,
+};
 use crate::quorum::{join_ids, majority};
-use crate::replacement::copies::{CopyReport, MetadataCopies, PartitionCopies};
-use crate::replacement::machines::{DiskPlace, MachinePower, OUT_OF_SERVICE_TAINT};
-use crate::replacement::observation::{NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation};
 
 /// Refuses while a machine may run the node, and Kubernetes cannot tell. The machine of a volume counts too, because a
 /// pod that was deleted with force runs on there.

@@ -2,8 +2,9 @@
 
 use crate::base::{Reason, ReportedError};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::recovery;
-use crate::recovery::{RecoveryAssessment, RecoveryNode};
+use crate::operations::recovery::plan::RecoveryNode;
+use crate::operations::recovery::plan_text;
+use crate::operations::recovery::steps::RecoveryAssessment;
 
 /// `assessment` is what `recover-quorum` would do with these nodes.
 pub fn check_lost_quorum(
@@ -38,6 +39,6 @@ pub fn check_lost_quorum(
             }
         }
     };
-    let controllers = nodes.iter().filter(|node| node.roles.is_controller()).map(recovery::describe_node);
+    let controllers = nodes.iter().filter(|node| node.roles.is_controller()).map(plan_text::describe_node);
     Some(finding.with_evidence_lines(controllers.map(|[pod, _, _, copy]| format!("metadata log of {pod}: {copy}"))))
 }

@@ -7,8 +7,8 @@ use crate::base::reporting::BoundedText;
 use crate::cluster::{Cluster, ClusterNode, ClusterPod, MembershipMode, ProcessRoles, QuorumVoters};
 use crate::kafka::NodeId;
 use crate::kubernetes::{ContainerExit, ExitSequel, INIT_CONTAINER};
-use crate::replacement::copies::CopyReport;
-use crate::replacement::machines::{DiskPlace, MachinePower};
+use crate::operations::replacement::copies::CopyReport;
+use crate::operations::replacement::machines::{DiskPlace, MachinePower};
 
 #[derive(Debug, Clone)]
 pub struct ReplacementObservation {

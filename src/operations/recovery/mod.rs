@@ -6,7 +6,7 @@
 //! 1. A history is continued once, however often the command is interrupted (`steps.rs`).
 //! 2. There is no recovery while a leader exists or a majority could start. A person names each node whose copy cannot
 //!    be read (`plan.rs`).
-//! 3. The seed is the greatest position, and its log is whole (`plan.rs`, `copy/io.rs`).
+//! 3. The seed is the greatest position, and its log is whole (`plan.rs`, `metadata_copy.rs`).
 //! 4. No node starts with a copy from before the recovery (`node_start.rs`).
 //! 5. No broker without data starts before its partitions have other leaders (`node_start.rs`, `elections.rs`).
 //! 6. A seed that is older than the data of a broker is refused (`plan.rs`).
@@ -22,17 +22,29 @@ mod plan_text;
 mod elections;
 mod steps;
 mod driver;
-mod copy;
+mod metadata_copy;
 mod seed;
+mod participant;
+mod init;
+mod agent;
+mod lost_quorum;
+mod recovery_pods;
+mod command;
+mod doctor;
 
-pub use copy::io::{NodeDisks, read_copy};
-pub use driver::{RecoveryCluster, RecoveryProgress, advance, begin, take_over};
-pub use elections::MAX_LEADERLESS;
+pub(crate) use agent::run as run_loop;
+pub(crate) use command::{KubectlRecoverQuorumArgs, run as recover_quorum};
+pub(crate) use doctor::lost_quorum_finding;
+pub use driver::{RecoveryCluster, RecoveryProgress, advance, begin};
+pub(crate) use init::NodeRecovery;
+pub use lost_quorum::check_lost_quorum;
 pub use messages::{
-    BrokerPartitions, DiskReport, IntactCopy, LeaderElection, LeaderlessReplica, MetadataCopy, NodePhase, NodeReport,
-    QuorumLeader, RecoveryRequest, RecoveryResponse, SeedChunk, SeedPiece,
+    BrokerPartitions, DiskReport, IntactCopy, LeaderlessReplica, MetadataCopy, NodePhase, NodeReport, QuorumLeader,
+    RecoveryRequest, RecoveryResponse, SeedChunk, SeedPiece,
 };
-pub use node_start::{NodeStart, controller_only_properties, is_copy_outdated, node_start};
-pub use plan::{RecoveryNode, RecoverySettings, plan_recovery};
+pub use metadata_copy::{NodeDisks, read_copy};
+pub use node_start::{NodeStart, is_copy_outdated, node_start};
+pub use participant::{RecoveryParticipant, read_recovery_record, record_refusal};
+pub use plan::{RecoveryNode, RecoverySettings};
 pub use plan_text::{describe_node, render_plan};
 pub use steps::{RecoveryAssessment, assess};

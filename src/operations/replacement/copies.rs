@@ -113,7 +113,7 @@ impl CopyReport {
 mod tests {
     use super::*;
     use crate::kafka::ReplicaState;
-    use crate::replacement::testing::{id, ids};
+    use crate::operations::replacement::testing::{id, ids};
 
     fn query(leaving: &[i32]) -> CopyQuery {
         CopyQuery { node_id: id(1), is_broker: true, leaving: ids(leaving) }

@@ -10,17 +10,16 @@ use crate::agent_api::AgentTarget;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError, error_chain};
 use crate::cluster::{Cluster, ClusterPod, ProcessRoles};
-use crate::diagnosis::DoctorFinding;
-use crate::health::Snapshot;
 use crate::kafka::{ClusterId, NodeId};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
 use crate::on_call::MAX_CONCURRENT;
+use crate::operations::recovery::driver::RecoveryCluster;
+use crate::operations::recovery::messages::{NodeReport, RecoveryRequest, RecoveryResponse};
+use crate::operations::recovery::plan::RecoveryNode;
 use crate::program::{CommandError, Exit, print_note};
-use crate::quorum::QuorumState;
-use crate::recovery::{NodeReport, RecoveryCluster, RecoveryNode, RecoveryRequest, RecoveryResponse, RecoverySettings};
 use crate::session::{ClusterSession, SettingsConfigMap};
 use crate::state::{RECOVERY_KEY, RecordPlace, RecoveryRecord, StateRecord};
-use crate::{agent_api, doctor, program, recovery};
+use crate::{agent_api, program};
 
 pub(crate) struct RecoveryPods<'a> {
     session: &'a ClusterSession,
@@ -198,27 +197,6 @@ impl RecoveryCluster for RecoveryPods<'_> {
             Ok(()) | Err(_) => Ok(()),
         }
     }
-}
-
-/// For `doctor`: whether the quorum needs a recovery. The disks are only read if it has no leader, or if a pod waits in
-/// `init`. The error is why that is unknown.
-pub(crate) async fn lost_quorum_finding(
-    session: &ClusterSession,
-    snapshots: &[&Snapshot],
-) -> Result<Option<DoctorFinding>, String> {
-    let mut states = snapshots.iter().filter_map(|snapshot| snapshot.quorum.as_ref()).map(|quorum| quorum.state);
-    let has_leader = states.any(|state| matches!(state, QuorumState::Healthy | QuorumState::Degraded));
-    if has_leader && !session.pods.iter().any(|pod| pod.is_running(INIT_CONTAINER)) {
-        return Ok(None);
-    }
-    let mut pods = RecoveryPods::new(session).await.map_err(|error| error.message())?;
-    let record = pods.load_record().await.map_err(|error| error_chain(&error))?;
-    if has_leader && !record.is_unfinished() {
-        return Ok(None);
-    }
-    let nodes = pods.observe().await.map_err(|error| error_chain(&error))?;
-    let settings = RecoverySettings::new(&pods.cluster, BTreeSet::new());
-    Ok(doctor::check_lost_quorum(&recovery::assess(&record, &nodes, &settings), &nodes))
 }
 
 /// Asks the sidecar or the waiting `init`. Otherwise reads the log of the last `init` that has failed.

@@ -13,8 +13,9 @@ use crate::base::network::connect_tcp;
 use crate::base::{Reason, ReportedError, disk};
 use crate::cluster::TemplateError;
 use crate::kafka::{ClusterId, NodeId};
-use crate::node::inputs::NodeInputs;
-use crate::recovery::{NodeDisks, NodePhase, NodeReport, RecoveryResponse};
+use crate::node::NodeInputs;
+use crate::operations::recovery::messages::{NodePhase, NodeReport, RecoveryResponse};
+use crate::operations::recovery::metadata_copy::NodeDisks;
 use crate::state::{MAX_RECORD_BYTES, RecoveryRecord, StateRecord};
 use crate::{cluster, program};
 
@@ -103,4 +104,13 @@ pub fn read_recovery_record(settings: &Path, cluster_id: &ClusterId) -> Result<R
         }
     }
     Ok(newest)
+}
+
+/// Why `init` would refuse the mounted record of a recovery, or the absence of one that the disk remembers.
+pub fn record_refusal(present: &NodeInputs, settings: &Path) -> Option<ReportedError> {
+    let disks = RecoveryParticipant::new(present).ok()?.disks;
+    let record = read_recovery_record(settings, &present.cluster_id);
+    let refusal = record.and_then(|record| disks.check_record_is_current(&record)).err();
+    // The sidecar may be unable to read a disk that `init` can.
+    refusal.filter(|error| matches!(error.reason(), Reason::RecoveryRecordMissing | Reason::RecoveryRecordInvalid))
 }

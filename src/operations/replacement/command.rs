@@ -8,10 +8,11 @@ use tokio::time::{Instant, sleep};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::on_call::{Cell, parse_timeout, render_table, span};
-use crate::plugin::replaced_pod::ReplacedPod;
+use crate::operations::replacement::observation::{DiskId, ReplacementObservation};
+use crate::operations::replacement::replaced_pod::ReplacedPod;
+use crate::operations::replacement::steps::{ReplacementPlan, ReplacementStep};
+use crate::operations::replacement::{plan_text, steps};
 use crate::program::{CommandError, Exit};
-use crate::replacement;
-use crate::replacement::{DiskId, ReplacementObservation, ReplacementPlan, ReplacementStep};
 use crate::session::{ClusterArgs, CommandAccess, CommandProgress, ObjectName, with_cluster};
 
 #[derive(Debug, Args)]
@@ -86,15 +87,15 @@ impl Replacement<'_> {
     fn print_plan(&self, observed: &ReplacementObservation) -> Result<bool, CommandError> {
         let name = &self.args.pod;
         self.print_state(observed);
-        let step = match replacement::next_step(&self.plan, observed) {
+        let step = match steps::next_step(&self.plan, observed) {
             Err(refusal) if refusal.is_retryable() && self.args.confirm => return Ok(true),
             step => step.map_err(|refusal| CommandError::from_reported(&refusal))?,
         };
         if step == ReplacementStep::Complete {
-            let goal = replacement::describe_goal(observed.node.roles);
+            let goal = plan_text::describe_goal(observed.node.roles);
             self.progress.print(&format!("Nothing has been changed: {name} {goal}."));
         } else {
-            self.progress.print(&format!("{}\n", replacement::render_plan(&self.plan, observed)));
+            self.progress.print(&format!("{}\n", plan_text::render_plan(&self.plan, observed)));
             if self.args.confirm {
                 return Ok(true);
             }
@@ -105,8 +106,8 @@ impl Replacement<'_> {
     }
 
     fn print_state(&self, observed: &ReplacementObservation) {
-        self.progress.print(&format!("{}\n", replacement::describe_pod(observed)));
-        let describe = |disk| replacement::describe_disk(&self.plan, disk).map(Cell::plain);
+        self.progress.print(&format!("{}\n", plan_text::describe_pod(observed)));
+        let describe = |disk| plan_text::describe_disk(&self.plan, disk).map(Cell::plain);
         let rows: Vec<_> = observed.disks.iter().map(describe).collect();
         if !rows.is_empty() {
             self.progress.print(&render_table(["DISK", "ID", "STATE", "PLAN"], &rows));
@@ -118,7 +119,7 @@ impl Replacement<'_> {
     }
 
     async fn execute(&self, first: ReplacementObservation) -> Result<(), CommandError> {
-        let goal = replacement::describe_goal(first.node.roles);
+        let goal = plan_text::describe_goal(first.node.roles);
         let begun = Instant::now();
         let mut deadline = begun + self.args.timeout;
         let mut last_wait = String::new();
@@ -153,7 +154,7 @@ impl Replacement<'_> {
     }
 
     async fn execute_step(&self, observed: &ReplacementObservation) -> Result<StepOutcome, CommandError> {
-        let step = replacement::next_step(&self.plan, observed).map_err(|error| CommandError::from_reported(&error))?;
+        let step = steps::next_step(&self.plan, observed).map_err(|error| CommandError::from_reported(&error))?;
         let (object, is_deleted) = match step {
             ReplacementStep::Complete => return Ok(StepOutcome::Complete),
             ReplacementStep::Wait(cause) => return Ok(StepOutcome::Waiting(cause, Reason::ReplacementTimedOut)),

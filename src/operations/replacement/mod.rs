@@ -15,12 +15,15 @@ mod observation;
 mod guards;
 mod steps;
 mod plan_text;
-
+mod agent;
+mod replaced_pod;
+mod command;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 
+pub(crate) use agent::read_copies;
+pub(crate) use command::{KubectlReplaceArgs, run as replace};
 pub use copies::{CopyQuery, CopyReport, MetadataCopies, PartitionCopies};
-pub use machines::{DiskPlace, MachineObject, MachinePower, VolumeObject};
+pub use machines::{DiskPlace, MachinePower};
 pub use observation::{DiskId, DiskOwner, NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation};
-pub use plan_text::{describe_disk, describe_goal, describe_pod, render_plan};
 pub use steps::{ReplacementPlan, ReplacementStep, next_step};

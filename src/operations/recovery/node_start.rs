@@ -13,7 +13,7 @@ pub enum NodeStart {
     AsUsual,
 }
 
-/// `has_data` is that of the node's [`DiskReport`](crate::recovery::DiskReport).
+/// `has_data` is that of the node's [`DiskReport`](crate::operations::recovery::messages::DiskReport).
 pub fn node_start(record: &RecoveryRecord, node_id: NodeId, roles: ProcessRoles, has_data: bool) -> NodeStart {
     if record.preparing.is_some() {
         return NodeStart::Wait;

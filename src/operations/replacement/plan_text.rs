@@ -2,11 +2,11 @@
 
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::cluster::ProcessRoles;
+use crate::operations::replacement::copies::CopyReport;
+use crate::operations::replacement::machines::{DiskPlace, MachinePower};
+use crate::operations::replacement::observation::{DiskOwner, NodeDisk, NodePod, ReplacementObservation};
+use crate::operations::replacement::steps::{PodDeletion, ReplacementPlan};
 use crate::quorum::join_ids;
-use crate::replacement::copies::CopyReport;
-use crate::replacement::machines::{DiskPlace, MachinePower};
-use crate::replacement::observation::{DiskOwner, NodeDisk, NodePod, ReplacementObservation};
-use crate::replacement::steps::{PodDeletion, ReplacementPlan};
 
 /// The node, and the state of its pod.
 pub fn describe_pod(ReplacementObservation { node, pod, .. }: &ReplacementObservation) -> String {

@@ -13,11 +13,13 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::{Cluster, ClusterNode, ClusterPod};
 use crate::kafka::NodeId;
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta};
-use crate::program::{CommandError, Exit};
-use crate::replacement::{
-    CopyQuery, CopyReport, DiskId, DiskOwner, DiskPlace, MachineObject, MachinePower, NodeDisk, NodePod, ReplacedNode,
-    ReplacementObservation, ReplacementPlan, VolumeObject,
+use crate::operations::replacement::copies::{CopyQuery, CopyReport};
+use crate::operations::replacement::machines::{DiskPlace, MachineObject, MachinePower, VolumeObject};
+use crate::operations::replacement::observation::{
+    DiskId, DiskOwner, NodeDisk, NodePod, ReplacedNode, ReplacementObservation,
 };
+use crate::operations::replacement::steps::ReplacementPlan;
+use crate::program::{CommandError, Exit};
 use crate::session::{ClusterSession, CommandAccess, RESPONSE_TIMEOUT, SettingsConfigMap};
 use crate::{agent_api, session};
 

@@ -16,13 +16,13 @@ use crate::health::Snapshot;
 use crate::kafka::{
     ClusterId, ConnectionError, KafkaConnection, NodeId, OngoingReassignments, ReplicaAssignment, TopicPage,
 };
-use crate::node::{RecoveryParticipant, read_recovery_record};
-use crate::quorum::QuorumState;
-use crate::recovery::{
-    BrokerPartitions, LeaderElection, LeaderlessReplica, MAX_LEADERLESS, NodePhase, QuorumLeader, RecoveryRequest,
-    RecoveryResponse,
+use crate::operations::recovery::elections::MAX_LEADERLESS;
+use crate::operations::recovery::messages::{
+    BrokerPartitions, LeaderElection, LeaderlessReplica, NodePhase, QuorumLeader, RecoveryRequest, RecoveryResponse,
 };
-use crate::sidecar::copy_queries;
+use crate::operations::recovery::participant::{RecoveryParticipant, read_recovery_record};
+use crate::operations::replacement;
+use crate::quorum::QuorumState;
 use crate::{kafka, program};
 
 /// A busy JVM may need seconds for a handshake.
@@ -86,7 +86,7 @@ async fn respond(
             Ok(RecoveryResponse::Done)
         }
         RecoveryRequest::Copies(query) => {
-            Ok(RecoveryResponse::Copies(Box::new(copy_queries::read_copies(&endpoints, &query).await?)))
+            Ok(RecoveryResponse::Copies(Box::new(replacement::read_copies(&endpoints, &query).await?)))
         }
         RecoveryRequest::Record(_)
         | RecoveryRequest::BeginSeed

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::base::{Reason, ReportedError, error_chain};
 use crate::kafka::NodeId;
-use crate::recovery::elections::{ElectionPlan, plan_elections};
-use crate::recovery::messages::{
+use crate::operations::recovery::elections::{ElectionPlan, plan_elections};
+use crate::operations::recovery::messages::{
     BrokerPartitions, MAX_SEED_CHUNK_BYTES, NodePhase, RecoveryRequest, RecoveryResponse, SeedPiece,
 };
-use crate::recovery::node_start::{NodeStart, node_start};
-use crate::recovery::plan::{RecoveryNode, RecoverySettings, names_of};
-use crate::recovery::steps::{RecoveryStep, next_step};
+use crate::operations::recovery::node_start::{NodeStart, node_start};
+use crate::operations::recovery::plan::{RecoveryNode, RecoverySettings, names_of};
+use crate::operations::recovery::steps::{RecoveryStep, next_step};
 use crate::state::{RecoveryPreparation, RecoveryRecord};
 
 /// What a recovery needs of its environment. After a retryable error, the step is derived again.

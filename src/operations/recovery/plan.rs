@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{Cluster, MembershipMode, ProcessRoles, QuorumVoters};
 use crate::kafka::{KafkaVersion, NodeId};
+use crate::operations::recovery::messages::{IntactCopy, MetadataCopy, NodePhase, NodeReport};
 use crate::quorum::majority;
-use crate::recovery::messages::{IntactCopy, MetadataCopy, NodePhase, NodeReport};
 use crate::state::{RecoveryPreparation, RecoveryRecord, SeedPlan};
 
 /// A node of the cluster, with its report or why there is none.

@@ -12,12 +12,15 @@ use tokio::time::sleep;
 use crate::base::{Reason, ReportedError, network};
 use crate::cluster::{ProcessRoles, QuorumVoters};
 use crate::kafka::InitialVoter;
-use crate::node::{NodeInputs, RecoveryParticipant, read_recovery_record};
+use crate::node::NodeInputs;
+use crate::operations::recovery::messages::{MetadataCopy, NodePhase, RecoveryRequest, RecoveryResponse};
+use crate::operations::recovery::node_start;
+use crate::operations::recovery::node_start::NodeStart;
+use crate::operations::recovery::participant::{RecoveryParticipant, read_recovery_record};
 use crate::program::{CommandError, Exit, print_note};
-use crate::recovery::{MetadataCopy, NodePhase, NodeStart, RecoveryRequest, RecoveryResponse};
 use crate::state::RecoveryRecord;
 use crate::storage::{ClusterFormation, DesiredStorage, InitialVoters};
-use crate::{agent_api, program, recovery};
+use crate::{agent_api, program};
 
 pub(crate) struct NodeRecovery {
     node: RecoveryParticipant,
@@ -60,7 +63,7 @@ impl NodeRecovery {
         inputs.cluster.formed |= self.record.epoch().is_some();
         if self.start == NodeStart::ControllerOnly {
             print_note("note: only the controller starts, until the partitions of this broker have other leaders");
-            recovery::controller_only_properties(&inputs.cluster, &mut inputs.server_properties.lines);
+            node_start::controller_only_properties(&inputs.cluster, &mut inputs.server_properties.lines);
         }
         Ok(())
     }
@@ -176,7 +179,7 @@ impl NodeRecovery {
     fn accept_record(&mut self, record: RecoveryRecord, inputs: &NodeInputs) {
         if record.revision > self.record.revision {
             let has_data = self.node.disks.has_data();
-            self.start = recovery::node_start(&record, inputs.node.node_id, inputs.node.pool.roles, has_data);
+            self.start = node_start::node_start(&record, inputs.node.node_id, inputs.node.pool.roles, has_data);
             self.record = record;
         }
     }

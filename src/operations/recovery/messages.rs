@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::kafka::{NodeId, Uuid};
-use crate::replacement::{CopyQuery, CopyReport};
+use crate::operations::replacement::{CopyQuery, CopyReport};
 use crate::state::LogPosition;
 
 /// A waiting `init` accepts all requests. A sidecar cannot write to the disks, and accepts those that do not.

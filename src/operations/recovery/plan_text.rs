@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::base::reporting::{BoundedText, rfc3339};
-use crate::recovery::messages::{MetadataCopy, NodePhase};
-use crate::recovery::plan::{RecoveryNode, RecoveryPlan, RecoverySettings, names_of, pod_names};
+use crate::operations::recovery::messages::{MetadataCopy, NodePhase};
+use crate::operations::recovery::plan::{RecoveryNode, RecoveryPlan, RecoverySettings, names_of, pod_names};
 
 /// The pod, its roles, its state and its copy.
 pub fn describe_node(node: &RecoveryNode) -> [String; 4] {

@@ -13,11 +13,11 @@ use crate::base::disk::DiskStep;
 use crate::base::{Reason, ReportedError, disk};
 use crate::kafka;
 use crate::kafka::{InitialVoter, METADATA_PARTITION, MetaProperties, Uuid};
-use crate::recovery::copy::io::{
+use crate::operations::recovery::messages::{MetadataCopy, SeedChunk};
+use crate::operations::recovery::metadata_copy::{
     NodeDisks, check_log_file_name, invalid, read_copy, read_position, read_small_file, segment_name,
 };
-use crate::recovery::messages::{MetadataCopy, SeedChunk};
-use crate::recovery::node_start::is_copy_outdated;
+use crate::operations::recovery::node_start::is_copy_outdated;
 use crate::state::{RECOVERY_KEY, RecoveryPreparation, RecoveryRecord, RecoveryStage};
 use crate::storage::META_PROPERTIES;
 

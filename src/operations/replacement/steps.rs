@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::base::ReportedError;
-use crate::replacement::copies::CopyReport;
-use crate::replacement::guards;
-use crate::replacement::machines::MachinePower;
-use crate::replacement::observation::{
+use crate::operations::replacement::copies::CopyReport;
+use crate::operations::replacement::guards;
+use crate::operations::replacement::machines::MachinePower;
+use crate::operations::replacement::observation::{
     DiskId, DiskOwner, NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation,
 };
 
@@ -159,8 +159,8 @@ fn missing_membership(node: &ReplacedNode, CopyReport { metadata, partitions }: 
 mod tests {
     use super::*;
     use crate::cluster::ProcessRoles;
-    use crate::replacement::machines::DiskPlace;
-    use crate::replacement::testing::{
+    use crate::operations::replacement::machines::DiskPlace;
+    use crate::operations::replacement::testing::{
         DISK_ID, claim, down, healthy, ids, lost_machine, metadata, partitions, pod, set_machine,
     };
 

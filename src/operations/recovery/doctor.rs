@@ -1,0 +1,35 @@
+//! Reads what `doctor` needs to find out whether the quorum needs a recovery.
+
+use std::collections::BTreeSet;
+
+use crate::base::error_chain;
+use crate::diagnosis::DoctorFinding;
+use crate::health::Snapshot;
+use crate::kubernetes::INIT_CONTAINER;
+use crate::operations::recovery::driver::RecoveryCluster;
+use crate::operations::recovery::plan::RecoverySettings;
+use crate::operations::recovery::recovery_pods::RecoveryPods;
+use crate::operations::recovery::{lost_quorum, steps};
+use crate::quorum::QuorumState;
+use crate::session::ClusterSession;
+
+/// For `doctor`: whether the quorum needs a recovery. The disks are only read if it has no leader, or if a pod waits in
+/// `init`. The error is why that is unknown.
+pub(crate) async fn lost_quorum_finding(
+    session: &ClusterSession,
+    snapshots: &[&Snapshot],
+) -> Result<Option<DoctorFinding>, String> {
+    let mut states = snapshots.iter().filter_map(|snapshot| snapshot.quorum.as_ref()).map(|quorum| quorum.state);
+    let has_leader = states.any(|state| matches!(state, QuorumState::Healthy | QuorumState::Degraded));
+    if has_leader && !session.pods.iter().any(|pod| pod.is_running(INIT_CONTAINER)) {
+        return Ok(None);
+    }
+    let mut pods = RecoveryPods::new(session).await.map_err(|error| error.message())?;
+    let record = pods.load_record().await.map_err(|error| error_chain(&error))?;
+    if has_leader && !record.is_unfinished() {
+        return Ok(None);
+    }
+    let nodes = pods.observe().await.map_err(|error| error_chain(&error))?;
+    let settings = RecoverySettings::new(&pods.cluster, BTreeSet::new());
+    Ok(lost_quorum::check_lost_quorum(&steps::assess(&record, &nodes, &settings), &nodes))
+}

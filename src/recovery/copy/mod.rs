@@ -1,3 +1,0 @@
-//! Reads a node's copy of the metadata log.
-
-pub(super) mod io;

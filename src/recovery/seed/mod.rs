@@ -1,3 +1,0 @@
-//! The changes to a node's disk: installs a seed, and moves a copy aside.
-
-pub(super) mod io;
