@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::access::CrlFile;
+use kraftlet::operations::access::CrlFile;
 use kraftlet::pki;
 
 fuzz_target!(|bytes: &[u8]| {

@@ -12,15 +12,14 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use crate::access::{
-    CLIENTS_PATH, MAX_CLIENTS_BYTES, NodeClients, REVOCATIONS_PATH, REVOKE_PATH, RevocationList, RevocationReport,
-};
 use crate::agent_api::agent_target::AgentTarget;
 use crate::agent_api::recovery::MAX_RECOVERY_BYTES;
 use crate::agent_api::routes;
+use crate::agent_api::routes::{CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH};
 use crate::base::network::{ByteStream, DialError, RefusalBody, connect_tcp};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError, error_chain, network};
+use crate::clients::{MAX_CLIENTS_BYTES, NodeClients};
 use crate::health;
 use crate::health::{
     CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus, DocumentError, FormationReport, MAX_BYTES,
@@ -30,6 +29,7 @@ use crate::health::{
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
 use crate::quorum::{PeerShutdownPhase, REMEDIES};
+use crate::state::RevocationList;
 
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]
@@ -246,16 +246,19 @@ pub async fn fetch_clients(target: &AgentTarget, deadline: Instant) -> Result<No
     fetch_long_document(target, AgentRequest::get(CLIENTS_PATH), deadline).await
 }
 
-pub async fn fetch_revocations(target: &AgentTarget, deadline: Instant) -> Result<RevocationReport, AgentError> {
+pub async fn fetch_revocations<Report: DeserializeOwned>(
+    target: &AgentTarget,
+    deadline: Instant,
+) -> Result<Report, AgentError> {
     fetch_long_document(target, AgentRequest::get(REVOCATIONS_PATH), deadline).await
 }
 
 /// Has an agent merge these entries into its list. The report may be from before the engine has loaded them.
-pub async fn send_revocations(
+pub async fn send_revocations<Report: DeserializeOwned>(
     target: &AgentTarget,
     changes: &RevocationList,
     deadline: Instant,
-) -> Result<RevocationReport, AgentError> {
+) -> Result<Report, AgentError> {
     let request = AgentRequest { method: Method::POST, body: changes.render(), ..AgentRequest::get(REVOKE_PATH) };
     fetch_long_document(target, request, deadline).await
 }

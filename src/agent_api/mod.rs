@@ -25,6 +25,8 @@ pub use page::node_status::{broker_label, controller_label};
 pub use page::quorum::{state_label, voter_label};
 pub use page::{CONTENT_SECURITY_POLICY, PAGE_CONTENT_TYPE, health_label, render_page};
 pub use recovery::{RecoveryCall, serve_recovery};
-pub use routes::{HostNames, ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
+pub use routes::{
+    CLIENTS_PATH, HostNames, ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH, REVOCATIONS_PATH, REVOKE_PATH,
+};
 pub use server::{AccessQuery, AccessRequest, AgentServerContext, AgentSockets, PeerCheckRequest, listen, serve};
 pub use waiting_callers::MAX_WAITING_PER_SOURCE;

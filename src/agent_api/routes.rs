@@ -15,7 +15,6 @@ use std::net::IpAddr;
 
 use hyper::{HeaderMap, Method, StatusCode, header};
 
-use crate::access::{CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH};
 use crate::base::Reason;
 use crate::deprecated::PRESTOP_HEADER_VALUE;
 use crate::health::{
@@ -213,6 +212,14 @@ fn may_be_from_browser(headers: &HeaderMap) -> bool {
     let has_order_header = headers.get(ORDER_HEADER).is_some_and(|found| found == ORDER_HEADER_VALUE);
     !has_order_header || headers.contains_key(header::ORIGIN)
 }
+
+/// Both are at the orders port. The body for the second is a [`RevocationList`] with changes.
+pub const REVOCATIONS_PATH: &str = "/v1/revocations";
+
+pub const REVOKE_PATH: &str = "/v1/revoke";
+
+/// At the orders port, because the response has names.
+pub const CLIENTS_PATH: &str = "/v1/clients";
 
 #[cfg(test)]
 mod tests {

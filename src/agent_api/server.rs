@@ -19,7 +19,6 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::access::RevocationList;
 use crate::agent_api::address::AgentListenAddresses;
 use crate::agent_api::recovery::{RecoveryCall, recovery_response};
 use crate::agent_api::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
@@ -37,6 +36,7 @@ use crate::health::{
     ProbeDurations, ScaleDownBody, Snapshot, Watchdog,
 };
 use crate::quorum::{StopDecision, StopFinding};
+use crate::state::RevocationList;
 
 #[derive(Debug)]
 pub struct AgentSockets {

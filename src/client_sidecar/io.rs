@@ -7,13 +7,13 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::access::{PresentedCertificate, SerialNumber};
 use crate::base::disk::{DiskStep, FileContent, SymlinkHandling};
 use crate::base::{Reason, ReportedError, disk};
 use crate::certificates::{CertificateBundle, ClientAccess, InstalledStores, SignerClient, StoreFormat, StoreRole};
 use crate::client_sidecar::files::{CA_FOLDER, ClientFiles, FILE_MODE, FOLDER_MODE, PASSWORD_FILE};
 use crate::client_sidecar::renewal;
 use crate::client_sidecar::renewal::ClientSchedule;
+use crate::clients::{PresentedCertificate, SerialNumber};
 use crate::health::ClientEngineState;
 use crate::pki::StorePassword;
 use crate::{certificates, pki, reload};

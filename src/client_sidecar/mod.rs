@@ -18,13 +18,13 @@ use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use crate::access::PresentedCertificate;
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::base::{Reason, ReportedError, error_chain, lock};
 use crate::certificates::SignerClient;
 use crate::client_sidecar::io::{ClientFolder, InstalledClient};
 use crate::client_sidecar::renewal::ClientSchedule;
 use crate::client_sidecar::server::ClientSidecarState;
+use crate::clients::PresentedCertificate;
 use crate::cluster::SIGNER_ADDRESS;
 use crate::kubernetes::{CLIENT_FOLDER, CLIENT_REPORT_FOLDER, CLIENT_SIDECAR_PORT};
 use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs, whole_time};

@@ -9,12 +9,12 @@ use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 use tokio::sync::{Notify, watch};
 
-use crate::access::PresentedCertificate;
 use crate::base::network::{HttpPort, HttpResponse, RefusalBody};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, lock, network};
 use crate::client_sidecar::io::{ClientFolder, InstalledClient};
 use crate::client_sidecar::renewal;
+use crate::clients::PresentedCertificate;
 use crate::health::{CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus};
 use crate::pki::Certificate;
 

@@ -18,7 +18,6 @@ mod output;
 pub use agents::query_agent;
 pub use checks::agents::{AgentReport, check_agents, snapshots, unexplained_health};
 pub use checks::changed_node::{DownNode, check_changed_nodes, nodes_that_cannot_join};
-pub use checks::clients::{check_clients, is_waiting_application, waiting_applications};
 pub use checks::comparison::{NodeDetails, add_differences, compare_clocks, compare_links, lacks_cause};
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
 pub use checks::installation::{

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::{PresentedCertificate, SerialNumber};
 use crate::base::reporting::BoundedText;
+use crate::clients::{PresentedCertificate, SerialNumber};
 use crate::pki::Fingerprint;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,9 +18,9 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::access::{FailureCause, ListenerClients};
 use crate::base::NamedEnum;
 use crate::base::reporting::HealthCondition;
+use crate::clients::{FailureCause, ListenerClients};
 use crate::deprecated::RenamedMetric;
 use crate::health::probe;
 use crate::health::probe::Probe;

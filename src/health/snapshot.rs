@@ -9,10 +9,10 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::ListenerClients;
 use crate::base::reporting::open_enum::OpenEnum;
 use crate::base::reporting::{BoundedText, HealthCondition, ReasonText, json_format, open_enum};
 use crate::base::{ClockStep, Reason, named_enum};
+use crate::clients::ListenerClients;
 use crate::cluster::{ProcessRoles, ReloadSetting};
 use crate::health::order::OrderStatus;
 use crate::kafka::NodeId;

@@ -22,6 +22,7 @@ use crate::cluster::{PropertyLine, SECRETS_FILE};
 use crate::node::{
     ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs,
 };
+use crate::operations::access;
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
 use crate::state::STATE_CONFIG_MAP;
@@ -173,7 +174,7 @@ fn plan(
     steps.extend(certificates.iter().flat_map(|checked| checked.steps.iter().cloned()));
     steps.extend(engine_steps.into_iter().flatten());
     let bundles = certificates.iter().map(|checked| (checked.name.clone(), checked.bundle.clone())).collect();
-    let (revocation_steps, revocation_notes) = node::plan_revocations(inputs, &args.inputs.settings, &bundles)?;
+    let (revocation_steps, revocation_notes) = access::plan_revocations(inputs, &args.inputs.settings, &bundles)?;
     steps.extend(revocation_steps);
     steps.push(accepted_settings_step(inputs, settings));
     steps.extend(property_file_steps(inputs));

@@ -6,7 +6,6 @@ mod inputs;
 mod first_start;
 mod certificates;
 mod engine;
-mod revocations;
 mod notes;
 mod desired_storage;
 mod next_start;
@@ -34,7 +33,4 @@ pub use local_agent::{AttachedAgent, accepted_inputs};
 pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 pub use password_file::{password_warning, read_password};
-pub use revocations::{
-    InstalledBundles, RevocationFiles, node_certificates, plan_revocations, read_saved_revocations, revocation_steps,
-};
 pub use start_inputs::read_start_inputs;

@@ -16,3 +16,4 @@ pub mod adoption;
 pub mod membership;
 pub mod replacement;
 pub mod recovery;
+pub mod access;

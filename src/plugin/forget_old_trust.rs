@@ -6,7 +6,7 @@ use crate::base::reporting::BoundedText;
 use crate::certificates::AnchorFingerprints;
 use crate::on_call;
 use crate::on_call::OldTrustArgs;
-use crate::plugin::application_pods::{QuietPeriodArgs, observe_clients};
+use crate::operations::access::{QuietPeriodArgs, observe_clients};
 use crate::program::{CommandError, print_note};
 use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, PodSelectionArgs, SettingsConfigMap, with_cluster,

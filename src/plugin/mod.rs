@@ -5,9 +5,7 @@
 
 mod decisions;
 mod all_clusters;
-mod cluster_clients;
 mod status;
-mod clients;
 mod page;
 mod check;
 mod doctor;
@@ -16,11 +14,6 @@ mod signer;
 mod client_signing;
 mod client;
 mod renew;
-mod revocation_store;
-mod revocation_table;
-mod application_pods;
-mod revoked_pod;
-mod revoke;
 mod rotation_observer;
 mod rotation_actions;
 mod rotate_ca;
@@ -36,21 +29,20 @@ use std::path::Path;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
+use crate::operations::access::{KubectlClientsArgs, KubectlRevokeArgs};
 use crate::operations::adoption::KubectlAdoptArgs;
 use crate::operations::membership::{KubectlDrainArgs, KubectlRebalanceArgs, KubectlScaleArgs, KubectlUpgradeArgs};
 use crate::operations::recovery::KubectlRecoverQuorumArgs;
 use crate::operations::replacement::KubectlReplaceArgs;
-use crate::operations::{adoption, membership, recovery, replacement};
+use crate::operations::{access, adoption, membership, recovery, replacement};
 use crate::plugin::check::KubectlCheckArgs;
 use crate::plugin::client::KubectlClientArgs;
-use crate::plugin::clients::KubectlClientsArgs;
 use crate::plugin::doctor::KubectlDoctorArgs;
 use crate::plugin::explain::KubectlExplainArgs;
 use crate::plugin::forget_old_trust::KubectlForgetOldTrustArgs;
 use crate::plugin::log_level::KubectlLogLevelArgs;
 use crate::plugin::renew::KubectlRenewArgs;
 use crate::plugin::restart::KubectlRestartArgs;
-use crate::plugin::revoke::KubectlRevokeArgs;
 use crate::plugin::rotate_ca::KubectlRotateCaArgs;
 use crate::plugin::signer::KubectlSignerCommand;
 use crate::plugin::status::KubectlStatusArgs;
@@ -168,7 +160,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
     let KubectlCommandLine { cluster, command } = line;
     match command {
         KubectlCommand::Status(args) => status::run(cluster, args),
-        KubectlCommand::Clients(args) => clients::run(cluster, args),
+        KubectlCommand::Clients(args) => access::show_clients(cluster, args),
         KubectlCommand::Page { port, orders } => {
             page::run(cluster, *port, orders.port).map(|()| CommandOutput::default())
         }
@@ -176,7 +168,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Check(args) => check::run(cluster, args),
         KubectlCommand::Adopt(args) => adoption::adopt(cluster, args),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
-        KubectlCommand::Revoke(args) => revoke::run(cluster, args),
+        KubectlCommand::Revoke(args) => access::revoke(cluster, args),
         KubectlCommand::RotateCa(args) => rotate_ca::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::ForgetOldTrust(args) => forget_old_trust::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::LogLevel(args) => log_level::run(cluster, args).map(|()| CommandOutput::default()),

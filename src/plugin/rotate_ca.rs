@@ -9,9 +9,8 @@ use tokio::time::{Instant, sleep};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::on_call::{parse_timeout, span};
+use crate::operations::access::{QuietPeriodArgs, RotationHold, UNKNOWN_CLIENTS};
 use crate::pki::Fingerprint;
-use crate::plugin::application_pods::QuietPeriodArgs;
-use crate::plugin::decisions::client_evidence::{RotationHold, UNKNOWN_CLIENTS};
 use crate::plugin::decisions::rotation_stage::{
     RotationAction, RotationOverrides, RotationStage, RotationStep, next_step,
 };

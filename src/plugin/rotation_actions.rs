@@ -10,7 +10,7 @@ use crate::cluster::ClusterPod;
 use crate::health::OrderKind;
 use crate::kubernetes::ResourcePath;
 use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
-use crate::plugin::application_pods;
+use crate::operations::access;
 use crate::plugin::decisions::rotation_stage::RotationAction;
 use crate::plugin::rotation_observer::ObservedRotation;
 use crate::program::CommandError;
@@ -55,7 +55,7 @@ impl RotationActor<'_> {
             self.announce(action);
             pods.push(pod.as_str());
         }
-        for (pod, result) in pods.iter().zip(application_pods::order_refresh(self.session, &pods).await) {
+        for (pod, result) in pods.iter().zip(access::order_refresh(self.session, &pods).await) {
             if let Err(error) = result {
                 self.progress.print(&format!("  {pod}: {}", error_chain(&error)));
             }

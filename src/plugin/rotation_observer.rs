@@ -9,9 +9,9 @@ use crate::cluster::{CertificateConfig, Cluster, ClusterPod, ConfiguredSource, R
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
 use crate::kubernetes::{ApiResource, MODE_ANNOTATION, ResourcePath, TRUST_CONFIG_MAP};
 use crate::on_call::AgentResponse;
+use crate::operations::access;
+use crate::operations::access::RotationHold;
 use crate::pki::Certificate;
-use crate::plugin::application_pods;
-use crate::plugin::decisions::client_evidence::RotationHold;
 use crate::plugin::decisions::rotation_stage::{NodeStore, RotationObservation};
 use crate::program::{CommandError, Exit};
 use crate::reload::LeafStatus;
@@ -77,7 +77,7 @@ impl<'a> RotationObserver<'a> {
         let keeping = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(keeps_connections));
         let keep_connections = keeping.map(|(agent, _)| agent.name.clone()).collect();
         let policy = settings.clients.as_ref();
-        let clients = application_pods::observe_clients(session, &pods, self.orders_port, policy, self.quiet_period);
+        let clients = access::observe_clients(session, &pods, self.orders_port, policy, self.quiet_period);
         let listeners = settings
             .listeners
             .iter()

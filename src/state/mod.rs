@@ -15,8 +15,11 @@
 //! ```
 
 mod recovery_record;
+mod revocation_list;
 mod records;
 mod io;
+#[cfg(test)]
+pub(crate) mod testing;
 
 pub use io::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use records::{
@@ -24,3 +27,4 @@ pub use records::{
 };
 pub use recovery_record::{LogPosition, MAX_RECORD_BYTES, RECOVERY_KEY, RecoveryRecord};
 pub(crate) use recovery_record::{RecoveryPreparation, RecoveryStage, SeedPlan, StartedRecovery};
+pub use revocation_list::{REVOCATIONS_KEY, Revocation, RevocationList, RevokedGroup};

@@ -6,11 +6,11 @@ use std::time::SystemTime;
 
 use serde_json::{Value, json};
 
-use crate::access::{REVOCATIONS_KEY, RevocationList};
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY};
 use crate::kafka::ClusterId;
 use crate::state::recovery_record::{RECOVERY_KEY, RecoveryRecord};
+use crate::state::revocation_list::{REVOCATIONS_KEY, RevocationList};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateRecord {

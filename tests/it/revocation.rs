@@ -5,13 +5,13 @@
 use std::fs;
 use std::time::{Duration, SystemTime};
 
-use kraftlet::access::{
-    CLIENTS_PATH, ClientAddress, CoverageGap, NodeCertificate, NodeClients, ObservedClient, PresentedCertificate,
-    REVOCATIONS_KEY, REVOCATIONS_PATH, REVOKE_PATH, ReportedRevocation, Revocation, RevocationList, RevocationReport,
-};
+use kraftlet::agent_api::{CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH};
 use kraftlet::base::Reason;
 use kraftlet::base::reporting::BoundedText;
+use kraftlet::clients::{ClientAddress, CoverageGap, NodeClients, ObservedClient, PresentedCertificate};
+use kraftlet::operations::access::{NodeCertificate, ReportedRevocation, RevocationReport};
 use kraftlet::pki::Fingerprint;
+use kraftlet::state::{REVOCATIONS_KEY, Revocation, RevocationList};
 use serde_json::{Value, json};
 
 use crate::fake_kubectl_proxy::FakeCluster;

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use kraftlet::access::{REVOCATIONS_KEY, RevocationList};
 use kraftlet::kafka::ClusterId;
-use kraftlet::state::{RECOVERY_KEY, RecoveryRecord};
+use kraftlet::state::{RECOVERY_KEY, REVOCATIONS_KEY, RecoveryRecord, RevocationList};
 use serde_json::{Value, json};
 use tokio::task::yield_now;
 use tokio::time::timeout;

@@ -2,8 +2,8 @@
 
 use std::time::SystemTime;
 
-use crate::access::{ClusterClients, expiring_clients};
 use crate::agent_api::page::html::{DisplayLevel, Html};
+use crate::clients::{ClusterClients, expiring_clients};
 use crate::health::AccessSnapshot;
 
 const MAX_CLIENTS: usize = 100;
@@ -76,8 +76,8 @@ fn table_end(page: &mut Html, left_out: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::NodeClients;
-    use crate::access::testing::{at, certificate, client, cluster, failure, node};
+    use crate::clients::NodeClients;
+    use crate::clients::testing::{at, certificate, client, cluster, failure, node};
 
     #[test]
     fn names_stay_text_and_the_page_is_bounded() {

@@ -2,10 +2,10 @@
 
 use std::time::SystemTime;
 
-use crate::access::ClusterClients;
 use crate::agent_api::page::html::{DisplayLevel, Html, StatusLabel};
 use crate::agent_api::page::{channels, clients, health_label, node_status, page_start, quorum_tile, tile};
 use crate::base::reporting::BoundedText;
+use crate::clients::ClusterClients;
 use crate::health::Snapshot;
 
 /// The name of a pod, and the snapshot of its agent or an error message.

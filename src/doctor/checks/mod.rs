@@ -4,7 +4,6 @@ pub(super) mod properties;
 pub(super) mod stores;
 pub(super) mod engine;
 pub(super) mod kafka_log;
-pub(super) mod clients;
 pub(super) mod disk;
 pub(super) mod clock;
 pub(super) mod listeners;

@@ -4,6 +4,4 @@
 
 pub(super) mod restart_order;
 pub(super) mod client_access;
-pub(super) mod client_evidence;
 pub(super) mod rotation_stage;
-pub(super) mod revocation_limits;

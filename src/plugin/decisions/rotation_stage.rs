@@ -9,8 +9,8 @@ use std::fmt;
 use crate::base::reporting::BoundedText;
 use crate::certificates::AnchorFingerprints;
 use crate::health::{ClientEngineState, ClientSidecarStatus, OrderKind};
+use crate::operations::access::{ClientEvidence, RotationHold};
 use crate::pki::Fingerprint;
-use crate::plugin::decisions::client_evidence::{ClientEvidence, RotationHold};
 use crate::signer::CaRotationOrder;
 
 #[derive(Debug, Clone)]
@@ -288,11 +288,13 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::access::testing::{DAY, at, certificate, client, cluster, failure, node, revocation};
-    use crate::access::{CoverageGap, FailedHandshakes, FailureCause, ObservedClient, RevocationList};
     use crate::base::Reason;
+    use crate::clients::testing::{DAY, at, certificate, client, cluster, failure, node};
+    use crate::clients::{CoverageGap, FailedHandshakes, FailureCause, ObservedClient};
     use crate::cluster::parse_settings;
-    use crate::plugin::decisions::client_evidence::ApplicationPod;
+    use crate::operations::access::ApplicationPod;
+    use crate::state::RevocationList;
+    use crate::state::testing::revocation;
 
     const NOW: u64 = DAY / 2;
 

@@ -9,10 +9,10 @@ use crate::diagnosis::DoctorReport;
 use crate::doctor::{ContainerFault, DownNode, NodeDetails, PlacedNode};
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, object_name};
-use crate::operations::recovery;
+use crate::operations::{access, recovery};
 use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};
 use crate::plugin::doctor::machines::Machines;
-use crate::plugin::doctor::{agents, clients, dependencies, logs, stateful_sets};
+use crate::plugin::doctor::{agents, dependencies, logs, stateful_sets};
 use crate::session::ClusterSession;
 use crate::{doctor, program, session};
 
@@ -54,8 +54,8 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     if doctor::lacks_cause(&report) {
         compare_details(session, &snapshots, &machines, &mut report).await;
     }
-    clients::check_clients(session, &snapshots, orders_port, &mut report).await;
-    clients::check_applications(session, &settings, &mut report).await;
+    access::check_clients(session, &snapshots, orders_port, &mut report).await;
+    access::check_applications(session, &settings, &mut report).await;
     report.add_checks(of_dependencies.check_count, of_dependencies.all);
     report.unchecked.extend(of_dependencies.unchecked);
     doctor::withdraw_harmful_restarts(&mut report.all);

@@ -8,7 +8,6 @@ mod machines;
 mod dependencies;
 mod stateful_sets;
 mod agents;
-mod clients;
 mod cluster_report;
 
 use std::time::Duration;

@@ -11,7 +11,7 @@ use std::time::{Instant, SystemTime};
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
-use kraftlet::access::PresentedCertificate;
+use kraftlet::clients::PresentedCertificate;
 use serde_json::{Value, json};
 
 use crate::api_stand_in::{ApiStandIn, USER};

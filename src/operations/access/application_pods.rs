@@ -1,0 +1,125 @@
+//! Finds the pods of applications that have the sidecar, and queries them through a port-forward.
+
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use crate::agent_api::{AgentError, AgentTarget};
+use crate::base::error_chain;
+use crate::cluster::{ClientPolicy, ClusterPod};
+use crate::health::ClientSidecarStatus;
+use crate::kubernetes::{
+    ApiError, ApiResource, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, CLIENT_SIDECAR_PORT, SettingsReference,
+    annotation, list, object_name, text,
+};
+use crate::on_call::parse_timeout;
+use crate::operations::access::agent_reports::{collect_clients, collect_revocations};
+use crate::operations::access::client_evidence::{ApplicationPod, ClientEvidence};
+use crate::operations::access::selection::ClusterAccess;
+use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::{agent_api, program};
+
+#[derive(Debug, Args)]
+pub(crate) struct QuietPeriodArgs {
+    /// How long a client counts as present after its last connection; the nodes must have run for that long
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_timeout)]
+    pub quiet_period: Duration,
+}
+
+/// Each query is a connection through the API server and a kubelet.
+const MAX_CONCURRENT_QUERIES: usize = 16;
+
+/// What the nodes in `pods` have seen, and what the applications that `policy` allows report.
+pub(crate) async fn observe_clients(
+    session: &ClusterSession,
+    pods: &[ClusterPod],
+    orders_port: u16,
+    policy: Option<&ClientPolicy>,
+    quiet_period: Duration,
+) -> Result<ClientEvidence, ApiError> {
+    // The nodes come first, so that the sidecars know every leaf that these have seen.
+    let (seen, nodes) =
+        tokio::join!(collect_clients(session, pods, orders_port), collect_revocations(session, pods, orders_port));
+    let revoked = ClusterAccess { nodes, ..ClusterAccess::default() }.known_entries();
+    let mut applications = Vec::new();
+    for namespace in policy.map(ClientPolicy::namespaces).unwrap_or_default() {
+        applications.extend(query_namespace(session, namespace).await?);
+    }
+    let now = seen.listed_at.unwrap_or_else(SystemTime::now);
+    Ok(ClientEvidence { seen, revoked, pods: applications, policy: policy.cloned(), quiet_period, now })
+}
+
+/// Makes the sidecars of these pods (`<namespace>/<name>`) query the signer now.
+pub(crate) async fn order_refresh(session: &ClusterSession, pods: &[&str]) -> Vec<Result<(), AgentError>> {
+    let order = |pod: &&str| {
+        let (namespace, name) = pod.split_once('/').unwrap_or_default();
+        let target = sidecar(session, namespace, name);
+        async move { agent_api::refresh_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await }
+    };
+    program::run_concurrently(MAX_CONCURRENT_QUERIES, Vec::from_iter(pods.iter().map(order))).await
+}
+
+/// What the sidecar of one pod reports, or why that is unknown.
+pub(crate) async fn query_pod(
+    session: &ClusterSession,
+    namespace: &str,
+    pod: &Value,
+) -> Result<ClientSidecarStatus, String> {
+    let target = sidecar(session, namespace, object_name(pod));
+    status_of(pod, agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await)
+}
+
+async fn query_namespace(session: &ClusterSession, namespace: &str) -> Result<Vec<ApplicationPod>, ApiError> {
+    let own_namespace = session.api.namespace();
+    let mut pods: Vec<Value> = session.api.list(&ApiResource::PODS.in_namespace(namespace)?, CLIENT_ANNOTATION).await?;
+    pods.retain(|pod| {
+        let settings = annotation(pod, CLIENT_ANNOTATION).and_then(|text| text.parse::<SettingsReference>().ok());
+        settings.is_none_or(|settings| settings.namespace(namespace) == own_namespace) && has_files(pod)
+    });
+    let query = |pod: &Value| {
+        let target = sidecar(session, namespace, object_name(pod));
+        async move { agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await }
+    };
+    let responses = program::run_concurrently(MAX_CONCURRENT_QUERIES, Vec::from_iter(pods.iter().map(query))).await;
+    let cluster = format!("{own_namespace}.{}", session.cluster);
+    let mut applications: Vec<ApplicationPod> = pods
+        .iter()
+        .zip(responses)
+        .map(|(pod, response)| ApplicationPod {
+            name: format!("{namespace}/{}", object_name(pod)),
+            status: status_of(pod, response),
+        })
+        .collect();
+    // The namespace may have several clusters.
+    applications.retain(|pod| !pod.status.as_ref().is_ok_and(|status| status.cluster != cluster));
+    Ok(applications)
+}
+
+/// A pod that has ended needs no files, and one that has not started will get the present ones.
+fn has_files(pod: &Value) -> bool {
+    let status = pod.get("status");
+    let has_ended = matches!(status.and_then(|status| text(status, "phase")), Some("Succeeded" | "Failed"));
+    let has_written = |container: &Value| {
+        let exit_code = container.pointer("/state/terminated/exitCode").and_then(Value::as_i64);
+        text(container, "name") == Some(CLIENT_INIT_CONTAINER) && exit_code == Some(0)
+    };
+    !has_ended && list(status, "initContainerStatuses").iter().any(has_written)
+}
+
+fn status_of(pod: &Value, response: Result<ClientSidecarStatus, AgentError>) -> Result<ClientSidecarStatus, String> {
+    let status = response.map_err(|error| error_chain(&error))?;
+    if pod.pointer("/metadata/uid").and_then(Value::as_str) != Some(status.pod_uid.as_str()) {
+        return Err(format!("the sidecar of another pod responds at port {CLIENT_SIDECAR_PORT}"));
+    }
+    Ok(status)
+}
+
+fn sidecar(session: &ClusterSession, namespace: &str, pod: &str) -> AgentTarget {
+    AgentTarget::PortForward {
+        api: session.api.with_namespace(namespace),
+        pod: pod.to_owned(),
+        port: CLIENT_SIDECAR_PORT,
+    }
+}

@@ -1,0 +1,98 @@
+//! Names the clients that cannot connect, or soon will not. The cluster itself works, so each finding is a warning.
+
+use std::time::{Duration, SystemTime};
+
+use crate::base::Reason;
+use crate::base::reporting::{BoundedText, rfc3339};
+use crate::clients::{ClusterClients, FailedHandshakes, FailureCause, expiring_clients};
+use crate::cluster::ClusterPod;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand, without_secrets};
+use crate::health::Snapshot;
+use crate::kubernetes::{CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, SettingsReference};
+
+/// A client that still fails has tried again within this time.
+const RECENT: Duration = Duration::from_mins(10);
+
+/// The signer issues the first certificate of an application within seconds.
+const MAX_INIT_DURATION: Duration = Duration::from_mins(1);
+
+/// `snapshots` name the listeners for clients. Other checks report failures between the nodes.
+pub fn evaluate_clients(found: &ClusterClients, snapshots: &[&Snapshot], now: SystemTime) -> Vec<DoctorFinding> {
+    let listeners = || snapshots.iter().filter_map(|one| one.access.as_ref()).flat_map(|access| &access.listeners);
+    let is_for_clients = |name: &BoundedText| listeners().any(|one| one.listener == *name);
+    let clients = CheckedObject::new(DoctorArea::Kafka, "clients");
+    let mut findings = Vec::new();
+    let failing = found.failures.iter().filter(|one| is_for_clients(&one.listener) && is_lasting(one, now));
+    let failing = Vec::from_iter(failing.map(|one| {
+        format!("{} from {} at {}: {}", one.principal(), one.address, one.listener, one.cause.explanation())
+    }));
+    if !failing.is_empty() {
+        let cause = "TLS handshakes of clients have failed in the last ten minutes";
+        findings.push(clients.warning(Reason::ClientHandshakesFailing, cause).with_evidence_lines(failing));
+    }
+    let expiring = expiring_clients(&found.clients, now).into_iter().filter(|one| is_for_clients(&one.listener));
+    let expiring = Vec::from_iter(expiring.filter_map(|client| {
+        let certificate = client.certificate.as_ref()?;
+        Some(format!("{}, serial {}: {:.0}", client.principal(), certificate.serial, rfc3339(certificate.not_after)))
+    }));
+    if !expiring.is_empty() {
+        let cause = "clients use certificates that expire soon or have expired; after that they cannot connect again";
+        findings.push(clients.warning(Reason::ClientCertificatesExpiring, cause).with_evidence_lines(expiring));
+    }
+    findings.into_iter().map(|finding| finding.with_next(NextCommand::Clients)).collect()
+}
+
+/// Whether `pod` is an application that has waited too long for its first certificate. `settings` is the name of the
+/// cluster's ConfigMap in `namespace`.
+pub fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str, now: SystemTime) -> bool {
+    let annotation = pod.metadata.annotations.get(CLIENT_ANNOTATION);
+    let is_of_cluster = annotation.and_then(|text| text.parse::<SettingsReference>().ok()).is_some_and(|reference| {
+        reference.name() == settings && reference.namespace(&pod.metadata.namespace) == namespace
+    });
+    let is_late = pod.created_at().is_some_and(|created| SystemTime::from(created) + MAX_INIT_DURATION < now);
+    is_of_cluster && is_late && pod.is_running(CLIENT_INIT_CONTAINER)
+}
+
+/// `log` is that of the init container of the first pod, if it could be read.
+pub fn waiting_applications(pods: &[ClusterPod], log: Option<&str>) -> DoctorFinding {
+    let cause = format!("pods do not start, because their container {CLIENT_INIT_CONTAINER} gets no certificate");
+    let last_line = log.and_then(|log| log.lines().last()).map(without_secrets);
+    let names = pods.iter().map(|pod| format!("pod {} in namespace {}", pod.name(), pod.metadata.namespace));
+    let found = CheckedObject::new(DoctorArea::Kafka, "applications").warning(Reason::ClientFilesNotWritten, cause);
+    found.with_evidence_lines(last_line).with_evidence_lines(names)
+}
+
+/// Leaves out what port scans, health checks and clients that stop cause, as the alert `KraftletClientHandshakesFailing`
+/// does. A revoked client needs no alert, but is named here.
+fn is_lasting(failure: &FailedHandshakes, now: SystemTime) -> bool {
+    let is_noise = matches!(failure.cause, FailureCause::NotTls | FailureCause::Closed | FailureCause::Other);
+    !is_noise && now.duration_since(failure.last_failed_at).unwrap_or_default() <= RECENT
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clients::NodeClients;
+    use crate::clients::testing::{DAY, at, certificate, client, cluster, failure, node};
+    use crate::health::testing::full_snapshot;
+
+    #[test]
+    fn failing_and_expiring_clients_are_named() {
+        let shop = certificate("CN=shop", "1a");
+        let failures = vec![
+            failure(&certificate("CN=old", "2")),
+            FailedHandshakes { cause: FailureCause::Closed, ..failure(&shop) },
+            FailedHandshakes { cause: FailureCause::NotTls, ..failure(&shop) },
+            FailedHandshakes { cause: FailureCause::Other, ..failure(&shop) },
+            FailedHandshakes { listener: BoundedText::new("CONTROLLER"), ..failure(&shop) },
+        ];
+        let found = cluster(vec![Ok(NodeClients { failures, ..node(vec![client(&shop, 1)]) })]);
+        let evidence = |seconds| {
+            let findings = evaluate_clients(&found, &[&full_snapshot()], at(seconds));
+            Vec::from_iter(findings.iter().flat_map(|one| &one.evidence).map(BoundedText::to_string))
+        };
+        assert_eq!(evidence(600), ["User:CN=old from 10.0.0.8 at CLIENT: the client's certificate has expired"]);
+        assert_eq!(evidence(601), [""; 0]);
+        assert_eq!(evidence(360 * DAY), ["User:CN=shop, serial 1a: 2028-01-15T08:00:00Z"]);
+    }
+}

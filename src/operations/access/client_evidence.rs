@@ -1,0 +1,225 @@
+//! Which clients a step of a CA rotation could lock out, by what the nodes and the sidecars of applications report.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use crate::certificates::AnchorFingerprints;
+use crate::clients::{ClusterClients, FailureCause, ObservedClient, PresentedCertificate};
+use crate::cluster::ClientPolicy;
+use crate::health::{ClientEngineState, ClientSidecarStatus};
+use crate::on_call::{date, span};
+use crate::pki::MAX_BACKDATED_BY;
+use crate::state::RevocationList;
+
+#[derive(Debug, Clone)]
+pub(crate) struct ClientEvidence {
+    pub seen: ClusterClients,
+    pub revoked: RevocationList,
+    pub pods: Vec<ApplicationPod>,
+    pub policy: Option<ClientPolicy>,
+    /// How long a client counts as present after its last connection.
+    pub quiet_period: Duration,
+    /// By the clocks of the nodes.
+    pub now: SystemTime,
+}
+
+/// A pod with the sidecar.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ApplicationPod {
+    /// `<namespace>/<pod>`.
+    pub name: String,
+    /// Or why the sidecar has not responded.
+    pub status: Result<ClientSidecarStatus, String>,
+}
+
+/// Something that a stage waits for.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RotationHold {
+    /// A pod, a principal, [`UNKNOWN_CLIENTS`] or the signer.
+    pub name: String,
+    pub cause: String,
+    /// Whether it is a client without the sidecar, to which a person must give new files.
+    pub needs_new_files: bool,
+}
+
+/// The name for the clients that the nodes may have missed.
+pub(crate) const UNKNOWN_CLIENTS: &str = "unknown";
+
+/// Enough to find the client.
+const MAX_ADDRESSES: usize = 3;
+
+impl ClientEvidence {
+    /// The clients without the sidecar on these listeners. No observation shows which CAs they trust.
+    pub(crate) fn outside_clients(&self, listeners: &BTreeSet<String>) -> Vec<RotationHold> {
+        let is_outside = |client: &&ObservedClient| {
+            // A pod that has ended has no connections. So a connected client counts only if a sidecar reports its leaf.
+            let is_injected = client.certificate.as_ref().is_some_and(|one| {
+                self.pod_with(one).is_some() || (client.connections == 0 && self.is_of_sidecar(one))
+            });
+            listeners.contains(client.listener.as_str()) && !is_injected
+        };
+        let hold = |client: &ObservedClient| {
+            let cause = format!("it has no sidecar, so it is unknown whether it trusts the next CA{}", from(client));
+            self.hold_for(client, cause)
+        };
+        let can_connect = |client: &&ObservedClient| !self.has_expired(client);
+        let mut holds = Vec::from_iter(self.usable_clients().filter(can_connect).filter(is_outside).map(hold));
+        holds.sort();
+        holds.dedup_by(|later, first| later.name == first.name);
+        holds.extend(self.coverage_holds());
+        holds
+    }
+
+    /// The pods that have connected to Kafka, and in which no engine reports what the application has read.
+    pub(crate) fn pods_without_engine(&self) -> Vec<RotationHold> {
+        let cause = "it is unknown whether it reads the next CA from its files; if it does, or has restarted with \
+            them, add --trusted-outside";
+        let is_unconfirmed = |status: &ClientSidecarStatus| {
+            status.engine == ClientEngineState::NotUsed && self.seen.clients.iter().any(|one| is_from(one, status))
+        };
+        let pods = self.served_pods().filter(|pod| pod.status.as_ref().is_ok_and(is_unconfirmed));
+        pods.map(|pod| RotationHold::new(&pod.name, cause)).collect()
+    }
+
+    /// The clients that may still need one of the `old` CAs.
+    pub(crate) fn old_ca_users(&self, old: &AnchorFingerprints) -> Vec<RotationHold> {
+        let mut holds = BTreeSet::new();
+        for client in self.usable_clients().filter(|client| needs_any(client, old)) {
+            let Some(certificate) = &client.certificate else { continue };
+            let is_present = client.connections > 0 || self.is_recent(client.last_seen_at);
+            let usage = match client.connections {
+                0 => format!("it used a certificate of the old CA until {}", date(client.last_seen_at)),
+                _ => "it is connected with a certificate of the old CA".to_owned(),
+            };
+            match self.pod_with(certificate) {
+                // The removal ends its connections, and it opens new ones with the present leaf.
+                Some((_, status)) if status.engine == ClientEngineState::Current && has_left(status, old) => {}
+                Some((name, status)) if is_present || !self.has_returned(status, old) => {
+                    holds.insert(RotationHold::new(name, format!("{usage}; want its Kafka clients created again")));
+                }
+                None if is_present || !self.is_of_sidecar(certificate) && !self.is_replaced(client, old) => {
+                    let cause = format!("{usage} (serial {}){}", certificate.serial, from(client));
+                    holds.insert(self.hold_for(client, cause));
+                }
+                Some(_) | None => {}
+            }
+        }
+        holds.into_iter().chain(self.coverage_holds()).collect()
+    }
+
+    /// Without the pods whose present certificate is revoked.
+    pub(crate) fn served_pods(&self) -> impl Iterator<Item = &ApplicationPod> {
+        let is_revoked = |status: &ClientSidecarStatus| status.leaf.as_ref().is_some_and(|leaf| self.is_revoked(leaf));
+        self.pods.iter().filter(move |pod| !pod.status.as_ref().is_ok_and(is_revoked))
+    }
+
+    /// Without the nodes themselves, and without clients that have no connection and cannot open one.
+    fn usable_clients(&self) -> impl Iterator<Item = &ObservedClient> {
+        self.seen.clients.iter().filter(|client| {
+            let is_revoked = client.certificate.as_ref().is_some_and(|one| self.is_revoked(one));
+            let is_gone = client.connections == 0 && self.has_expired(client);
+            !client.is_node && !is_revoked && !is_gone
+        })
+    }
+
+    fn has_expired(&self, client: &ObservedClient) -> bool {
+        client.certificate.as_ref().is_some_and(|one| one.not_after < self.now)
+    }
+
+    /// The entries of a CRL are not reported, but the handshakes that have failed because of them are.
+    fn is_revoked(&self, certificate: &PresentedCertificate) -> bool {
+        let is_same = |client: &&ObservedClient| client.certificate.as_ref() == Some(certificate);
+        let last_served_at = self.seen.clients.iter().filter(is_same).map(|client| client.last_handshake_at).max();
+        let mut refusals = self.seen.failures.iter().filter(|one| one.certificate.as_ref() == Some(certificate));
+        self.revoked.revokes(certificate, self.now)
+            || refusals.any(|one| one.cause == FailureCause::Revoked && Some(one.last_failed_at) > last_served_at)
+    }
+
+    fn hold_for(&self, client: &ObservedClient, cause: String) -> RotationHold {
+        let needs_new_files = !client.certificate.as_ref().is_some_and(|one| self.is_of_sidecar(one));
+        RotationHold { needs_new_files, ..RotationHold::new(client.principal(), cause) }
+    }
+
+    /// Whether the principal of a client that is gone has connected with another CA. If not, it may be a nightly job.
+    fn is_replaced(&self, gone: &ObservedClient, old: &AnchorFingerprints) -> bool {
+        let is_successor = |other: &ObservedClient| {
+            let is_by_hand = other.certificate.as_ref().is_some_and(|one| !self.is_of_sidecar(one));
+            let is_later = other.last_seen_at >= gone.last_seen_at;
+            is_by_hand && is_later && other.principal() == gone.principal() && !needs_any(other, old)
+        };
+        self.usable_clients().any(is_successor)
+    }
+
+    /// Whether the pod has connected with another CA. If not, an idle client in it may still have its old leaf.
+    fn has_returned(&self, status: &ClientSidecarStatus, old: &AnchorFingerprints) -> bool {
+        self.usable_clients().any(|client| is_from(client, status) && !needs_any(client, old))
+    }
+
+    /// Whether a sidecar has requested the certificate. Its pod may have ended, and then its key is gone.
+    fn is_of_sidecar(&self, certificate: &PresentedCertificate) -> bool {
+        let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
+        let name = certificate.subject.as_str().strip_prefix("CN=").unwrap_or_default();
+        let fits = |policy: &ClientPolicy| policy.has_name(name) && lifetime <= policy.lifetime + MAX_BACKDATED_BY;
+        self.pod_with(certificate).is_some() || self.policy.as_ref().is_some_and(fits)
+    }
+
+    fn pod_with(&self, certificate: &PresentedCertificate) -> Option<(&str, &ClientSidecarStatus)> {
+        let mut pods = self.pods.iter().filter_map(|pod| Some((pod.name.as_str(), pod.status.as_ref().ok()?)));
+        pods.find(|(_, status)| status.serials.contains(&certificate.serial))
+    }
+
+    fn is_recent(&self, at: SystemTime) -> bool {
+        self.now.duration_since(at).unwrap_or_default() < self.quiet_period
+    }
+
+    /// That no client is listed counts only if every node has watched for the whole quiet period.
+    fn coverage_holds(&self) -> Vec<RotationHold> {
+        let causes = match self.seen.complete_since() {
+            Some(since) if self.is_recent(since) => {
+                vec![format!(
+                    "the nodes have listed their clients since {}; want {}",
+                    date(since),
+                    span(self.quiet_period)
+                )]
+            }
+            Some(_) => Vec::new(),
+            None if self.seen.nodes.is_empty() => vec!["no node lists its clients".to_owned()],
+            None => self.seen.gaps().iter().map(|gap| format!("no list of clients from {gap}")).collect(),
+        };
+        causes.into_iter().map(|cause| RotationHold::new(UNKNOWN_CLIENTS, cause)).collect()
+    }
+}
+
+impl RotationHold {
+    pub(crate) fn new(name: impl Into<String>, cause: impl Into<String>) -> Self {
+        Self { name: name.into(), cause: cause.into(), needs_new_files: false }
+    }
+}
+
+impl fmt::Display for RotationHold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.name, self.cause)
+    }
+}
+
+/// Also true if it is unknown which anchor has verified the client's certificate.
+fn needs_any(client: &ObservedClient, old: &AnchorFingerprints) -> bool {
+    client.certificate.is_some() && client.anchors.iter().all(|anchor| old.contains(anchor))
+}
+
+fn is_from(client: &ObservedClient, status: &ClientSidecarStatus) -> bool {
+    client.certificate.as_ref().is_some_and(|one| status.serials.contains(&one.serial))
+}
+
+fn has_left(status: &ClientSidecarStatus, old: &AnchorFingerprints) -> bool {
+    status.leaf_anchors.iter().any(|anchor| !old.contains(anchor))
+}
+
+/// The addresses of a client, as the end of a sentence.
+fn from(client: &ObservedClient) -> String {
+    let addresses: BTreeSet<&str> = client.addresses.iter().map(|one| one.address.as_str()).collect();
+    let more = if addresses.len() > MAX_ADDRESSES { " and others" } else { "" };
+    let shown = Vec::from_iter(addresses.into_iter().take(MAX_ADDRESSES)).join(", ");
+    if shown.is_empty() { shown } else { format!("; seen from {shown}{more}") }
+}

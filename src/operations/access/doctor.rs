@@ -1,0 +1,64 @@
+//! Checks the clients that the nodes have seen, and the applications that wait for their first certificate.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
+
+use crate::base::error_chain;
+use crate::cluster::{Cluster, ClusterPod};
+use crate::diagnosis::DoctorReport;
+use crate::health::Snapshot;
+use crate::kubernetes::{ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER};
+use crate::operations::access::agent_reports::collect_clients;
+use crate::operations::access::client_checks;
+use crate::session::{ClusterSession, read_last_lines};
+
+pub(crate) async fn check_clients(
+    session: &ClusterSession,
+    snapshots: &[&Snapshot],
+    orders_port: u16,
+    report: &mut DoctorReport,
+) {
+    if snapshots.iter().all(|snapshot| snapshot.access.is_none()) {
+        return;
+    }
+    // An agent that does not respond has a finding already.
+    let mut responding = session.pods.clone();
+    responding.retain(|pod| snapshots.iter().any(|snapshot| snapshot.node.pod.as_str() == pod.name()));
+    let clients = collect_clients(session, &responding, orders_port).await;
+    report.add_checks(2, client_checks::evaluate_clients(&clients, snapshots, SystemTime::now()));
+    if let Some(gap) = clients.gaps().first() {
+        report.add_unchecked(format_args!("the clients of {gap}"));
+    }
+}
+
+/// Checks the cluster's namespace, and those that the settings allow. These are by the names of their ConfigMaps.
+pub(crate) async fn check_applications(
+    session: &ClusterSession,
+    settings: &BTreeMap<String, Cluster>,
+    report: &mut DoctorReport,
+) {
+    let own_namespace = session.api.namespace();
+    let policies = settings.values().filter_map(|settings| settings.clients.as_ref());
+    let namespaces: BTreeSet<&str> = policies.flat_map(|policy| policy.namespaces()).chain([own_namespace]).collect();
+    let now = SystemTime::now();
+    let is_waiting = |pod: &ClusterPod| {
+        settings.keys().any(|name| client_checks::is_waiting_application(pod, own_namespace, name, now))
+    };
+    let mut waiting = Vec::new();
+    for namespace in namespaces {
+        match list_applications(session, namespace).await {
+            Ok(pods) => waiting.extend(pods.into_iter().filter(is_waiting)),
+            Err(error) => {
+                report.add_unchecked(format_args!("the applications in {namespace}: {}", error_chain(&error)))
+            }
+        }
+    }
+    let Some(first) = waiting.first() else { return };
+    let api = session.api.with_namespace(&first.metadata.namespace);
+    let log = read_last_lines(api, first.name().to_owned(), CLIENT_INIT_CONTAINER.to_owned()).await;
+    report.add_check([client_checks::waiting_applications(&waiting, log.as_deref().ok())]);
+}
+
+async fn list_applications(session: &ClusterSession, namespace: &str) -> ApiResult<Vec<ClusterPod>> {
+    session.api.list(&ApiResource::PODS.in_namespace(namespace)?, CLIENT_ANNOTATION).await
+}

@@ -1,0 +1,46 @@
+//! Gives the mounted revocations to the engine before Kafka starts.
+
+use std::path::Path;
+use std::time::SystemTime;
+
+use crate::base::disk::DiskStep;
+use crate::base::reporting::pluralize;
+use crate::base::{Reason, error_chain};
+use crate::cluster;
+use crate::node::NodeInputs;
+use crate::operations::access::node_files::{
+    InstalledBundles, RevocationFiles, node_certificates, read_saved_revocations, revocation_steps,
+};
+use crate::operations::access::node_revocations::NodeRevocations;
+use crate::operations::access::revocation_report::NodeCertificate;
+use crate::program::{CommandError, Exit};
+
+/// The part of `init`: its steps, and lines for its log. It is an error if Kafka would start without a source.
+pub fn plan_revocations(
+    inputs: &NodeInputs,
+    settings: &Path,
+    bundles: &InstalledBundles,
+) -> Result<(Vec<DiskStep>, Vec<String>), CommandError> {
+    let files = RevocationFiles::new(settings, &inputs.cluster, &inputs.node);
+    let warning = |reason: Reason, message: &str| format!("warning: {message} [{reason}]");
+    if !cluster::is_engine_configured(&inputs.server_properties.lines) {
+        let unused = warning(Reason::EngineNotUsed, "the setting `crls` has no effect without `reload: engine`");
+        return Ok((Vec::new(), Vec::from_iter((!files.crls.is_empty()).then_some(unused))));
+    }
+    let mut lines = Vec::new();
+    let mut revocations = read_saved_revocations(&inputs.run_folder).unwrap_or_else(|error| {
+        lines.push(warning(error.reason(), &error_chain(&error)));
+        NodeRevocations::default()
+    });
+    let now = SystemTime::now();
+    let problems = revocations.update(files.read(bundles), now).problems;
+    let refusals = problems.iter().filter(|problem| problem.prevents_start() && !problem.has_fallback);
+    let refusals = refusals.map(|problem| (problem.message.clone(), problem.reason)).collect();
+    CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)?;
+    lines.extend(problems.iter().map(|problem| warning(problem.reason, &problem.message)));
+    let for_engine = revocations.engine_list(&NodeCertificate::all_in_chains(&node_certificates(bundles)), now);
+    if for_engine.certificate_count() > 0 {
+        lines.push(format!("Kafka refuses {}", pluralize(for_engine.certificate_count(), "revoked certificate")));
+    }
+    Ok((revocation_steps(&inputs.run_folder, &revocations, for_engine.render()).into(), lines))
+}

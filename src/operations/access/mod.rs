@@ -1,0 +1,39 @@
+//! The clients that the nodes see, and the certificates that they refuse.
+//!
+//! The SSL engine in Kafka sees each connection and enforces a list. This module has the decisions around it:
+//!
+//! ```text
+//!  kubectl kraftlet revoke -> ConfigMaps --> init, agent --> revoked.txt --> engine
+//!            |                                 ^    ^  ^                       |
+//!            +--------- direct order ----------+  CRLs +---- revoked.json -----+
+//!                                                             clients.json
+//! ```
+
+mod crl;
+mod engine_list;
+mod node_revocations;
+mod revocation_report;
+mod selection;
+mod node_files;
+mod agent;
+mod client_checks;
+mod client_evidence;
+mod revocation_limits;
+mod agent_reports;
+mod application_pods;
+mod doctor;
+mod commands;
+mod init;
+#[cfg(test)]
+pub(crate) mod testing;
+
+pub(crate) use agent::access_loop::run as run_loop;
+pub(crate) use agent_reports::collect_clients;
+pub(crate) use application_pods::{QuietPeriodArgs, observe_clients, order_refresh};
+pub(crate) use client_evidence::{ApplicationPod, ClientEvidence, RotationHold, UNKNOWN_CLIENTS};
+pub(crate) use commands::clients::{KubectlClientsArgs, run as show_clients};
+pub(crate) use commands::revoke::{KubectlRevokeArgs, run as revoke};
+pub use crl::CrlFile;
+pub(crate) use doctor::{check_applications, check_clients};
+pub use init::plan_revocations;
+pub use revocation_report::{NodeCertificate, ReportedRevocation, RevocationReport};
