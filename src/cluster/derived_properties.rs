@@ -29,7 +29,10 @@ pub struct RenderContext<'a> {
 }
 
 /// All derived lines, and kraftlet's defaults, which users can override (origin `Default`).
-pub fn derived_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Result<Vec<PropertyLine>, TemplateError> {
+pub(super) fn derived_lines(
+    cluster: &Cluster,
+    context: &RenderContext<'_>,
+) -> Result<Vec<PropertyLine>, TemplateError> {
     let mut lines = identity_lines(cluster, context.node)?;
     lines.extend(listener_lines(cluster, context.node)?);
     lines.extend(security_lines(cluster, context));

@@ -13,7 +13,7 @@ use crate::kafka;
 use crate::kafka::{ConfigLineEffect, KafkaVersion};
 
 /// A message for each rule that the lines violate, with the origin of the line.
-pub fn rule_violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
+pub(super) fn rule_violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
     let lines = lines.iter().map(|line| (line.key.as_str(), line)).collect();
     let mut check = KafkaRulesCheck { lines, roles, version, violations: Vec::new() };
     check.quorum();

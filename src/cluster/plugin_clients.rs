@@ -28,7 +28,7 @@ const TOPIC_BASED_MANAGER: &str =
     "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager";
 
 /// The defaults for the clients of `__remote_log_metadata` (KIP-405). `user_lines` have increasing precedence.
-pub fn tiered_storage_lines(
+pub(super) fn tiered_storage_lines(
     cluster: &Cluster,
     context: &RenderContext<'_>,
     user_lines: &[PropertyLine],

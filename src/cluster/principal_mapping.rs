@@ -16,7 +16,7 @@ pub const BUILDER_KEY: &str = "principal.builder.class";
 pub(crate) const DEFAULT_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
 
 /// The rules of each listener that needs any. `user_lines` have increasing precedence.
-pub fn mapping_lines(
+pub(super) fn mapping_lines(
     cluster: &Cluster,
     node: &ClusterNode,
     super_users: &[String],
@@ -48,7 +48,7 @@ pub fn mapping_lines(
 }
 
 /// A message for each listener without super users whose rules a class of the user could ignore.
-pub fn mapping_violations(cluster: &Cluster, node: &ClusterNode, lines: &[PropertyLine]) -> Vec<String> {
+pub(super) fn mapping_violations(cluster: &Cluster, node: &ClusterNode, lines: &[PropertyLine]) -> Vec<String> {
     let listeners = cluster.listeners_of(node).filter(|listener| !listener.allows_super_users);
     let with_builder = listeners.filter(|listener| has_own_builder(lines, listener));
     let want = format!("want no {BUILDER_KEY} on it, because only Kafka's own class applies {RULES_KEY}");

@@ -8,7 +8,6 @@ mod agent_status;
 mod status;
 
 pub use agent_status::{MAX_CONCURRENT, fetch_status};
-pub(crate) use agent_status::{MAX_ENTRIES, check_status};
 pub use agents::SelectedAgent;
 pub use orders::{
     ForgetOldTrustArgs, OldTrustArgs, RenewArgs, forget_old_trust, parse_timeout, print_line, progress_bar, renew,

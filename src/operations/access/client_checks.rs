@@ -17,7 +17,7 @@ const RECENT: Duration = Duration::from_mins(10);
 const MAX_INIT_DURATION: Duration = Duration::from_mins(1);
 
 /// `snapshots` name the listeners for clients. Other checks report failures between the nodes.
-pub fn evaluate_clients(found: &ClusterClients, snapshots: &[&Snapshot], now: SystemTime) -> Vec<DoctorFinding> {
+pub(super) fn evaluate_clients(found: &ClusterClients, snapshots: &[&Snapshot], now: SystemTime) -> Vec<DoctorFinding> {
     let listeners = || snapshots.iter().filter_map(|one| one.access.as_ref()).flat_map(|access| &access.listeners);
     let is_for_clients = |name: &BoundedText| listeners().any(|one| one.listener == *name);
     let clients = CheckedObject::new(DoctorArea::Kafka, "clients");
@@ -44,7 +44,7 @@ pub fn evaluate_clients(found: &ClusterClients, snapshots: &[&Snapshot], now: Sy
 
 /// Whether `pod` is an application that has waited too long for its first certificate. `settings` is the name of the
 /// cluster's ConfigMap in `namespace`.
-pub fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str, now: SystemTime) -> bool {
+pub(super) fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str, now: SystemTime) -> bool {
     let annotation = pod.metadata.annotations.get(CLIENT_ANNOTATION);
     let is_of_cluster = annotation.and_then(|text| text.parse::<SettingsReference>().ok()).is_some_and(|reference| {
         reference.name() == settings && reference.namespace(&pod.metadata.namespace) == namespace
@@ -54,7 +54,7 @@ pub fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str,
 }
 
 /// `log` is that of the init container of the first pod, if it could be read.
-pub fn waiting_applications(pods: &[ClusterPod], log: Option<&str>) -> DoctorFinding {
+pub(super) fn waiting_applications(pods: &[ClusterPod], log: Option<&str>) -> DoctorFinding {
     let cause = format!("pods do not start, because their container {CLIENT_INIT_CONTAINER} gets no certificate");
     let last_line = log.and_then(|log| log.lines().last()).map(without_secrets);
     let names = pods.iter().map(|pod| format!("pod {} in namespace {}", pod.name(), pod.metadata.namespace));

@@ -30,7 +30,9 @@ pub(crate) mod testing;
 pub(crate) use agent::access_loop::run as run_loop;
 pub(crate) use agent_reports::collect_clients;
 pub(crate) use application_pods::{QuietPeriodArgs, observe_clients, order_refresh};
-pub(crate) use client_evidence::{ApplicationPod, ClientEvidence, RotationHold, UNKNOWN_CLIENTS};
+#[cfg(test)]
+pub(crate) use client_evidence::ApplicationPod;
+pub(crate) use client_evidence::{ClientEvidence, RotationHold, UNKNOWN_CLIENTS};
 pub(crate) use commands::clients::{KubectlClientsArgs, run as show_clients};
 pub(crate) use commands::revoke::{KubectlRevokeArgs, run as revoke};
 pub use crl::CrlFile;

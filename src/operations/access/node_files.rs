@@ -16,14 +16,14 @@ use crate::state::{RevocationList, StateRecord};
 
 /// The mounted sources of revocations.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RevocationFiles {
+pub(super) struct RevocationFiles {
     pub lists: [PathBuf; 2],
     /// Each with the names of the certificates whose CAs may sign it.
     pub crls: BTreeMap<PathBuf, Vec<String>>,
 }
 
 /// The installed certificates of a node, by their names.
-pub type InstalledBundles = BTreeMap<String, CertificateBundle>;
+pub(super) type InstalledBundles = BTreeMap<String, CertificateBundle>;
 
 /// The engine finds it beside its report folder (`RevocationList.FILE_NAME`). Kafka cannot write there.
 const ENGINE_LIST_FILE: &str = "revoked.txt";
@@ -38,7 +38,7 @@ const FILE_MODE: u32 = 0o644;
 
 impl RevocationFiles {
     /// `settings` is the path of the settings file.
-    pub fn new(settings: &Path, cluster: &Cluster, node: &ClusterNode) -> Self {
+    pub(super) fn new(settings: &Path, cluster: &Cluster, node: &ClusterNode) -> Self {
         let mut crls: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
         for certificate in cluster.certificates_of(node) {
             for file in &certificate.crl_files {
@@ -48,7 +48,7 @@ impl RevocationFiles {
         Self { lists: StateRecord::Revocations.files(settings), crls }
     }
 
-    pub fn read(&self, bundles: &InstalledBundles) -> RevocationSources {
+    pub(super) fn read(&self, bundles: &InstalledBundles) -> RevocationSources {
         let read_crl = |(path, names): (&PathBuf, &Vec<String>)| {
             let bundles = names.iter().filter_map(|name| bundles.get(name));
             let trusted =
@@ -62,7 +62,7 @@ impl RevocationFiles {
 }
 
 /// What `init` or an earlier agent of this pod has saved; empty if none has.
-pub fn read_saved_revocations(run_folder: &Path) -> Result<NodeRevocations, ReportedError> {
+pub(super) fn read_saved_revocations(run_folder: &Path) -> Result<NodeRevocations, ReportedError> {
     let path = run_folder.join(SAVED_FILE);
     let unusable = |error: &dyn std::error::Error| {
         let message = format!("cannot use {}, so only the mounted revocations apply", path.display());
@@ -76,7 +76,7 @@ pub fn read_saved_revocations(run_folder: &Path) -> Result<NodeRevocations, Repo
 }
 
 /// The steps that save the revocations, and then give `engine_list` to Kafka.
-pub fn revocation_steps(run_folder: &Path, revocations: &NodeRevocations, engine_list: String) -> [DiskStep; 2] {
+pub(super) fn revocation_steps(run_folder: &Path, revocations: &NodeRevocations, engine_list: String) -> [DiskStep; 2] {
     // All keys are strings, so this cannot fail.
     let saved = serde_json::to_vec(revocations).unwrap_or_default();
     [
@@ -85,7 +85,7 @@ pub fn revocation_steps(run_folder: &Path, revocations: &NodeRevocations, engine
     ]
 }
 
-pub fn node_certificates(bundles: &InstalledBundles) -> Vec<NodeCertificate> {
+pub(super) fn node_certificates(bundles: &InstalledBundles) -> Vec<NodeCertificate> {
     bundles.iter().map(|(name, bundle)| NodeCertificate::new(name, bundle)).collect()
 }
 

@@ -14,7 +14,7 @@ use crate::state::{Revocation, RevocationList, RevokedGroup};
 
 /// What the stored lists and the agents of a cluster have.
 #[derive(Debug, Default)]
-pub struct ClusterAccess {
+pub(super) struct ClusterAccess {
     pub stored: RevocationList,
     /// The CAs with which the signer issues or has issued for this cluster; empty with other sources.
     pub signer_cas: Vec<SignerCa>,
@@ -24,7 +24,7 @@ pub struct ClusterAccess {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RevocationTarget {
+pub(super) enum RevocationTarget {
     Serials(Vec<SerialNumber>),
     Certificate(PresentedCertificate),
     /// The certificates with this subject: all that the signer has issued, and those of other CAs that the nodes have seen.
@@ -36,7 +36,7 @@ pub enum RevocationTarget {
 
 /// The certificates that the signer has issued to a pod, and those that have come from its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ApplicationTarget {
+pub(super) struct ApplicationTarget {
     /// `<namespace>/<name>`.
     pub pod: BoundedText,
     pub has_sidecar: bool,
@@ -49,7 +49,7 @@ pub struct ApplicationTarget {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SignerCa {
+pub(super) struct SignerCa {
     /// SHA-256 of its name in DER.
     pub id: Fingerprint,
     pub name: BoundedText,
@@ -57,7 +57,7 @@ pub struct SignerCa {
 }
 
 /// The API server tells its time in whole seconds. So a group ends this long after that time, and its command waits.
-pub const GROUP_MARGIN: Duration = Duration::from_secs(1);
+pub(super) const GROUP_MARGIN: Duration = Duration::from_secs(1);
 
 /// The resolution of the times in the list and in serial numbers.
 const TICK: Duration = Duration::from_millis(1);
@@ -71,7 +71,7 @@ const MIN_RANDOM_SERIAL_DIGITS: usize = 14;
 
 impl ClusterAccess {
     /// `anchors` are those that the signer has published. With a CA of one's own, the issuer is below them.
-    pub fn set_signer_cas(&mut self, anchors: &[Certificate]) {
+    pub(super) fn set_signer_cas(&mut self, anchors: &[Certificate]) {
         let of_signer = self.node_certificates().filter(|(_, one)| one.leaf.serial.pod().is_some());
         let issuers = of_signer.filter_map(|(_, NodeCertificate { leaf, trusted_until, .. })| {
             Some(SignerCa { id: leaf.issuer_id, name: leaf.issuer.clone(), not_after: (*trusted_until)? })
@@ -80,7 +80,7 @@ impl ClusterAccess {
     }
 
     /// The entries that revoke `target`. Those that are stored already are unchanged.
-    pub fn select(
+    pub(super) fn select(
         &self,
         target: &RevocationTarget,
         user: &BoundedText,
@@ -134,7 +134,7 @@ impl ClusterAccess {
     }
 
     /// The certificates that the signer has issued to a node before its present ones. `None` with another source.
-    pub fn select_earlier_of_node(
+    pub(super) fn select_earlier_of_node(
         &self,
         namespace: &str,
         name: &str,
@@ -150,13 +150,13 @@ impl ClusterAccess {
     }
 
     /// What is stored, with the revocations that only agents have. An undoing counts only if it is stored.
-    pub fn restorable_entries(&self) -> RevocationList {
+    pub(super) fn restorable_entries(&self) -> RevocationList {
         let reported = self.reported_entries().filter(|entry| !entry.is_undone);
         Vec::from_iter(self.stored.entries().chain(reported).cloned()).into()
     }
 
     /// The entries that undo the revocations of `target`.
-    pub fn select_undo(
+    pub(super) fn select_undo(
         &self,
         target: &RevocationTarget,
         user: &BoundedText,
@@ -186,13 +186,13 @@ impl ClusterAccess {
     }
 
     /// The stored entries, and those that only agents have.
-    pub fn known_entries(&self) -> RevocationList {
+    pub(super) fn known_entries(&self) -> RevocationList {
         let not_stored = self.reported_entries().filter(|entry| self.stored.get(entry).is_none());
         Vec::from_iter(self.stored.entries().chain(not_stored).cloned()).into()
     }
 
     /// An error if no node has the engine.
-    pub fn check_enforceable(&self) -> Result<(), ReportedError> {
+    pub(super) fn check_enforceable(&self) -> Result<(), ReportedError> {
         let mut causes = Vec::new();
         for (pod, response) in &self.nodes {
             let Some(gap) = permanent_gap(response) else { return Ok(()) };
@@ -204,7 +204,7 @@ impl ClusterAccess {
 
     /// The pods and names of the installed certificates that must be replaced before these revocations. It is an error
     /// if the revocations could cut off nodes in another way.
-    pub fn to_replace(
+    pub(super) fn to_replace(
         &self,
         entries: &RevocationList,
         accepts_unknown: bool,
@@ -366,7 +366,7 @@ impl ClusterAccess {
 
 impl ApplicationTarget {
     /// The latest ones from a signer before 0.3.0, which no group has. Earlier ones have expired or were seen.
-    pub fn unstamped_serials(&self) -> impl Iterator<Item = &SerialNumber> {
+    pub(super) fn unstamped_serials(&self) -> impl Iterator<Item = &SerialNumber> {
         self.serials.iter().rev().take(MAX_REPORTED_SERIALS).filter(|serial| serial.pod().is_none())
     }
 

@@ -3,7 +3,7 @@
 use rcgen::{CertificateRevocationList, CertificateRevocationListParams, Issuer, KeyIdMethod, RevokedCertParams};
 
 use crate::base::reporting::BoundedText;
-use crate::clients::testing::{DAY, at, certificate, node};
+use crate::clients::testing::{DAY, at, certificate};
 use crate::operations::access::revocation_report::NodeCertificate;
 use crate::pki::testing::{TestCertificate, ca_params};
 

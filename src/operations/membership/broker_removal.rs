@@ -17,7 +17,7 @@ use crate::operations::membership::portion::{MAX_MOVES, MovePortion};
 
 /// The next moves of a broker's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DrainPlan {
+pub(super) struct DrainPlan {
     /// The replicas that the broker still has, including those that are being moved.
     pub remaining: u64,
     pub moves: Vec<ReplicaAssignment>,
@@ -31,7 +31,7 @@ pub struct DrainPlan {
 
 /// Collects the replicas of one broker, page by page, and plans the next moves. It needs little memory even for a
 /// million partitions.
-pub struct DrainPlanner {
+pub(super) struct DrainPlanner {
     broker: NodeId,
     /// All that Kafka lists or the settings have.
     brokers: BTreeMap<NodeId, BrokerLoad>,
@@ -61,7 +61,7 @@ struct BrokerLoad {
 
 /// The brokers that have stopped and are not in the settings, and since when.
 #[derive(Debug, Default)]
-pub struct StoppedBrokers(BTreeMap<NodeId, Instant>);
+pub(super) struct StoppedBrokers(BTreeMap<NodeId, Instant>);
 
 /// The moves in progress whose sizes are requested: at least those of five drains.
 const MAX_SIZED_MOVES: usize = 5 * MAX_MOVES;
@@ -73,7 +73,7 @@ const UNREGISTER_AFTER: Duration = Duration::from_secs(120);
 impl DrainPlanner {
     /// `listed` are the brokers of the cluster, and `wanted` those in the settings. `reassignments` has those of all
     /// brokers that are drained, because they need space on the same targets.
-    pub fn new(
+    pub(super) fn new(
         broker: NodeId,
         listed: Vec<ListedBroker>,
         wanted: &BTreeSet<NodeId>,
@@ -99,7 +99,7 @@ impl DrainPlanner {
         }
     }
 
-    pub fn add_page(&mut self, page: &TopicPage) {
+    pub(super) fn add_page(&mut self, page: &TopicPage) {
         for topic in &page.topics {
             topic.partitions.iter().for_each(|partition| self.add(&topic.name, partition));
         }
@@ -245,13 +245,13 @@ impl DrainPlanner {
     }
 
     /// After the last page: the partitions whose sizes [`Self::plan`] needs. Empty if no move can start.
-    pub fn partitions(&self) -> PartitionSet {
+    pub(super) fn partitions(&self) -> PartitionSet {
         let movable = self.movable.iter().map(|one| (one.topic.clone(), one.partition));
         let can_start = !self.movable.is_empty() && self.in_progress < MAX_MOVES;
         movable.chain(self.reassignments.keys().take(MAX_SIZED_MOVES).cloned()).filter(|_| can_start).collect()
     }
 
-    pub fn plan(mut self, mut space: DiskSpace) -> DrainPlan {
+    pub(super) fn plan(mut self, mut space: DiskSpace) -> DrainPlan {
         let count = pluralize(self.skipped, "move");
         let skipped = self.blocked.as_ref().map(|first| format!("{count} cannot finish; {first}"));
         let mut portion = MovePortion::default();
@@ -285,7 +285,7 @@ impl DrainPlanner {
 
 impl StoppedBrokers {
     /// Returns those that have been stopped for long enough. Kafka lists stopped brokers from release 4.0 on.
-    pub fn update<'a>(
+    pub(super) fn update<'a>(
         &mut self,
         listed: &'a [ListedBroker],
         wanted: &BTreeSet<NodeId>,
@@ -299,7 +299,7 @@ impl StoppedBrokers {
     }
 
     /// The others come first then.
-    pub fn postpone(&mut self, broker: NodeId, now: Instant) {
+    pub(super) fn postpone(&mut self, broker: NodeId, now: Instant) {
         self.0.insert(broker, now);
     }
 }

@@ -6,7 +6,7 @@ use crate::kafka::{BrokerLogDirs, LogDirSpace, NodeId};
 
 /// The space of the brokers that have responded, and the sizes of the partitions that are to be moved.
 #[derive(Debug, Clone, Default)]
-pub struct DiskSpace {
+pub(super) struct DiskSpace {
     available_bytes: BTreeMap<NodeId, u64>,
     partition_bytes: BTreeMap<(String, i32), u64>,
     /// Why a broker is missing.
@@ -17,7 +17,7 @@ pub struct DiskSpace {
 const RESERVE_PERCENT: u64 = 10;
 
 impl DiskSpace {
-    pub fn add(&mut self, broker: NodeId, log_dirs: BrokerLogDirs) {
+    pub(super) fn add(&mut self, broker: NodeId, log_dirs: BrokerLogDirs) {
         let available = |dir: &LogDirSpace| match dir.total_bytes {
             // Some file systems have no size.
             0 => u64::MAX,
@@ -32,23 +32,23 @@ impl DiskSpace {
     }
 
     /// The size of its largest replica; 0 if no broker has reported one.
-    pub fn size_of(&self, topic: &str, partition: i32) -> u64 {
+    pub(super) fn size_of(&self, topic: &str, partition: i32) -> u64 {
         self.partition_bytes.get(&(topic.to_owned(), partition)).copied().unwrap_or(0)
     }
 
-    pub fn fits(&self, broker: NodeId, bytes: u64) -> bool {
+    pub(super) fn fits(&self, broker: NodeId, bytes: u64) -> bool {
         self.available_bytes.get(&broker).is_some_and(|available| *available > bytes)
     }
 
     /// The message if a partition fits on none of its possible targets.
-    pub fn describe_shortage(&self, topic: &str, partition: i32) -> String {
+    pub(super) fn describe_shortage(&self, topic: &str, partition: i32) -> String {
         let reserve = format!("{RESERVE_PERCENT} % of each disk must stay free");
         let (mib, cause) = (self.size_of(topic, partition) >> 20, self.failure.as_ref().unwrap_or(&reserve));
         format!("no broker that may get {topic}-{partition} reports space for its {mib} MiB; {cause}")
     }
 
     /// For a move that is planned or in progress.
-    pub fn reserve(&mut self, broker: NodeId, bytes: u64) {
+    pub(super) fn reserve(&mut self, broker: NodeId, bytes: u64) {
         if let Some(available) = self.available_bytes.get_mut(&broker) {
             *available = available.saturating_sub(bytes);
         }

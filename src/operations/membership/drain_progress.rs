@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use crate::base::reporting::pluralize;
 
 #[derive(Debug, Default)]
-pub struct DrainProgress {
+pub(super) struct DrainProgress {
     /// When the drain began, and the most bytes that were left since.
     start: Option<(Instant, u64)>,
 }
 
 impl DrainProgress {
     /// Describes what is left now: `7 replicas with 120 MiB left to move, for about 3 min`.
-    pub fn describe(&mut self, replicas: u64, bytes: Option<u64>, now: Instant) -> String {
+    pub(super) fn describe(&mut self, replicas: u64, bytes: Option<u64>, now: Instant) -> String {
         let replicas = pluralize(replicas as usize, "replica");
         let Some(bytes) = bytes else { return format!("{replicas} left to move") };
         let time = self.time_left(bytes, now).map(|time| format!(", for about {} min", time.as_secs() / 60 + 1));

@@ -6,7 +6,7 @@
 use crate::kafka::{NodeId, PartitionSet, TopicPage};
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct PreferredElections {
+pub(super) struct PreferredElections {
     /// The first partitions in which the broker is in sync.
     pub next: PartitionSet,
     /// All partitions that the broker should lead and does not.
@@ -17,7 +17,7 @@ pub struct PreferredElections {
 const MAX_ELECTIONS: usize = 1000;
 
 impl PreferredElections {
-    pub fn add_page(&mut self, broker: NodeId, page: &TopicPage) {
+    pub(super) fn add_page(&mut self, broker: NodeId, page: &TopicPage) {
         for topic in &page.topics {
             let preferred = topic.partitions.iter().filter(|one| one.replicas.first() == Some(&broker));
             for partition in preferred.filter(|one| one.leader != Some(broker)) {

@@ -14,7 +14,7 @@ use crate::operations::membership::disk_space::DiskSpace;
 use crate::operations::membership::portion::{MAX_MOVES, MovePortion};
 
 /// Reads all topics twice: first with [`Self::count_page`], then with [`Self::plan_page`].
-pub struct RebalancePlanner {
+pub(super) struct RebalancePlanner {
     broker: NodeId,
     /// Of each broker in the settings.
     racks: BTreeMap<NodeId, Option<String>>,
@@ -35,7 +35,7 @@ struct ReplicaCounts(BTreeMap<NodeId, u64>);
 
 impl RebalancePlanner {
     /// `listed` are the brokers of the cluster, and `wanted` those in the settings. The error is one that is down.
-    pub fn new(broker: NodeId, listed: &[ListedBroker], wanted: &BTreeSet<NodeId>) -> Result<Self, NodeId> {
+    pub(super) fn new(broker: NodeId, listed: &[ListedBroker], wanted: &BTreeSet<NodeId>) -> Result<Self, NodeId> {
         let running = |id: &NodeId| listed.iter().find(|one| one.node_id == *id && !one.is_fenced).ok_or(*id);
         let racks: Result<BTreeMap<_, _>, NodeId> =
             wanted.iter().map(|id| Ok((*id, running(id)?.rack.clone()))).collect();
@@ -43,7 +43,7 @@ impl RebalancePlanner {
         Ok(Self { broker, racks, totals, partitions: 0, leaders: 0, moves: Vec::new(), remaining: 0, skipped: None })
     }
 
-    pub fn count_page(&mut self, page: &TopicPage) {
+    pub(super) fn count_page(&mut self, page: &TopicPage) {
         for partition in page.topics.iter().flat_map(|topic| &topic.partitions) {
             self.totals.add(partition);
             self.partitions += 1;
@@ -52,7 +52,7 @@ impl RebalancePlanner {
     }
 
     /// The parts of a topic on two pages count as two topics.
-    pub fn plan_page(&mut self, page: &TopicPage) {
+    pub(super) fn plan_page(&mut self, page: &TopicPage) {
         page.topics.iter().for_each(|topic| self.plan_topic(topic));
     }
 
@@ -123,12 +123,12 @@ impl RebalancePlanner {
     }
 
     /// The partitions whose sizes [`Self::next_moves`] needs.
-    pub fn partitions(&self) -> PartitionSet {
+    pub(super) fn partitions(&self) -> PartitionSet {
         self.moves.iter().map(|one| (one.topic.clone(), one.partition)).collect()
     }
 
     /// The first moves that fit on the broker's disks. The error is a message.
-    pub fn next_moves(mut self, mut space: DiskSpace) -> Result<Vec<ReplicaAssignment>, String> {
+    pub(super) fn next_moves(mut self, mut space: DiskSpace) -> Result<Vec<ReplicaAssignment>, String> {
         let Some(first) = self.moves.first() else { return Ok(Vec::new()) };
         let shortage = space.describe_shortage(&first.topic, first.partition);
         let mut portion = MovePortion::default();

@@ -11,10 +11,10 @@ const SILENT_MS: i64 = 10_000;
 
 /// The host in a registration that was replaced by one without limits. Kafka does not report the limits, so this shows
 /// that it blocks no upgrade. The domain never resolves (RFC 2606).
-pub const RELEASED_HOST: &str = "removed.invalid";
+pub(super) const RELEASED_HOST: &str = "removed.invalid";
 
 /// The `registered` controllers that are not `wanted` by the settings, have no vote, and have not fetched lately.
-pub fn find_removed_controllers(
+pub(super) fn find_removed_controllers(
     mut registered: Vec<ListedBroker>,
     quorum: &QuorumInfo,
     wanted: &BTreeSet<NodeId>,
@@ -33,7 +33,7 @@ pub fn fetching_controllers(quorum: &QuorumInfo) -> impl Iterator<Item = NodeId>
     quorum.observers.iter().filter(move |one| !is_silent(one.last_fetch_timestamp_ms)).map(|one| one.replica_id)
 }
 
-pub fn is_released(controller: &ListedBroker) -> bool {
+pub(super) fn is_released(controller: &ListedBroker) -> bool {
     controller.address.rsplit_once(':').is_some_and(|(host, _)| host == RELEASED_HOST)
 }
 

@@ -10,7 +10,7 @@ use crate::kafka::NodeId;
 
 /// The list that replaces `present`; `None` if it needs no change. `moving` has the partitions that are being moved
 /// from or to the broker `own_id`, once with each of their replicas.
-pub fn plan_throttle(present: &str, own_id: NodeId, moving: &BTreeSet<(i32, NodeId)>) -> Option<String> {
+pub(super) fn plan_throttle(present: &str, own_id: NodeId, moving: &BTreeSet<(i32, NodeId)>) -> Option<String> {
     // `*` throttles all replicas, and Kafka accepts no other entries beside it.
     let entries = parse(present)?;
     let marker = i32::MAX - own_id.get();
@@ -24,7 +24,7 @@ pub fn plan_throttle(present: &str, own_id: NodeId, moving: &BTreeSet<(i32, Node
 }
 
 /// Whether a list has the marker of any agent.
-pub fn is_throttle_marked(list: &str) -> bool {
+pub(super) fn is_throttle_marked(list: &str) -> bool {
     parse(list).is_some_and(|entries| entries.iter().any(|(_, broker)| *broker > i32::MAX / 2))
 }
 

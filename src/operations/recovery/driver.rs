@@ -58,7 +58,10 @@ pub async fn begin(cluster: &mut impl RecoveryCluster, record: &RecoveryRecord) 
 
 /// Continues an unfinished recovery. Its command may have ended or still run, and no clock could tell. The new revision
 /// of the record ends a command that runs.
-pub async fn take_over(cluster: &mut impl RecoveryCluster, record: &RecoveryRecord) -> Result<(), ReportedError> {
+pub(super) async fn take_over(
+    cluster: &mut impl RecoveryCluster,
+    record: &RecoveryRecord,
+) -> Result<(), ReportedError> {
     cluster.store_record(&record.changed(|_| {})).await
 }
 

@@ -21,7 +21,7 @@ pub(crate) enum ElectionPlan {
 
 /// A broker reports at most so many partitions at a time, the first by name and index. So the first of all is in the
 /// reports of all its replicas.
-pub const MAX_LEADERLESS: usize = 1000;
+pub(super) const MAX_LEADERLESS: usize = 1000;
 
 /// `brokers` has the report of each running broker.
 pub(crate) fn plan_elections(brokers: &BTreeMap<NodeId, BrokerPartitions>) -> ElectionPlan {

@@ -168,7 +168,7 @@ pub struct LeaderElection {
 }
 
 /// Each chunk needs a port-forward of its own, and a sidecar has 64 MiB.
-pub const MAX_SEED_CHUNK_BYTES: u64 = 1 << 20;
+pub(super) const MAX_SEED_CHUNK_BYTES: u64 = 1 << 20;
 
 /// Precedes the report in the log of an `init` that has failed. The number is the version of the format.
 const LOG_LINE_PREFIX: &str = "disk report 1: ";

@@ -151,7 +151,7 @@ impl NodeDisks {
 /// The position of the log in `folder`, without a last batch that was cut off; `None` if it has no records.
 ///
 /// The error has the kind `InvalidData` if the end of the log is damaged.
-pub fn read_position(folder: &Path) -> io::Result<Option<LogPosition>> {
+pub(super) fn read_position(folder: &Path) -> io::Result<Option<LogPosition>> {
     let files = LogFiles::list(folder)?;
     let of_snapshot = files.newest_snapshot();
     for base_offset in files.segments.iter().rev() {

@@ -43,7 +43,7 @@ pub fn is_copy_outdated(epoch: i32, noted_epoch: Option<i32>, position: Option<L
 }
 
 /// Changes the properties of a combined node so that only its controller starts.
-pub fn controller_only_properties(cluster: &Cluster, lines: &mut Vec<PropertyLine>) {
+pub(super) fn controller_only_properties(cluster: &Cluster, lines: &mut Vec<PropertyLine>) {
     let is_for_controllers = |entry: &&str| {
         let name = entry.split_once("://").map(|(name, _)| name);
         cluster.controller_listeners().any(|listener| Some(listener.name.as_str()) == name)

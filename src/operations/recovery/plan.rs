@@ -102,7 +102,7 @@ impl RecoveryNode {
 }
 
 /// Plans a recovery from the reports of all nodes.
-pub fn plan_recovery(
+pub(super) fn plan_recovery(
     record: &RecoveryRecord,
     nodes: &[RecoveryNode],
     settings: &RecoverySettings,

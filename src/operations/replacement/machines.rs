@@ -7,7 +7,7 @@ use crate::kubernetes::ObjectMeta;
 /// A `Node`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct MachineObject {
+pub(super) struct MachineObject {
     metadata: ObjectMeta,
     spec: MachineSpec,
     status: MachineStatus,
@@ -16,7 +16,7 @@ pub struct MachineObject {
 /// A `PersistentVolume`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct VolumeObject {
+pub(super) struct VolumeObject {
     spec: VolumeSpec,
 }
 
@@ -115,7 +115,7 @@ const MACHINE_KEYS: [&str; 5] = [NAME_FIELD, "hostname", "node", "nodename", "no
 
 impl MachineObject {
     /// A machine that is ready runs, also with the taint.
-    pub fn power(&self) -> MachinePower {
+    pub(super) fn power(&self) -> MachinePower {
         let mut conditions = self.status.conditions.iter();
         if conditions.any(|condition| condition.r#type == "Ready" && condition.status == "True") {
             MachinePower::On
@@ -129,7 +129,7 @@ impl MachineObject {
 
 impl VolumeObject {
     /// `machines` are all Nodes.
-    pub fn place(&self, machines: &[MachineObject]) -> DiskPlace {
+    pub(super) fn place(&self, machines: &[MachineObject]) -> DiskPlace {
         let terms = &self.spec.node_affinity.required.node_selector_terms;
         let is_selected = |machine| terms.iter().any(|term| term.selects(machine));
         let with_power = |power| machines.iter().find(|machine| machine.power() == power && is_selected(machine));

@@ -9,7 +9,7 @@ use crate::operations::replacement::steps::{PodDeletion, ReplacementPlan};
 use crate::quorum::join_ids;
 
 /// The node, and the state of its pod.
-pub fn describe_pod(ReplacementObservation { node, pod, .. }: &ReplacementObservation) -> String {
+pub(super) fn describe_pod(ReplacementObservation { node, pod, .. }: &ReplacementObservation) -> String {
     let state = match pod {
         None => "has no pod".to_owned(),
         Some(NodePod { machine: Some((name, MachinePower::Off)), .. }) => format!("was on {name}, which is lost"),
@@ -23,7 +23,7 @@ pub fn describe_pod(ReplacementObservation { node, pod, .. }: &ReplacementObserv
 }
 
 /// The name of the disk, its id, its state, and what the plan does with it.
-pub fn describe_disk(plan: &ReplacementPlan, disk: &NodeDisk) -> [String; 4] {
+pub(super) fn describe_disk(plan: &ReplacementPlan, disk: &NodeDisk) -> [String; 4] {
     let state = match (disk.owner, &disk.place) {
         (DiskOwner::DeletedClaim, _) => "is being deleted".to_owned(),
         (DiskOwner::Pod, DiskPlace::Reachable) => "is a part of the pod".to_owned(),
@@ -39,7 +39,7 @@ pub fn describe_disk(plan: &ReplacementPlan, disk: &NodeDisk) -> [String; 4] {
 }
 
 /// What is true of a node with these roles when its replacement is complete.
-pub fn describe_goal(roles: ProcessRoles) -> &'static str {
+pub(super) fn describe_goal(roles: ProcessRoles) -> &'static str {
     match roles {
         ProcessRoles::Combined => "votes and is in sync",
         ProcessRoles::Controller => "votes",
@@ -48,7 +48,7 @@ pub fn describe_goal(roles: ProcessRoles) -> &'static str {
 }
 
 /// The evidence and the steps of a plan that has passed its checks.
-pub fn render_plan(plan: &ReplacementPlan, observed: &ReplacementObservation) -> String {
+pub(super) fn render_plan(plan: &ReplacementPlan, observed: &ReplacementObservation) -> String {
     let pod = &observed.node.pod;
     let deleted: Vec<&NodeDisk> = observed.disks.iter().filter(|disk| plan.deletes(disk)).collect();
     let claims = deleted.iter().filter(|disk| disk.owner == DiskOwner::Claim);
