@@ -4,7 +4,7 @@
 
 mod error_chain;
 mod named_enum;
-mod reason;
+mod reasons;
 mod reported_error;
 mod lock;
 mod clock;
@@ -19,6 +19,6 @@ pub use error_chain::error_chain;
 pub use lock::lock;
 pub use named_enum::NamedEnum;
 pub(crate) use named_enum::named_enum;
-pub use reason::Reason;
+pub use reasons::Reason;
 pub use reported_error::{ReportedError, check_size};
 pub use text_file::{EncodingError, TextEncoding, decode_text};

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt;
 
 use crate::base::error_chain::error_chain;
-use crate::base::reason::Reason;
+use crate::base::reasons::Reason;
 
 /// An error with a reason and a message. It has no variants: callers only decide whether to try again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -273,15 +273,41 @@ fn http_paths_are_in_the_reference() {
 
 #[test]
 fn reasons_are_in_the_reference() {
-    let reference = fs::read_to_string("docs/reference/messages.md").unwrap();
-    let mut rows: Vec<&str> =
-        reference.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
-    rows.sort_unstable();
-    let mut reasons: Vec<&str> = Reason::ALL.iter().map(|reason| reason.name()).collect();
-    reasons.sort_unstable();
-    let missing: Vec<_> = reasons.iter().filter(|reason| !rows.contains(reason)).collect();
-    assert!(missing.is_empty(), "docs/reference/messages.md has no row for {missing:?}");
-    assert_eq!(rows, reasons, "want one row for each reason");
+    let areas = fs::read_to_string("src/base/reasons/mod.rs").unwrap();
+    let areas = areas.lines().filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';'));
+    let mut page = include_str!("../fixtures/messages-introduction.md").to_owned();
+    for area in areas {
+        page += &reason_section(&fs::read_to_string(format!("src/base/reasons/{area}.rs")).unwrap());
+    }
+    let rows = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    assert_eq!(Vec::from_iter(rows), Vec::from_iter(Reason::ALL.iter().map(|reason| reason.name())));
+    check_page("messages", &page);
+}
+
+/// The comment of each reason becomes a row, and all other comments become the text between the tables.
+fn reason_section(source: &str) -> String {
+    let mut section = String::new();
+    let mut is_in_table = false;
+    let blocks = source.split("\n\n").flat_map(|block| block.split("$($earlier)*\n"));
+    for block in blocks.filter(|block| !block.starts_with("macro_rules!")) {
+        let lines = Vec::from_iter(block.lines().map(str::trim).filter(|line| *line != "}}}"));
+        let texts = Vec::from_iter(lines.iter().map(|line| line.trim_start_matches(['/', '!']).trim()));
+        if !lines[0].starts_with("///") {
+            let heading_level = if lines[0].starts_with("//! #") { "#" } else { "" };
+            section += &format!("\n{heading_level}{}\n", texts.join("\n"));
+            is_in_table = false;
+            continue;
+        }
+        if !is_in_table {
+            section += "\n| reason | meaning | what to do |\n|---|---|---|\n";
+            is_in_table = true;
+        }
+        let (name, comment) = texts.split_last().unwrap();
+        let cells = Vec::from_iter(comment.split(|line| line.is_empty()).map(|paragraph| paragraph.join(" ")));
+        assert_eq!(cells.len(), 2, "{name} needs one paragraph with its meaning, and one with what to do");
+        section += &format!("| `{}` | {} |\n", name.trim_end_matches(','), cells.join(" | "));
+    }
+    section
 }
 
 /// Alerts and scripts depend on the reasons. A release adds its new ones to the file; none is ever removed.

@@ -1,0 +1,100 @@
+//! # Clients and revocation
+
+macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
+    /// No node has seen a certificate that matches, or the serial number is not unique.
+    ///
+    /// Run `kubectl kraftlet clients`, or use `--file`.
+    CertificateNotSeen,
+
+    /// A person has revoked a certificate.
+    ///
+    /// Nothing.
+    CertificateRevoked,
+
+    /// Clients use certificates near or after their end, and no later one with their subject has appeared.
+    ///
+    /// Give them new certificates.
+    ClientCertificatesExpiring,
+
+    /// TLS handshakes of clients have failed in the last ten minutes. The causes `NotTls`, `Closed` and `Other` do not
+    /// count.
+    ///
+    /// Run `kubectl kraftlet clients`, which has the cause and the address.
+    ClientHandshakesFailing,
+
+    /// The clients of a node are unknown, or its list is full. The message has the cause.
+    ///
+    /// If Kafka or the agent is down, try again later. A node lists 3,000 certificates.
+    ClientListIncomplete,
+
+    /// A CRL is older than the last one, is from a CA that is not trusted, or is not mounted in this pod.
+    ///
+    /// Update the file, add the certificate of its CA, or restart the pod.
+    CrlIgnored,
+
+    /// A CRL file is missing, damaged, too large or wrongly signed. The last good one stays in force, but a new pod
+    /// does not start.
+    ///
+    /// Correct the file, or remove it from `crls`.
+    CrlInvalid,
+
+    /// The agent has taken a changed CRL.
+    ///
+    /// Nothing.
+    CrlLoaded,
+
+    /// The next update of a CRL is overdue. It stays in force.
+    ///
+    /// Mount the present CRL of that CA.
+    CrlStale,
+
+    /// The node does not run the SSL engine of this release, so it neither sees clients nor refuses revoked
+    /// certificates.
+    ///
+    /// Set `reload: engine`, or upgrade kraftlet, and restart the pod. An attached node cannot do either.
+    EngineNotUsed,
+
+    /// The node's own certificate or its CA is revoked. The node still accepts it, but nodes with another one do not,
+    /// which can end the quorum. The agent renews a revoked leaf by itself.
+    ///
+    /// If it lasts, check the source or replace its Secret, and run `kubectl kraftlet renew` for the pod. For a CA,
+    /// [rotate it](../how-to/rotate-ca.md).
+    NodeCertificateRevoked,
+
+    /// An agent has the change, but it has no effect there. The message has the cause.
+    ///
+    /// Run `kubectl kraftlet revoke --list`. For a certificate in a CRL, change that CRL.
+    RevocationContradicted,
+
+    /// The list of revoked certificates has reached its limit.
+    ///
+    /// Use a CRL, or [rotate the CA](../how-to/rotate-ca.md).
+    RevocationListFull,
+
+    /// The list of revoked certificates in `kraftlet-state` or beside the settings cannot be read. Running pods keep
+    /// their list, but a new pod does not start.
+    ///
+    /// Correct the key. Or delete it, and run `kubectl kraftlet revoke --restore`.
+    RevocationListInvalid,
+
+    /// Kafka does not have the present list of revoked certificates, or it responds and its engine no longer reports.
+    ///
+    /// Read the message. If it lasts, restart the pod.
+    RevocationNotInForce,
+
+    /// The revocation could cut off nodes or other pods, so nothing was revoked.
+    ///
+    /// Follow the message.
+    RevocationRefused,
+
+    /// A person has undone a revocation.
+    ///
+    /// Nothing.
+    RevocationUndone,
+
+    /// The agent has revocations that its mounted ConfigMaps lack, or a change would lose some. A new pod would accept
+    /// these certificates, so no pod is evicted.
+    ///
+    /// Run `kubectl kraftlet revoke --restore`. The mounts follow within two minutes.
+    RevocationsNotStored,
+}}}
