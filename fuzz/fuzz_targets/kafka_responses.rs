@@ -42,7 +42,7 @@ fuzz_target!(|bytes: &[u8]| {
         b'm' => drop(decode_metadata(response)),
         b'M' => drop(decode_metadata_topics(response, None, |_, _| {})),
         b'F' => drop(decode_fetch(response, 0..i64::MAX, drop)),
-        b'C' => drop(kafka::decode_describe(response, 1)),
+        b'C' => drop(kafka::decode_config_values(response, 1)),
         b'n' => drop(decode_alter_reassignments(response, 0)),
         b'l' => drop(decode_list_reassignments(response, &|_, index, _| index != 7)),
         b'd' => drop(decode_registration_change(response)),

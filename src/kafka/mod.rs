@@ -27,12 +27,10 @@ pub(crate) use formats::properties::MAX_BYTES as MAX_PROPERTIES_BYTES;
 pub use formats::properties::{parse_properties, render_property};
 pub use formats::record_batch::{BatchKind, PREFIX_BYTES, Record, RecordBatch, first_records};
 pub use node_id::NodeId;
-pub use protocol::config_batches::{
-    ConfigUpdate, ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, decode_describe,
-};
+pub use protocol::config_batches::{ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, decode_config_values};
+pub use protocol::config_requests::{ConfigResource, ConfigSource, ConfigSynonym, ConfigUpdate};
 pub use protocol::configs::{
-    ConfigResource, MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs,
-    parse_min_insync_replicas,
+    MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs, parse_min_insync_replicas,
 };
 pub use protocol::connection_error::ConnectionError;
 pub use protocol::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster};
@@ -41,7 +39,7 @@ pub use protocol::describe_quorum::{QuorumInfo, ReplicaState, decode_describe_qu
 pub use protocol::endpoint::{Endpoint, EndpointTls};
 pub use protocol::io::{KafkaConnection, describe_log_dirs, describe_quorum, random_cluster_id, random_directory_id};
 pub use protocol::metadata_changes::{MetadataChange, PartitionChange, decode_fetch};
-pub use protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
+pub use protocol::node_configs::NodeConfig;
 pub use protocol::raft_voters::decode_voter_change;
 pub use protocol::reassignments::{
     OngoingReassignment, OngoingReassignments, ReplicaAssignment, decode_alter_reassignments, decode_list_reassignments,

@@ -1,6 +1,7 @@
 //! Responses of Kafka for tests.
 
-use crate::kafka::protocol::node_configs::{ConfigSource, ConfigSynonym, NodeConfig};
+use crate::kafka::protocol::config_requests::{ConfigSource, ConfigSynonym};
+use crate::kafka::protocol::node_configs::NodeConfig;
 
 /// Each synonym is `key=value`, `=value` for the key itself, or a key alone if its value is hidden.
 pub(crate) fn config(key: &str, synonyms: &[(ConfigSource, &str)]) -> NodeConfig {

@@ -1,153 +1,52 @@
-//! The configuration of nodes and topics. Every supported release has both requests.
-//!
-//! IncrementalAlterConfigs, request 44, version 1 (KIP-339), sets or deletes dynamic values. If a node's key has none
-//! to delete, nothing is stored, but the node reloads its stores
-//! (`DynamicConfigPublisher.reloadUpdatedFilesWithoutConfigChange`). The principal needs ALTER_CONFIGS on the resource.
-//!
-//! DescribeConfigs, request 32, version 4, reads one key of topics. The value is the effective one: of the topic, of
-//! the cluster, or the default. It also reads the dynamic value of a broker. The principal needs DESCRIBE_CONFIGS on
-//! the resource.
+//! Takes the value of one key, or the result of one change, from the responses of [`config_requests`].
 
 use std::collections::BTreeMap;
 
-use crate::kafka::node_id::NodeId;
-use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
-use crate::kafka::wire::{WireReader, WireWriter, sanitize_peer_text};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConfigResource<'a> {
-    Topic(&'a str),
-    /// With any role. Only that node and the active controller accept a change.
-    Node(NodeId),
-}
-
-/// `ConfigResource.Type`.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-
-/// `AlterConfigOp.OpType`.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-
-/// `DescribeConfigsResponse.ConfigSource`.
-const DYNAMIC_BROKER_CONFIG: i8 = 2;
+use crate::kafka::protocol::config_requests;
+use crate::kafka::protocol::config_requests::{ConfigResource, ConfigSource};
+use crate::kafka::protocol::requests::ResponseError;
+use crate::kafka::wire::{WireReader, sanitize_peer_text};
 
 pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// Topics in one request. The response has about 60 bytes and the name for each, and the longest name has 249 bytes.
 pub(crate) const MAX_TOPICS_PER_REQUEST: usize = 1000;
 
-impl ConfigResource<'_> {
-    fn type_and_name(self) -> (i8, String) {
-        match self {
-            Self::Topic(name) => (TOPIC, name.to_owned()),
-            Self::Node(node_id) => (BROKER, node_id.to_string()),
-        }
-    }
-}
-
-/// Without a `value`, the key is deleted.
-pub(crate) fn encode_alter_config(resource: ConfigResource<'_>, key: &str, value: Option<&str>) -> WireWriter {
-    let (resource_type, name) = resource.type_and_name();
-    let mut body = WireWriter::new();
-    body.compact_length(1).i8(resource_type).compact_string(&name).compact_length(1).compact_string(key);
-    match value {
-        Some(value) => body.i8(SET).compact_string(value),
-        None => body.i8(DELETE).null(),
-    };
-    // Not `validateOnly`, which would reload nothing.
-    body.no_tagged_fields().no_tagged_fields().i8(0).end_body()
-}
-
-/// Success means that the change was accepted; the nodes apply it later.
-pub fn decode_alter_config(mut reader: WireReader<'_>, wanted: ConfigResource<'_>) -> Result<(), ResponseError> {
-    let _throttle_time_ms = reader.i32()?;
-    let outcomes = reader.compact_structs(|reader| {
-        let outcome = check_error_code(reader.i16()?, reader.compact_nullable_string()?);
-        let resource = (reader.i8()?, reader.compact_string()?);
-        Ok::<_, ResponseError>((resource, outcome))
-    })?;
-    let (resource_type, name) = wanted.type_and_name();
-    let outcome = outcomes.into_iter().find(|(resource, _)| *resource == (resource_type, name.as_str()));
-    outcome.ok_or_else(|| ResponseError::missing("the requested resource"))?.1
-}
-
-pub(crate) fn encode_topic_configs(topics: &[&str], key: &str) -> WireWriter {
-    let mut body = WireWriter::new();
-    body.compact_length(topics.len());
-    for topic in topics {
-        body.i8(TOPIC).compact_string(topic).compact_length(1).compact_string(key).no_tagged_fields();
-    }
-    // `includeSynonyms` no, `includeDocumentation` no.
-    body.i8(0).i8(0).end_body()
+pub fn decode_alter_config(reader: WireReader<'_>, wanted: ConfigResource<'_>) -> Result<(), ResponseError> {
+    let results = config_requests::decode_alter(reader)?;
+    results.iter().find(|result| result.is_of(wanted)).ok_or_else(missing_resource)?.check()
 }
 
 /// The value of `key` for each topic, converted by `parse`. Omits topics that no longer exist.
 pub fn decode_topic_configs<T>(
-    mut reader: WireReader<'_>,
+    reader: WireReader<'_>,
     topics: &[&str],
     key: &str,
     parse: fn(&str) -> Result<T, ResponseError>,
 ) -> Result<BTreeMap<String, T>, ResponseError> {
-    let _throttle_time_ms = reader.i32()?;
-    let outcomes = reader.compact_structs(|reader| {
-        let outcome = check_error_code(reader.i16()?, reader.compact_nullable_string()?);
-        let resource = (reader.i8()?, reader.compact_string()?);
-        let values = reader.compact_structs(|reader| decode_value(reader, key))?;
-        Ok::<_, ResponseError>((resource, outcome.map(|()| values.into_iter().find_map(|one| one.effective))))
-    })?;
-    let mut outcomes: BTreeMap<_, _> = outcomes.into_iter().collect();
-    let mut found = BTreeMap::new();
+    let results = config_requests::decode_describe(reader)?;
+    let of_topics = results.iter().filter(|result| result.is_of(ConfigResource::Topic(result.name)));
+    let by_name: BTreeMap<_, _> = of_topics.map(|result| (result.name, result)).collect();
+    let mut values = BTreeMap::new();
     for topic in topics {
-        match outcomes.remove(&(TOPIC, *topic)) {
-            Some(Ok(Some(value))) => drop(found.insert((*topic).to_owned(), parse(value)?)),
-            Some(Err(ResponseError::Rejected { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. })) => {}
-            Some(Err(error)) => return Err(error),
-            Some(Ok(None)) | None => return Err(ResponseError::missing("the requested resource")),
+        let result = by_name.get(topic).ok_or_else(missing_resource)?;
+        if result.is_deleted_topic() {
+            continue;
         }
+        result.check()?;
+        let value = result.config(key).and_then(|config| config.value).ok_or_else(missing_resource)?;
+        values.insert((*topic).to_owned(), parse(value)?);
     }
-    Ok(found)
+    Ok(values)
 }
 
-pub(crate) fn encode_dynamic_config(broker: NodeId, key: &str) -> WireWriter {
-    let mut body = WireWriter::new();
-    body.compact_length(1).i8(BROKER).compact_string(&broker.to_string()).compact_length(1).compact_string(key);
-    // `includeSynonyms` yes, `includeDocumentation` no.
-    body.no_tagged_fields().i8(1).i8(0).end_body()
-}
-
-pub fn decode_dynamic_config(mut reader: WireReader<'_>, key: &str) -> Result<Option<String>, ResponseError> {
-    let _throttle_time_ms = reader.i32()?;
-    let mut dynamic = None;
-    reader.compact_structs(|reader| {
-        check_error_code(reader.i16()?, reader.compact_nullable_string()?)?;
-        let _resource = (reader.i8()?, reader.compact_string()?);
-        let values = reader.compact_structs(|reader| decode_value(reader, key))?;
-        dynamic = values.into_iter().find_map(|one| one.dynamic).map(str::to_owned);
-        Ok::<_, ResponseError>(())
-    })?;
-    Ok(dynamic)
-}
-
-#[derive(Default)]
-struct ConfigValue<'a> {
-    effective: Option<&'a str>,
-    /// Of this broker, from the synonyms. Kafka does not normalize it.
-    dynamic: Option<&'a str>,
-}
-
-/// Another key than the `wanted` one has no values.
-fn decode_value<'a>(reader: &mut WireReader<'a>, wanted: &str) -> Result<ConfigValue<'a>, ResponseError> {
-    let (key, effective) = (reader.compact_string()?, reader.compact_nullable_string()?);
-    let (_read_only, _source, _is_sensitive) = (reader.i8()?, reader.i8()?, reader.i8()?);
-    let mut dynamic = None;
-    reader.compact_structs(|reader| {
-        let (_name, value, source) = (reader.compact_string()?, reader.compact_nullable_string()?, reader.i8()?);
-        dynamic = dynamic.or(value.filter(|_| source == DYNAMIC_BROKER_CONFIG));
-        Ok::<_, ResponseError>(())
-    })?;
-    let (_type, _documentation) = (reader.i8()?, reader.compact_nullable_string()?);
-    Ok(if key == wanted { ConfigValue { effective, dynamic } } else { ConfigValue::default() })
+/// The dynamic value that one broker has for itself, from a response with synonyms.
+pub fn decode_dynamic_config(reader: WireReader<'_>, key: &str) -> Result<Option<String>, ResponseError> {
+    let results = config_requests::decode_describe(reader)?;
+    let Some(result) = results.first() else { return Ok(None) };
+    result.check()?;
+    let synonyms = result.config(key).into_iter().flat_map(|config| &config.synonyms);
+    Ok(synonyms.filter(|synonym| synonym.source == ConfigSource::Node).find_map(|synonym| synonym.value.clone()))
 }
 
 pub fn parse_min_insync_replicas(value: &str) -> Result<u32, ResponseError> {
@@ -157,25 +56,24 @@ pub fn parse_min_insync_replicas(value: &str) -> Result<u32, ResponseError> {
     })
 }
 
+fn missing_resource() -> ResponseError {
+    ResponseError::missing("the requested resource")
+}
+
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+
     use kafka_protocol::messages::describe_configs_response::{
         DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
     };
-    use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-    use kafka_protocol::messages::{
-        DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest,
-        IncrementalAlterConfigsResponse,
-    };
+
+    use kafka_protocol::messages::{DescribeConfigsResponse, IncrementalAlterConfigsResponse};
     use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kafka::protocol::requests::KafkaApi;
-    use crate::kafka::protocol::requests::tests::check_request;
 
-    const NODE_KEY: &str = "listener.name.internal.ssl.keystore.location";
+    use crate::kafka::wire::WireWriter;
 
     fn node(id: i32) -> ConfigResource<'static> {
         ConfigResource::Node(id.try_into().unwrap())
@@ -201,25 +99,6 @@ mod tests {
         let decoded = &decoded.responses[0];
         assert_eq!((decoded.error_code, decoded.error_message.as_deref()), (102, Some("no")));
         assert_eq!((decoded.resource_type, decoded.resource_name.as_str()), (4, "7"));
-    }
-
-    #[test]
-    fn alter_request_matches_another_encoder() {
-        let text = StrBytes::from_static_str;
-        for (resource, resource_type, name, operation, value) in
-            [(node(7), 4, "7", 1, None), (ConfigResource::Topic("orders"), 2, "orders", 0, Some("0:1"))]
-        {
-            let config = AlterableConfig::default()
-                .with_name(text(NODE_KEY))
-                .with_config_operation(operation)
-                .with_value(value.map(text));
-            let want = AlterConfigsResource::default()
-                .with_resource_type(resource_type)
-                .with_resource_name(text(name))
-                .with_configs(vec![config]);
-            let body = IncrementalAlterConfigsRequest::default().with_resources(vec![want]);
-            check_request(KafkaApi::ALTER_CONFIGS, encode_alter_config(resource, NODE_KEY, value), &body);
-        }
     }
 
     #[test]
@@ -274,7 +153,7 @@ mod tests {
         let text = StrBytes::from_static_str;
         let results = entries.iter().map(|(resource, topic, code, key, value)| {
             let synonym = DescribeConfigsSynonym::default().with_name(text("s")).with_value(Some(text("9")));
-            let dynamic = synonym.clone().with_value(Some(text(" 7"))).with_source(DYNAMIC_BROKER_CONFIG);
+            let dynamic = synonym.clone().with_value(Some(text(" 7"))).with_source(2);
             let config = DescribeConfigsResourceResult::default()
                 .with_name(text(key))
                 .with_value(value.map(text))
@@ -295,25 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn request_matches_another_encoder() {
-        let text = StrBytes::from_static_str;
-        let resources = ["a", "b.c"].map(|topic| {
-            DescribeConfigsResource::default()
-                .with_resource_type(2)
-                .with_resource_name(text(topic))
-                .with_configuration_keys(Some(vec![text("min.insync.replicas")]))
-        });
-        let body = DescribeConfigsRequest::default().with_resources(resources.to_vec());
-        check_request(KafkaApi::DESCRIBE_CONFIGS, encode_topic_configs(&["a", "b.c"], MIN_INSYNC_REPLICAS), &body);
-    }
-
-    #[test]
     fn dynamic_value_is_that_of_its_synonym() {
-        let text = StrBytes::from_static_str;
-        let broker = DescribeConfigsResource::default().with_resource_type(4).with_resource_name(text("7"));
-        let resources = vec![broker.with_configuration_keys(Some(vec![text("key")]))];
-        let body = DescribeConfigsRequest::default().with_resources(resources).with_include_synonyms(true);
-        check_request(KafkaApi::DESCRIBE_CONFIGS, encode_dynamic_config(7.try_into().unwrap(), "key"), &body);
         let decode =
             |code, key| decode_dynamic_config(WireReader::new(&response(&[(4, "7", code, key, Some("7"))])), "key");
         assert_eq!([decode(0, "key"), decode(0, "other")], [Ok(Some(" 7".to_owned())), Ok(None)]);

@@ -18,8 +18,8 @@ use crate::base::{Reason, ReportedError, error_chain};
 use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::access::KafkaPrincipal;
-use crate::kafka::protocol::config_batches::{ConfigUpdate, ConfigValues};
-use crate::kafka::protocol::configs::ConfigResource;
+use crate::kafka::protocol::config_batches::ConfigValues;
+use crate::kafka::protocol::config_requests::{ConfigResource, ConfigUpdate, Synonyms, encode_alter, encode_describe};
 use crate::kafka::protocol::connection_error::ConnectionError;
 use crate::kafka::protocol::describe_cluster::{
     EndpointType, ListedBroker, decode_describe_cluster, encode_describe_cluster,
@@ -31,7 +31,7 @@ use crate::kafka::protocol::describe_quorum::{QuorumInfo, decode_describe_quorum
 use crate::kafka::protocol::elect_leaders::{PREFERRED, UNCLEAN, decode_elect_leaders, encode_elect_leaders};
 use crate::kafka::protocol::endpoint::Endpoint;
 use crate::kafka::protocol::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
-use crate::kafka::protocol::node_configs::{NodeConfig, decode_node_configs, encode_node_configs};
+use crate::kafka::protocol::node_configs::{NodeConfig, decode_node_configs};
 use crate::kafka::protocol::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
 use crate::kafka::protocol::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
 use crate::kafka::protocol::requests::{ApiVersions, KafkaApi, ResponseError};
@@ -242,8 +242,8 @@ impl KafkaConnection {
         mut add: impl FnMut(String, ConfigValues),
     ) -> Result<(), ConnectionError> {
         for chunk in resources.chunks(config_batches::MAX_RESOURCES_PER_REQUEST) {
-            let request = config_batches::encode_describe(chunk, keys);
-            let decode = |reader: WireReader<'_>| config_batches::decode_describe(reader, chunk.len());
+            let request = encode_describe(chunk, keys, Synonyms::Omitted);
+            let decode = |reader: WireReader<'_>| config_batches::decode_config_values(reader, chunk.len());
             for (name, values) in self.send_request(KafkaApi::DESCRIBE_CONFIGS, request, decode).await? {
                 add(name, values);
             }
@@ -254,8 +254,8 @@ impl KafkaConnection {
     /// Only the active controller accepts the values of several brokers.
     pub async fn alter_configs(&mut self, updates: &[ConfigUpdate<'_>]) -> Result<(), ConnectionError> {
         for chunk in updates.chunks(config_batches::MAX_RESOURCES_PER_REQUEST) {
-            let decode = |reader: WireReader<'_>| config_batches::decode_alter(reader, chunk.len());
-            self.send_request(KafkaApi::ALTER_CONFIGS, config_batches::encode_alter(chunk), decode).await?;
+            let decode = |reader: WireReader<'_>| config_batches::decode_updates(reader, chunk.len());
+            self.send_request(KafkaApi::ALTER_CONFIGS, encode_alter(chunk), decode).await?;
         }
         Ok(())
     }
@@ -287,7 +287,8 @@ impl KafkaConnection {
         let mut values = BTreeMap::new();
         for chunk in topics.chunks(configs::MAX_TOPICS_PER_REQUEST) {
             let decode = |reader: WireReader<'_>| configs::decode_topic_configs(reader, chunk, key, parse);
-            let request = configs::encode_topic_configs(chunk, key);
+            let resources = Vec::from_iter(chunk.iter().copied().map(ConfigResource::Topic));
+            let request = encode_describe(&resources, &[key], Synonyms::Omitted);
             values.append(&mut self.send_request(KafkaApi::DESCRIBE_CONFIGS, request, decode).await?);
         }
         Ok(values)
@@ -295,13 +296,15 @@ impl KafkaConnection {
 
     /// Returns these keys of a node with the source of each value, or all if none is named. Only that node answers.
     pub async fn node_configs(&mut self, node_id: NodeId, keys: &[&str]) -> Result<Vec<NodeConfig>, ConnectionError> {
-        self.send_request(KafkaApi::DESCRIBE_CONFIGS, encode_node_configs(node_id, keys), decode_node_configs).await
+        let request = encode_describe(&[ConfigResource::Node(node_id)], keys, Synonyms::Included);
+        self.send_request(KafkaApi::DESCRIBE_CONFIGS, request, decode_node_configs).await
     }
 
     /// Returns the dynamic value of a broker's `key` as it was set. Only that broker answers.
     pub async fn dynamic_config(&mut self, broker: NodeId, key: &str) -> Result<Option<String>, ConnectionError> {
         let decode = |reader: WireReader<'_>| configs::decode_dynamic_config(reader, key);
-        self.send_request(KafkaApi::DESCRIBE_CONFIGS, configs::encode_dynamic_config(broker, key), decode).await
+        let request = encode_describe(&[ConfigResource::Node(broker)], &[key], Synonyms::Included);
+        self.send_request(KafkaApi::DESCRIBE_CONFIGS, request, decode).await
     }
 
     /// Sets or deletes a dynamic value. If a node has none to delete, it reloads its stores, after the response.
@@ -311,7 +314,7 @@ impl KafkaConnection {
         key: &str,
         value: Option<&str>,
     ) -> Result<(), ConnectionError> {
-        let request = configs::encode_alter_config(resource, key, value);
+        let request = encode_alter(&[ConfigUpdate { resource, values: vec![(key, value.map(str::to_owned))] }]);
         let decode = |reader: WireReader<'_>| configs::decode_alter_config(reader, resource);
         self.send_request(KafkaApi::ALTER_CONFIGS, request, decode).await
     }

@@ -8,6 +8,7 @@ pub(super) mod describe_quorum;
 pub(super) mod raft_voters;
 pub(super) mod update_features;
 pub(super) mod describe_cluster;
+pub(super) mod config_requests;
 pub(super) mod configs;
 pub(super) mod node_configs;
 pub(super) mod config_batches;
