@@ -32,7 +32,7 @@ impl KafkaPrincipal {
         match error {
             ResponseError::Rejected { code, message: found } if is_denied => {
                 let resource = if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED { "the topics" } else { "the cluster" };
-                let message = match required_operation(api) {
+                let message = match api.acl {
                     Some(operation) => format!("{self} needs the ACL {operation} on {resource}"),
                     None => format!("{self} lacks an ACL on {resource}"),
                 };
@@ -64,28 +64,6 @@ pub(crate) fn is_denial(error: &ResponseError) -> bool {
     )
 }
 
-/// The operation that `KafkaApis` and `ControllerApis` authorize, as `kafka-acls.sh --operation` spells it.
-fn required_operation(api: KafkaApi) -> Option<&'static str> {
-    Some(match api.name {
-        "DescribeLogDirs"
-        | "DescribeQuorum"
-        | "DescribeTopicPartitions"
-        | "ListPartitionReassignments"
-        | "Metadata" => "Describe",
-        "AddRaftVoter"
-        | "AlterPartitionReassignments"
-        | "ElectLeaders"
-        | "RemoveRaftVoter"
-        | "UnregisterBroker"
-        | "UpdateFeatures" => "Alter",
-        "CreateTopics" => "Create",
-        "DescribeConfigs" => "DescribeConfigs",
-        "IncrementalAlterConfigs" => "AlterConfigs",
-        "ControllerRegistration" => "ClusterAction",
-        _ => return None,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -99,6 +77,7 @@ mod tests {
             (&login, KafkaApi::DESCRIBE_QUORUM, 31, "User:agent needs the ACL Describe on the cluster"),
             (&login, KafkaApi::DESCRIBE_CONFIGS, 29, "User:agent needs the ACL DescribeConfigs on the topics"),
             (&subject, KafkaApi::ADD_RAFT_VOTER, 31, mapped),
+            (&subject, KafkaApi::UNREGISTER_CONTROLLER, 31, mapped),
             (&KafkaPrincipal::Anonymous, KafkaApi::API_VERSIONS, 31, "User:ANONYMOUS lacks an ACL on the cluster"),
             (&login, KafkaApi::DESCRIBE_QUORUM, 6, "from Kafka"),
         ] {

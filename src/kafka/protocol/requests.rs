@@ -29,6 +29,8 @@ pub struct KafkaApi {
     oldest: i16,
     /// The newest version that kraftlet can encode and decode, or an older one that the node supports.
     pub version: i16,
+    /// The operation that `KafkaApis` and `ControllerApis` authorize, as `kafka-acls.sh --operation` spells it.
+    pub acl: Option<&'static str>,
 }
 
 /// An error code of a response (`org.apache.kafka.common.protocol.Errors`).
@@ -137,28 +139,40 @@ impl fmt::Display for ErrorCode {
 
 impl KafkaApi {
     /// From version 1 on, the messages of the mechanism are sent in SaslAuthenticate requests.
-    pub const SASL_HANDSHAKE: Self = Self { name: "SaslHandshake", key: 17, oldest: 1, version: 1 };
-    pub const SASL_AUTHENTICATE: Self = Self { name: "SaslAuthenticate", key: 36, oldest: 2, version: 2 };
+    pub const SASL_HANDSHAKE: Self = Self { name: "SaslHandshake", key: 17, oldest: 1, version: 1, acl: None };
+    pub const SASL_AUTHENTICATE: Self = Self { name: "SaslAuthenticate", key: 36, oldest: 2, version: 2, acl: None };
     /// Newer versions only add fields that are not used here.
-    pub const API_VERSIONS: Self = Self { name: "ApiVersions", key: 18, oldest: 3, version: 3 };
-    pub const FETCH: Self = Self { name: "Fetch", key: 1, oldest: 13, version: 13 };
-    pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12 };
-    pub const CREATE_TOPICS: Self = Self { name: "CreateTopics", key: 19, oldest: 7, version: 7 };
-    pub const DESCRIBE_CONFIGS: Self = Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4 };
-    pub const DESCRIBE_LOG_DIRS: Self = Self { name: "DescribeLogDirs", key: 35, oldest: 4, version: 5 };
-    pub const ELECT_LEADERS: Self = Self { name: "ElectLeaders", key: 43, oldest: 2, version: 2 };
-    pub const ALTER_CONFIGS: Self = Self { name: "IncrementalAlterConfigs", key: 44, oldest: 1, version: 1 };
-    pub const ALTER_REASSIGNMENTS: Self = Self { name: "AlterPartitionReassignments", key: 45, oldest: 0, version: 1 };
-    pub const LIST_REASSIGNMENTS: Self = Self { name: "ListPartitionReassignments", key: 46, oldest: 0, version: 0 };
-    pub const DESCRIBE_QUORUM: Self = Self { name: "DescribeQuorum", key: 55, oldest: 0, version: 2 };
-    pub const UPDATE_FEATURES: Self = Self { name: "UpdateFeatures", key: 57, oldest: 1, version: 2 };
-    pub const DESCRIBE_CLUSTER: Self = Self { name: "DescribeCluster", key: 60, oldest: 0, version: 2 };
-    pub const UNREGISTER_BROKER: Self = Self { name: "UnregisterBroker", key: 64, oldest: 0, version: 0 };
-    pub const REGISTER_CONTROLLER: Self = Self { name: "ControllerRegistration", key: 70, oldest: 0, version: 0 };
-    pub const DESCRIBE_TOPICS: Self = Self { name: "DescribeTopicPartitions", key: 75, oldest: 0, version: 0 };
-    pub const ADD_RAFT_VOTER: Self = Self { name: "AddRaftVoter", key: 80, oldest: 0, version: 1 };
-    pub const REMOVE_RAFT_VOTER: Self = Self { name: "RemoveRaftVoter", key: 81, oldest: 0, version: 0 };
-    pub const UNREGISTER_CONTROLLER: Self = Self { name: "UnregisterController", key: 94, oldest: 0, version: 0 };
+    pub const API_VERSIONS: Self = Self { name: "ApiVersions", key: 18, oldest: 3, version: 3, acl: None };
+    pub const FETCH: Self = Self { name: "Fetch", key: 1, oldest: 13, version: 13, acl: Some("ClusterAction") };
+    pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12, acl: Some("Describe") };
+    pub const CREATE_TOPICS: Self = Self { name: "CreateTopics", key: 19, oldest: 7, version: 7, acl: Some("Create") };
+    pub const DESCRIBE_CONFIGS: Self =
+        Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4, acl: Some("DescribeConfigs") };
+    pub const DESCRIBE_LOG_DIRS: Self =
+        Self { name: "DescribeLogDirs", key: 35, oldest: 4, version: 5, acl: Some("Describe") };
+    pub const ELECT_LEADERS: Self = Self { name: "ElectLeaders", key: 43, oldest: 2, version: 2, acl: Some("Alter") };
+    pub const ALTER_CONFIGS: Self =
+        Self { name: "IncrementalAlterConfigs", key: 44, oldest: 1, version: 1, acl: Some("AlterConfigs") };
+    pub const ALTER_REASSIGNMENTS: Self =
+        Self { name: "AlterPartitionReassignments", key: 45, oldest: 0, version: 1, acl: Some("Alter") };
+    pub const LIST_REASSIGNMENTS: Self =
+        Self { name: "ListPartitionReassignments", key: 46, oldest: 0, version: 0, acl: Some("Describe") };
+    pub const DESCRIBE_QUORUM: Self =
+        Self { name: "DescribeQuorum", key: 55, oldest: 0, version: 2, acl: Some("Describe") };
+    pub const UPDATE_FEATURES: Self =
+        Self { name: "UpdateFeatures", key: 57, oldest: 1, version: 2, acl: Some("Alter") };
+    pub const DESCRIBE_CLUSTER: Self = Self { name: "DescribeCluster", key: 60, oldest: 0, version: 2, acl: None };
+    pub const UNREGISTER_BROKER: Self =
+        Self { name: "UnregisterBroker", key: 64, oldest: 0, version: 0, acl: Some("Alter") };
+    pub const REGISTER_CONTROLLER: Self =
+        Self { name: "ControllerRegistration", key: 70, oldest: 0, version: 0, acl: Some("ClusterAction") };
+    pub const DESCRIBE_TOPICS: Self =
+        Self { name: "DescribeTopicPartitions", key: 75, oldest: 0, version: 0, acl: Some("Describe") };
+    pub const ADD_RAFT_VOTER: Self = Self { name: "AddRaftVoter", key: 80, oldest: 0, version: 1, acl: Some("Alter") };
+    pub const REMOVE_RAFT_VOTER: Self =
+        Self { name: "RemoveRaftVoter", key: 81, oldest: 0, version: 0, acl: Some("Alter") };
+    pub const UNREGISTER_CONTROLLER: Self =
+        Self { name: "UnregisterController", key: 94, oldest: 0, version: 0, acl: Some("Alter") };
 
     /// Encodes a request with its length prefix and header (KIP-482, `ApiMessageType.requestHeaderVersion`).
     ///
