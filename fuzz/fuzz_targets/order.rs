@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-use kraftlet::health::OrderKind;
+use kraftlet::agent_api::OrderKind;
 
 fuzz_target!(|body: &[u8]| {
     for order in [OrderKind::parse_renew(body), OrderKind::parse_forget_old_trust(body)] {

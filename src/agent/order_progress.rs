@@ -5,9 +5,10 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use crate::agent::snapshot_publisher::SnapshotPublisher;
+use crate::agent_api::{OrderKind, RebalanceStep};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::health::{OrderKind, OrderState, OrderStatus, RebalanceStep};
+use crate::health::{OrderState, OrderStatus};
 
 /// An order for one certificate.
 pub(crate) struct CertificateOrder {

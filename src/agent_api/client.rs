@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::agent_api::agent_target::AgentTarget;
+use crate::agent_api::orders::{OrderAcceptedBody, OrderKind, SCALE_DOWN_PATH, ScaleDownBody};
 use crate::agent_api::recovery::MAX_RECOVERY_BYTES;
 use crate::agent_api::routes;
 use crate::agent_api::routes::{CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH};
@@ -23,8 +24,7 @@ use crate::clients::{MAX_CLIENTS_BYTES, NodeClients};
 use crate::health;
 use crate::health::{
     CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus, DocumentError, FormationReport, MAX_BYTES,
-    OrderAcceptedBody, OrderKind, OrderStatus, PeerCertificate, PeerStatus, Probe, SCALE_DOWN_PATH, ScaleDownBody,
-    Snapshot, StopReport,
+    OrderStatus, PeerCertificate, PeerStatus, Probe, Snapshot, StopReport,
 };
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;

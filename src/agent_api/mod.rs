@@ -1,5 +1,6 @@
 //! The agent's HTTP interface: its routes, server and client, its page, and what the responses of all agents mean.
 
+mod orders;
 mod routes;
 mod address;
 mod agent_target;
@@ -19,6 +20,7 @@ pub use client::{
     send_revocations,
 };
 pub use cluster_health::{MissingPods, disagreements, evaluate_cluster, healthy_for, missing_pods_unknown, reports};
+pub use orders::{AcceptedOrder, FeatureUpgrade, OrderKind, RebalanceStep};
 pub use page::cluster_page::{PodResponse, render_cluster_page};
 pub use page::html::{DisplayLevel, StatusLabel};
 pub use page::node_status::{broker_label, controller_label};

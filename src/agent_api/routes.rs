@@ -15,13 +15,10 @@ use std::net::IpAddr;
 
 use hyper::{HeaderMap, Method, StatusCode, header};
 
+use crate::agent_api::orders::{OrderKind, SCALE_DOWN_PATH};
 use crate::base::Reason;
 use crate::deprecated::PRESTOP_HEADER_VALUE;
-use crate::health::{
-    CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH, FINALIZE_FEATURES_PATH,
-    FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, Probe, REBALANCE_PATH, RENEW_PATH, RebalanceStep,
-    SCALE_DOWN_PATH, UNBLOCK_FEATURES_PATH,
-};
+use crate::health::Probe;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AgentPort {
@@ -44,14 +41,11 @@ pub(crate) enum HttpRoute {
     PeerStatus,
     Metrics,
     OrderStatus(u64),
-    Renew,
-    ForgetOldTrust,
+    /// One of [`OrderKind::PATHS`].
+    Order(&'static str),
     Clients,
     Revocations,
     Revoke,
-    LogLevel,
-    UpgradeFeatures(FeatureUpgrade),
-    Rebalance(RebalanceStep),
     /// Starts or continues the drain of an optional broker, and responds as `/v1/safe-to-remove`.
     ScaleDown,
     Recovery,
@@ -73,7 +67,10 @@ pub struct HostNames {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RouteRefusal {
     #[error(
-        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port /v1/prestop, /v1/renew, /v1/forget-old-trust, /v1/clients, /v1/revocations, /v1/revoke, /v1/check-features, /v1/finalize-features, /v1/unblock-features, /v1/dynamic-quorum, /v1/check-rebalance, /v1/rebalance, /v1/elect-leaders, /v1/log-level, /v1/recovery and /v1/orders/<number>, and both /v1/scale-down"
+        "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, \
+         /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port {PRESTOP_PATH}, {}, {CLIENTS_PATH}, \
+         {REVOCATIONS_PATH}, {REVOKE_PATH}, {RECOVERY_PATH} and {ORDERS_PATH}<number>, and both {SCALE_DOWN_PATH}",
+        OrderKind::PATHS.join(", ")
     )]
     NotFound,
     #[error("the method is not allowed for this path; want {0}")]
@@ -156,21 +153,14 @@ pub(crate) fn route(
         }
         (_, SCALE_DOWN_PATH) => ("POST", HttpRoute::ScaleDown),
         (AgentPort::Orders, PRESTOP_PATH) => ("POST", HttpRoute::Prestop),
-        (AgentPort::Orders, RENEW_PATH) => ("POST", HttpRoute::Renew),
-        (AgentPort::Orders, FORGET_OLD_TRUST_PATH) => ("POST", HttpRoute::ForgetOldTrust),
         (AgentPort::Orders, CLIENTS_PATH) => ("GET", HttpRoute::Clients),
         (AgentPort::Orders, REVOCATIONS_PATH) => ("GET", HttpRoute::Revocations),
         (AgentPort::Orders, REVOKE_PATH) => ("POST", HttpRoute::Revoke),
         (AgentPort::Orders, RECOVERY_PATH) => ("POST", HttpRoute::Recovery),
-        (AgentPort::Orders, LOG_LEVEL_PATH) => ("POST", HttpRoute::LogLevel),
-        (AgentPort::Orders, CHECK_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Check)),
-        (AgentPort::Orders, FINALIZE_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Finalize)),
-        (AgentPort::Orders, UNBLOCK_FEATURES_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::Unblock)),
-        (AgentPort::Orders, DYNAMIC_QUORUM_PATH) => ("POST", HttpRoute::UpgradeFeatures(FeatureUpgrade::DynamicQuorum)),
-        (AgentPort::Orders, ELECT_LEADERS_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::ElectLeaders)),
-        (AgentPort::Orders, CHECK_REBALANCE_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::Check)),
-        (AgentPort::Orders, REBALANCE_PATH) => ("POST", HttpRoute::Rebalance(RebalanceStep::Move)),
-        (AgentPort::Orders, _) => ("GET", HttpRoute::OrderStatus(order_number(path).ok_or(RouteRefusal::NotFound)?)),
+        (AgentPort::Orders, _) => match OrderKind::PATHS.iter().find(|known| **known == path) {
+            Some(path) => ("POST", HttpRoute::Order(path)),
+            None => ("GET", HttpRoute::OrderStatus(order_number(path).ok_or(RouteRefusal::NotFound)?)),
+        },
         (AgentPort::Read, PRESTOP_PATH) if method == Method::GET => {
             if headers.get(ORDER_HEADER).is_none_or(|found| found != PRESTOP_HEADER_VALUE) {
                 return Err(RouteRefusal::HookHeaderMissing);
@@ -226,6 +216,8 @@ mod tests {
     use hyper::header::HeaderValue;
 
     use super::*;
+
+    const RENEW_PATH: &str = "/v1/renew";
 
     fn check(
         port: AgentPort,
@@ -297,13 +289,13 @@ mod tests {
     fn orders_port_has_its_own_paths() {
         let headers = [(ORDER_HEADER, ORDER_HEADER_VALUE), ("host", "127.0.0.1:9641")];
         for (method, path, want) in [
-            (Method::POST, RENEW_PATH, Ok(HttpRoute::Renew)),
-            (Method::POST, FORGET_OLD_TRUST_PATH, Ok(HttpRoute::ForgetOldTrust)),
-            (Method::POST, CHECK_FEATURES_PATH, Ok(HttpRoute::UpgradeFeatures(FeatureUpgrade::Check))),
-            (Method::POST, FINALIZE_FEATURES_PATH, Ok(HttpRoute::UpgradeFeatures(FeatureUpgrade::Finalize))),
-            (Method::POST, UNBLOCK_FEATURES_PATH, Ok(HttpRoute::UpgradeFeatures(FeatureUpgrade::Unblock))),
-            (Method::POST, DYNAMIC_QUORUM_PATH, Ok(HttpRoute::UpgradeFeatures(FeatureUpgrade::DynamicQuorum))),
-            (Method::GET, FINALIZE_FEATURES_PATH, Err(RouteRefusal::MethodNotAllowed("POST"))),
+            (Method::POST, RENEW_PATH, Ok(HttpRoute::Order(RENEW_PATH))),
+            (Method::POST, "/v1/forget-old-trust", Ok(HttpRoute::Order("/v1/forget-old-trust"))),
+            (Method::POST, "/v1/check-features", Ok(HttpRoute::Order("/v1/check-features"))),
+            (Method::POST, "/v1/finalize-features", Ok(HttpRoute::Order("/v1/finalize-features"))),
+            (Method::POST, "/v1/unblock-features", Ok(HttpRoute::Order("/v1/unblock-features"))),
+            (Method::POST, "/v1/dynamic-quorum", Ok(HttpRoute::Order("/v1/dynamic-quorum"))),
+            (Method::GET, "/v1/finalize-features", Err(RouteRefusal::MethodNotAllowed("POST"))),
             (Method::GET, "/v1/orders/17", Ok(HttpRoute::OrderStatus(17))),
             (Method::POST, PRESTOP_PATH, Ok(HttpRoute::Prestop)),
             (Method::GET, PRESTOP_PATH, Err(RouteRefusal::MethodNotAllowed("POST"))),
@@ -323,9 +315,9 @@ mod tests {
         let order_header = (ORDER_HEADER, ORDER_HEADER_VALUE);
         let refused = Err(RouteRefusal::FromBrowser);
         for (given, want) in [
-            (vec![order_header, ("host", "localhost:9641")], Ok(HttpRoute::Renew)),
-            (vec![order_header, ("host", "[::1]:9641")], Ok(HttpRoute::Renew)),
-            (vec![order_header, ("host", "127.9.0.1")], Ok(HttpRoute::Renew)),
+            (vec![order_header, ("host", "localhost:9641")], Ok(HttpRoute::Order(RENEW_PATH))),
+            (vec![order_header, ("host", "[::1]:9641")], Ok(HttpRoute::Order(RENEW_PATH))),
+            (vec![order_header, ("host", "127.9.0.1")], Ok(HttpRoute::Order(RENEW_PATH))),
             (vec![("host", "localhost")], refused),
             (vec![(ORDER_HEADER, "please"), ("host", "localhost")], refused),
             (vec![order_header, ("host", "localhost"), ("origin", "null")], refused),

@@ -20,6 +20,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::agent_api::address::AgentListenAddresses;
+use crate::agent_api::orders::{AcceptedOrder, OrderAcceptedBody, OrderKind, ScaleDownBody};
 use crate::agent_api::recovery::{RecoveryCall, recovery_response};
 use crate::agent_api::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::agent_api::waiting_callers::WaitingCallers;
@@ -32,8 +33,7 @@ use crate::base::{Reason, ReportedError, error_chain, network, steady_now};
 use crate::cluster::{ScaleDownPolicy, ScaleDownRequest};
 use crate::health;
 use crate::health::{
-    AcceptedOrder, METRICS_CONTENT_TYPE, OrderAcceptedBody, OrderKind, OrderState, OrderStatus, PrestopWait, Probe,
-    ProbeDurations, ScaleDownBody, Snapshot, Watchdog,
+    METRICS_CONTENT_TYPE, OrderState, OrderStatus, PrestopWait, Probe, ProbeDurations, Snapshot, Watchdog,
 };
 use crate::quorum::{StopDecision, StopFinding};
 use crate::state::RevocationList;
@@ -158,17 +158,13 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
             let caller = head.extensions.get::<HttpCaller>();
             deprecated_prestop_response(&server, caller.map_or(IpAddr::from([0; 4]), |caller| caller.address)).await
         }
-        Ok(HttpRoute::Renew) => accept_order(&server, OrderKind::parse_renew(&body)),
-        Ok(HttpRoute::ForgetOldTrust) => accept_order(&server, OrderKind::parse_forget_old_trust(&body)),
+        Ok(HttpRoute::Order(path)) => accept_order(&server, OrderKind::parse(path, &body)),
         Ok(HttpRoute::Clients) => access_response(&server.context, AccessQuery::Clients).await,
         Ok(HttpRoute::Revocations) => access_response(&server.context, AccessQuery::Revocations).await,
         Ok(HttpRoute::Revoke) => match RevocationList::parse(&body) {
             Ok(changes) => access_response(&server.context, AccessQuery::Revoke(changes)).await,
             Err(error) => refusal_response(StatusCode::BAD_REQUEST, Reason::OrderInvalid, error),
         },
-        Ok(HttpRoute::LogLevel) => accept_order(&server, OrderKind::parse_log_level(&body)),
-        Ok(HttpRoute::UpgradeFeatures(upgrade)) => accept_order(&server, Ok(OrderKind::UpgradeFeatures(upgrade))),
-        Ok(HttpRoute::Rebalance(step)) => accept_order(&server, Ok(OrderKind::Rebalance(step))),
         Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, &body),
         Ok(HttpRoute::Recovery) => recovery_response(&server.context.recovery_calls, body).await,
         Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),

@@ -19,12 +19,7 @@ pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, MIN_FREE_INODES, i
 pub use log_level::LogLevel;
 pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_metrics};
 pub use node_health::{LASTING_START_REFUSALS, NodeHealth, START_REFUSALS};
-pub use order::{
-    AcceptedOrder, CHECK_FEATURES_PATH, CHECK_REBALANCE_PATH, DYNAMIC_QUORUM_PATH, ELECT_LEADERS_PATH,
-    FINALIZE_FEATURES_PATH, FORGET_OLD_TRUST_PATH, FeatureUpgrade, LOG_LEVEL_PATH, OrderAcceptedBody, OrderKind,
-    OrderResult, OrderState, OrderStatus, REBALANCE_PATH, RENEW_PATH, RebalanceStep, SCALE_DOWN_PATH, ScaleDownBody,
-    UNBLOCK_FEATURES_PATH,
-};
+pub use order::{OrderResult, OrderState, OrderStatus};
 pub use peer_status::{
     FormationReport, PeerCertificate, PeerStatus, parse_certificates, parse_formation, parse_peer_status,
     render_peer_status,

@@ -10,11 +10,11 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
-use crate::agent_api::AgentError;
+use crate::agent_api::{AgentError, OrderKind};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
 use crate::cluster::parse_duration;
-use crate::health::{OrderKind, OrderState, OrderStatus};
+use crate::health::{OrderState, OrderStatus};
 use crate::on_call::agents;
 use crate::on_call::agents::{AgentArgs, SelectedAgent};
 use crate::program::{CommandError, Exit};

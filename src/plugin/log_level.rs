@@ -2,7 +2,8 @@
 
 use clap::Args;
 
-use crate::health::{LogLevel, OrderKind};
+use crate::agent_api::OrderKind;
+use crate::health::LogLevel;
 use crate::on_call;
 use crate::program::CommandError;
 use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArgs, RESPONSE_TIMEOUT, with_cluster};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 
+use crate::agent_api::OrderKind;
 use crate::base::reporting::BoundedText;
 use crate::deprecated::PodsFlag;
-use crate::health::OrderKind;
 use crate::on_call;
 use crate::on_call::parse_timeout;
 use crate::program::CommandError;

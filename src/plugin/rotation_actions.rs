@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 
+use crate::agent_api::OrderKind;
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClusterPod;
-use crate::health::OrderKind;
 use crate::kubernetes::ResourcePath;
 use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
 use crate::operations::access;

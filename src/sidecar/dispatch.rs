@@ -6,9 +6,10 @@ use std::rc::Rc;
 use tokio::sync::mpsc;
 
 use crate::agent::{CertificateOrder, OrderProgress, RebalanceOrder, SidecarContext};
+use crate::agent_api::{AcceptedOrder, OrderKind};
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::health::{AcceptedOrder, OrderKind, OrderState};
+use crate::health::OrderState;
 use crate::operations::membership;
 use crate::program;
 
@@ -22,29 +23,30 @@ pub(crate) async fn dispatch(
 ) {
     while let Some(order) = orders.recv().await {
         let progress = Rc::new(OrderProgress::new(context.publisher.clone(), order.number));
-        if let OrderKind::UpgradeFeatures(upgrade) = order.kind {
-            let (state, reason, message) = membership::upgrade_features(&context, upgrade).await;
-            progress.report(state, reason, &message);
-            continue;
-        }
-        if let OrderKind::Rebalance(step) = order.kind {
-            if broker_loop.try_send(RebalanceOrder { step, progress: Rc::clone(&progress) }).is_err() {
-                progress.report_limit_exceeded();
+        match order.kind {
+            OrderKind::UpgradeFeatures(upgrade) => {
+                let (state, reason, message) = membership::upgrade_features(&context, upgrade).await;
+                progress.report(state, reason, &message);
             }
-            continue;
-        }
-        if let OrderKind::SetLogLevel(level) = order.kind {
-            program::set_log_level(level);
-            let message = format!("the log level is {level} until the agent restarts");
-            progress.report(OrderState::Done, Reason::LogLevelChanged, &message);
-            continue;
-        }
-        let wanted = order.kind.certificate().map(BoundedText::as_str);
-        let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted == name);
-        for (_, renewal_loop) in renewal_loops.iter().filter(|(name, _)| is_wanted(name)) {
-            let request = CertificateOrder { kind: order.kind.clone(), progress: Rc::clone(&progress) };
-            if renewal_loop.try_send(request).is_err() {
-                progress.report_limit_exceeded();
+            OrderKind::Rebalance(step) => {
+                if broker_loop.try_send(RebalanceOrder { step, progress: Rc::clone(&progress) }).is_err() {
+                    progress.report_limit_exceeded();
+                }
+            }
+            OrderKind::SetLogLevel(level) => {
+                program::set_log_level(level);
+                let message = format!("the log level is {level} until the agent restarts");
+                progress.report(OrderState::Done, Reason::LogLevelChanged, &message);
+            }
+            OrderKind::Renew { .. } | OrderKind::ForgetOldTrust { .. } => {
+                let wanted = order.kind.certificate().map(BoundedText::as_str);
+                let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted == name);
+                for (_, renewal_loop) in renewal_loops.iter().filter(|(name, _)| is_wanted(name)) {
+                    let request = CertificateOrder { kind: order.kind.clone(), progress: Rc::clone(&progress) };
+                    if renewal_loop.try_send(request).is_err() {
+                        progress.report_limit_exceeded();
+                    }
+                }
             }
         }
     }

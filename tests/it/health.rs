@@ -14,9 +14,9 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use kraftlet::agent_api::{AgentServerContext, AgentSockets, AgentTarget, HostNames};
+use kraftlet::agent_api::{AcceptedOrder, AgentServerContext, AgentSockets, AgentTarget, HostNames, OrderKind};
 use kraftlet::base::reporting::{BoundedText, ReasonText};
-use kraftlet::health::{AcceptedOrder, OrderKind, OrderState, OrderStatus, RecentItems, Snapshot, Watchdog};
+use kraftlet::health::{OrderState, OrderStatus, RecentItems, Snapshot, Watchdog};
 use kraftlet::quorum::ControllerStatus;
 use kraftlet::{agent_api, health};
 

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use crate::agent_api::OrderKind;
 use crate::base::reporting::BoundedText;
 use crate::certificates::AnchorFingerprints;
-use crate::health::{ClientEngineState, ClientSidecarStatus, OrderKind};
+use crate::health::{ClientEngineState, ClientSidecarStatus};
 use crate::operations::access::{ClientEvidence, RotationHold};
 use crate::pki::Fingerprint;
 use crate::signer::CaRotationOrder;

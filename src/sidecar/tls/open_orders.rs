@@ -3,12 +3,13 @@
 use std::rc::Rc;
 
 use crate::agent::{CertificateOrder, OrderProgress};
+use crate::agent_api::OrderKind;
 use crate::base::Reason;
 use crate::certificates::{
     AnchorFingerprints, LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult, RenewalState,
 };
 use crate::cluster::ReloadSetting;
-use crate::health::{OrderKind, OrderState};
+use crate::health::OrderState;
 use crate::sidecar::tls::publish_renewal;
 use crate::sidecar::tls::renewal_executor::RenewalExecutor;
 

@@ -158,12 +158,13 @@ mod tests {
     use super::*;
     use crate::agent::testing::{FakeFetch, MemoryStores, bundle, memory_stores};
     use crate::agent::{OrderProgress, SnapshotPublisher, testing};
+    use crate::agent_api::OrderKind;
     use crate::base::Reason;
     use crate::base::reporting::{BoundedText, ReasonText};
     use crate::certificates::{RenewalError, StoreRole};
     use crate::health::RenewalPhase::Verifying;
     use crate::health::testing::full_snapshot;
-    use crate::health::{CertificateSnapshot as Shown, OrderKind, OrderState, OrderStatus, Snapshot};
+    use crate::health::{CertificateSnapshot as Shown, OrderState, OrderStatus, Snapshot};
     use crate::pki::testing::{TestCertificate, leaf_params, now, root};
 
     /// How a verification ends.

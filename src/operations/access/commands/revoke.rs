@@ -7,11 +7,10 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::agent_api::{AgentError, AgentTarget};
+use crate::agent_api::{AgentError, AgentTarget, OrderKind};
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::base::{Reason, ReportedError};
 use crate::clients::{CoverageGap, PresentedCertificate, SerialNumber};
-use crate::health::OrderKind;
 use crate::on_call::parse_timeout;
 use crate::operations::access::agent_reports::{collect_clients, collect_revocations, query_agents};
 use crate::operations::access::commands::revocation_store::{RevocationStore, user_name};

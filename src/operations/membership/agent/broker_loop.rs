@@ -14,9 +14,10 @@ use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
 use crate::agent::{RebalanceOrder, SidecarContext, SnapshotPublisher};
+use crate::agent_api::RebalanceStep;
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain, steady_now};
-use crate::health::{ClusterMembers, OrderState, RebalanceStep, UnfinishedChanges};
+use crate::health::{ClusterMembers, OrderState, UnfinishedChanges};
 use crate::kafka::{ConnectionError, Endpoint, ListedBroker, NodeId, TopicPage};
 use crate::operations::membership::agent::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
 use crate::operations::membership::agent::removed_nodes::has_stopped;

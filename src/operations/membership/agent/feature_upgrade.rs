@@ -10,8 +10,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::agent::{ClusterEndpoints, SidecarContext, config_tool};
+use crate::agent_api::FeatureUpgrade;
 use crate::base::{Reason, error_chain};
-use crate::health::{FeatureUpgrade, OrderResult, OrderState};
+use crate::health::{OrderResult, OrderState};
 use crate::kafka::{
     ConnectionError, Endpoint, ErrorCode, KafkaConnection, KafkaVersion, MetadataVersion, NodeFeatures, NodeId,
     ResponseError, default_levels,

@@ -8,9 +8,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::agent::{ClusterEndpoints, SidecarContext};
+use crate::agent_api::RebalanceStep;
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, error_chain};
-use crate::health::{OrderResult, OrderState, RebalanceStep};
+use crate::health::{OrderResult, OrderState};
 use crate::kafka::{
     ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicPage,
     TopicReference, describe_log_dirs,

@@ -9,9 +9,10 @@ use clap::Args;
 use indicatif::ProgressBar;
 use tokio::time::Instant;
 
+use crate::agent_api::{OrderKind, RebalanceStep};
 use crate::base::Reason;
 use crate::cluster::ClusterPod;
-use crate::health::{OrderKind, OrderStatus, RebalanceStep};
+use crate::health::OrderStatus;
 use crate::on_call;
 use crate::on_call::SelectedAgent;
 use crate::program::{CommandError, Exit};

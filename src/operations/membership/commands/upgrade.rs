@@ -7,9 +7,8 @@ use std::time::Duration;
 use clap::Args;
 use tokio::task::spawn_blocking;
 
-use crate::agent_api::healthy_for;
+use crate::agent_api::{FeatureUpgrade, OrderKind, healthy_for};
 use crate::base::Reason;
-use crate::health::{FeatureUpgrade, OrderKind};
 use crate::on_call;
 use crate::on_call::{SelectedAgent, span};
 use crate::program::{CommandError, Exit};
