@@ -2,6 +2,7 @@
 //!
 //! The loops of the mission are in [`crate::sidecar`], and the others in the folder of their operation.
 
+mod condition_log;
 mod snapshot_publisher;
 mod certificate_stores;
 mod context;
@@ -15,6 +16,7 @@ pub(crate) mod testing;
 pub(crate) use background_task::BackgroundTask;
 pub(crate) use certificate_stores::{AttachedStores, CertificateProfile, CertificateStores, ManagedStores};
 pub(crate) use cluster_endpoints::ClusterEndpoints;
+pub(crate) use condition_log::ConditionLog;
 pub(crate) use context::{LastVerification, NodeState, SidecarContext, agent_tls_client};
 pub(crate) use node_configs::{config_tool, read_configs};
 pub(crate) use order_progress::{CertificateOrder, OrderProgress, RebalanceOrder};

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 
 use tokio::sync::watch;
 
+use crate::agent::condition_log::{ConditionLog, LoggedConditions};
 use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
 use crate::base::{ClockStep, Reason};
 use crate::health::{AgentEvent, CertificateSnapshot, Snapshot};
@@ -19,13 +20,14 @@ pub(crate) struct SnapshotPublisher {
     snapshots: watch::Sender<Arc<Snapshot>>,
     /// The present conditions, by owner.
     conditions: Rc<RefCell<BTreeMap<String, Vec<HealthCondition>>>>,
+    logged: Rc<RefCell<BTreeMap<&'static str, LoggedConditions>>>,
 }
 
 impl SnapshotPublisher {
     /// Publishes `snapshot`. The receiver is for the HTTP server and other readers.
     pub(crate) fn new(snapshot: Snapshot) -> (Self, watch::Receiver<Arc<Snapshot>>) {
         let (snapshots, receiver) = watch::channel(Arc::new(snapshot));
-        (Self { snapshots, conditions: Rc::default() }, receiver)
+        (Self { snapshots, conditions: Rc::default(), logged: Rc::default() }, receiver)
     }
 
     pub(crate) fn latest(&self) -> Arc<Snapshot> {
@@ -93,6 +95,14 @@ impl SnapshotPublisher {
     fn add_event(&self, reason: ReasonText, message: BoundedText) {
         let event = AgentEvent { at: SystemTime::now(), reason, message };
         self.update(|snapshot| snapshot.events.push(event));
+    }
+
+    /// Logs those of the `present` conditions of `owner` that are not logged yet.
+    pub(crate) fn log_conditions(&self, owner: &'static str, present: &[HealthCondition], log: ConditionLog) {
+        let due = self.logged.borrow_mut().entry(owner).or_default().add_due(present, log);
+        for condition in due {
+            self.publish_warning(condition.reason.clone(), &log.line(condition));
+        }
     }
 
     /// Replaces the conditions of `owner`. A condition that it had before keeps its `since`.

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use crate::agent::{BackgroundTask, SidecarContext, config_tool, read_configs};
+use crate::agent::{BackgroundTask, ConditionLog, SidecarContext, config_tool, read_configs};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
 use crate::certificates::RenewalError;
@@ -114,11 +114,11 @@ impl ConfigWatch {
         conditions.extend(trust_conditions(context, now));
         conditions.extend(plugin_conditions(context, now));
         for condition in &mut conditions {
-            match self.published.iter().find(|known| known.message == condition.message) {
-                Some(known) => condition.since = known.since,
-                None => context.publisher.publish_warning(condition.reason.clone(), condition.message.as_str()),
+            if let Some(known) = self.published.iter().find(|known| known.message == condition.message) {
+                condition.since = known.since;
             }
         }
+        context.publisher.log_conditions("configuration", &conditions, ConditionLog::EachMessage);
         if conditions != self.published {
             context.publisher.set_conditions("configuration", conditions.clone());
             self.published = conditions;

@@ -1,13 +1,12 @@
 //! Watches the partitions of this node's broker beside the quorum loop, and publishes their conditions.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 
-use crate::agent::{BackgroundTask, ClusterEndpoints, SnapshotPublisher};
-use crate::base::reporting::{BoundedText, HealthCondition, ReasonText};
+use crate::agent::{BackgroundTask, ClusterEndpoints, ConditionLog, SnapshotPublisher};
+use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain, steady_now};
 use crate::quorum::{
     BrokerStatus, ControllerEndpoint, MAX_OBSERVATION_AGE, QuorumEvaluator, QuorumObservation, ReplicationHistory,
@@ -29,7 +28,6 @@ pub(crate) struct PartitionWatch {
     replication: ReplicationHistory,
     failure: Option<ReadFailure>,
     details_failure: Option<String>,
-    logged: BTreeSet<ReasonText>,
 }
 
 struct FinishedRead {
@@ -78,7 +76,9 @@ impl PartitionWatch {
         self.replication.record_status(status, steady_now());
         if let Some(finished) = self.task.take_result().await {
             self.record(finished, evaluator);
-            self.publish(publisher, self.conditions(evaluator, status));
+            let conditions = self.conditions(evaluator, status);
+            publisher.log_conditions("partitions", &conditions, ConditionLog::EachReason);
+            publisher.set_steady_conditions("partitions", conditions);
         }
         let Some((observed_at, leader)) = &self.quorum else { return };
         if !self.task.is_due(if is_stopping { self.stop_interval } else { self.idle_interval }) {
@@ -162,14 +162,5 @@ impl PartitionWatch {
         let reason = if *is_denied { Reason::PartitionsNotAuthorized } else { Reason::IsrNotObserved };
         let message = format!("the partitions of this broker are unknown, so it is not safe to stop: {message}");
         vec![condition_with_remedy(reason, message, *since, Duration::ZERO, STATUS)]
-    }
-
-    /// Logs each condition once. One that ends and returns is logged again.
-    fn publish(&mut self, publisher: &SnapshotPublisher, conditions: Vec<HealthCondition>) {
-        for condition in conditions.iter().filter(|condition| !self.logged.contains(&condition.reason)) {
-            publisher.publish_warning(condition.reason.clone(), condition.message.as_str());
-        }
-        self.logged = conditions.iter().map(|condition| condition.reason.clone()).collect();
-        publisher.set_steady_conditions("partitions", conditions);
     }
 }

@@ -2,7 +2,6 @@
 //! shut down. It publishes the results in the snapshot, and logs each change once.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,8 +11,7 @@ use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep_until, timeout_at};
 
-use crate::agent::{BackgroundTask, ClusterEndpoints, SidecarContext, SnapshotPublisher};
-use crate::base::reporting::{HealthCondition, ReasonText};
+use crate::agent::{BackgroundTask, ClusterEndpoints, ConditionLog, SidecarContext, SnapshotPublisher};
 use crate::base::{Reason, steady_now};
 use crate::kafka::{MetaProperties, Uuid};
 use crate::node::QuorumClientConfig;
@@ -73,24 +71,10 @@ struct QuorumLoop {
     round: usize,
 }
 
-#[derive(Default)]
-struct LoggedConditions(BTreeSet<ReasonText>);
-
-impl LoggedConditions {
-    /// The conditions whose deadline has passed and that are not logged yet. One that ends and returns is logged again.
-    fn add_due<'a>(&mut self, conditions: &'a [HealthCondition], now: SystemTime) -> Vec<&'a HealthCondition> {
-        self.0.retain(|reason| conditions.iter().any(|one| one.reason == *reason));
-        // An unknown peer does no harm yet, but would block the next stop.
-        let is_due = |one: &HealthCondition| one.deadline <= now || one.reason == Reason::PeerStatusUnknown;
-        conditions.iter().filter(|one| is_due(one) && self.0.insert(one.reason.clone())).collect()
-    }
-}
-
 /// Never returns. `prestop_calls` is notified by each preStop call.
 pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<StopCheck>>, prestop_calls: Arc<Notify>) {
     let heartbeat = context.state.watchdog.watch_loop("quorum", HEARTBEAT_TIMEOUT, Instant::now());
     let offset = OFFSET_STEP * (context.channels.node_id.get().unsigned_abs() % OFFSETS);
-    let mut logged = LoggedConditions::default();
     let controllers = context.controllers();
     let mut state = QuorumLoop {
         // Until the disk was read, nothing shows that the quorum is still forming.
@@ -118,7 +102,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<Stop
         state.observe_ports(&context).await;
         state.observe_partitions(&context).await;
         state.advance_shutdown(&context);
-        state.publish(&context.publisher, &mut logged);
+        state.publish(&context.publisher);
         state.round = state.round.wrapping_add(1);
         let next = Instant::now() + state.interval() + offset;
         if timeout_at(next.into(), prestop_calls.notified()).await.is_ok() {
@@ -308,7 +292,7 @@ impl QuorumLoop {
     }
 
     /// Publishes everything in one change, so that readers always get a consistent snapshot.
-    fn publish(&self, publisher: &SnapshotPublisher, logged: &mut LoggedConditions) {
+    fn publish(&self, publisher: &SnapshotPublisher) {
         let evaluator = &self.evaluator;
         let mut current = quorum_conditions(evaluator);
         current.extend(self.voter_changes.condition(steady_now()));
@@ -335,10 +319,7 @@ impl QuorumLoop {
         if let Some(quorum) = &evaluator.quorum {
             log_quorum_change(publisher, previous.as_ref(), quorum);
         }
-        for one in logged.add_due(&current, steady_now()) {
-            let remedy = one.remedy.as_ref().map(|remedy| format!("; to find the cause: {remedy}"));
-            publisher.publish_warning(one.reason.clone(), &format!("{}{}", one.message, remedy.unwrap_or_default()));
-        }
+        publisher.log_conditions("quorum", &current, ConditionLog::AtDeadline(steady_now()));
         publisher.set_steady_conditions("quorum", current);
     }
 }
@@ -369,26 +350,5 @@ fn log_quorum_change(publisher: &SnapshotPublisher, previous: Option<&QuorumEval
     {
         let message = format!("the quorum leader changed from node {previous} to node {leader}");
         publisher.publish_info(Reason::LeaderChanged, &message);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn condition_is_logged_once_at_its_deadline() {
-        let at = |second| SystemTime::UNIX_EPOCH + Duration::from_secs(second);
-        let condition = |reason, second| HealthCondition::new(reason, "", at(0), at(second));
-        let both = [condition(Reason::BrokerFenced, 0), condition(Reason::OtherReplicasNotInSync, 600)];
-        let mut log = LoggedConditions::default();
-        let mut reasons = |conditions: &[HealthCondition], second| -> Vec<String> {
-            log.add_due(conditions, at(second)).into_iter().map(|one| one.reason.to_string()).collect()
-        };
-        assert_eq!(reasons(&both, 1), ["BrokerFenced"]);
-        assert_eq!(reasons(&both, 2), [""; 0]);
-        assert_eq!(reasons(&both, 600), ["OtherReplicasNotInSync"]);
-        assert_eq!(reasons(&[], 601), [""; 0]);
-        assert_eq!(reasons(&both, 602), ["BrokerFenced", "OtherReplicasNotInSync"]);
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::agent::SidecarContext;
+use crate::agent::{ConditionLog, SidecarContext};
 use crate::agent_api::{AccessQuery, AccessRequest};
 use crate::base::reporting::HealthCondition;
 use crate::base::{Reason, ReportedError};
@@ -80,9 +80,7 @@ fn compact_json(document: &impl Serialize) -> String {
 
 /// Logs the conditions that are new.
 fn publish_conditions(context: &SidecarContext, published: &mut Vec<HealthCondition>, present: Vec<HealthCondition>) {
-    for condition in present.iter().filter(|one| published.iter().all(|known| known.message != one.message)) {
-        context.publisher.publish_warning(condition.reason.clone(), condition.message.as_str());
-    }
+    context.publisher.log_conditions(CONDITION_OWNER, &present, ConditionLog::EachMessage);
     if !(published.is_empty() && present.is_empty()) {
         context.publisher.set_conditions(CONDITION_OWNER, present.iter().cloned());
     }

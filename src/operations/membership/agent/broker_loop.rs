@@ -13,7 +13,7 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
-use crate::agent::{RebalanceOrder, SidecarContext, SnapshotPublisher};
+use crate::agent::{ConditionLog, RebalanceOrder, SidecarContext, SnapshotPublisher};
 use crate::agent_api::RebalanceStep;
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain, steady_now};
@@ -53,7 +53,6 @@ struct BrokerDrain {
     failures: u32,
     /// Since when some partitions cannot be moved.
     skipping_since: Option<Instant>,
-    is_logged_as_blocked: bool,
     progress: DrainProgress,
 }
 
@@ -239,14 +238,9 @@ impl BrokerDrain {
             Some(cause) => format!("{message}: {cause}"),
             None => message,
         };
-        let was_logged = std::mem::replace(&mut self.is_logged_as_blocked, is_blocked);
-        if !is_blocked {
-            return Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + MOVE_TIME));
-        }
-        if !was_logged {
-            publisher.publish_warning(Reason::BrokerDrainBlocked, &message);
-        }
-        Some(HealthCondition::new(Reason::BrokerDrainBlocked, &message, now, now))
+        let blocked = is_blocked.then(|| HealthCondition::new(Reason::BrokerDrainBlocked, &message, now, now));
+        publisher.log_conditions("drain", blocked.as_slice(), ConditionLog::EachReason);
+        blocked.or_else(|| Some(HealthCondition::new(Reason::BrokerDraining, &message, since, since + MOVE_TIME)))
     }
 }
 
