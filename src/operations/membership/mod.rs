@@ -10,6 +10,7 @@ mod drain_progress;
 mod rebalance;
 mod preferred_leaders;
 mod throttled_replicas;
+mod broker_task;
 mod agent;
 mod scaling;
 mod commands;

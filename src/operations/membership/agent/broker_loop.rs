@@ -24,6 +24,7 @@ use crate::operations::membership::agent::removed_nodes::has_stopped;
 use crate::operations::membership::agent::replica_mover::{ReplicaMover, connect, replica_bytes};
 use crate::operations::membership::agent::replication_throttle::begin_step;
 use crate::operations::membership::broker_removal::{DrainPlan, StoppedBrokers};
+use crate::operations::membership::broker_task::{BrokerSituation, BrokerTask, next_broker_task};
 use crate::operations::membership::drain_progress::DrainProgress;
 use crate::quorum::BrokerStatus;
 
@@ -42,6 +43,17 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// How long some partitions may be left out of a drain before it counts as blocked. A replica that has just fallen out of
 /// sync is back by then.
 const MAX_SKIP_TIME: Duration = Duration::from_secs(60);
+
+struct BrokerLoop {
+    mover: ReplicaMover,
+    drain: BrokerDrain,
+    stopped: StoppedBrokers,
+    automatic: AutomaticRebalance,
+    failures: FailureLog,
+}
+
+/// The condition after a task, and the interval until the next one.
+type TaskOutcome = (Option<HealthCondition>, Duration);
 
 /// The removal of this node's broker.
 #[derive(Default)]
@@ -73,66 +85,82 @@ pub(crate) async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<
         return pending().await;
     }
     let heartbeat = context.state.watchdog.watch_loop("brokers", HEARTBEAT_TIMEOUT, Instant::now());
-    let own_id = context.channels.node_id;
-    let mut mover = ReplicaMover::new(Rc::clone(&context));
-    let (mut drain, mut stopped) = (BrokerDrain::default(), StoppedBrokers::default());
-    let mut automatic = AutomaticRebalance::default();
-    let mut failures = FailureLog::default();
+    let mut state = BrokerLoop {
+        mover: ReplicaMover::new(Rc::clone(&context)),
+        drain: BrokerDrain::default(),
+        stopped: StoppedBrokers::default(),
+        automatic: AutomaticRebalance::default(),
+        failures: FailureLog::default(),
+    };
     loop {
         let started_at = Instant::now();
         heartbeat.record(started_at);
-        mover.endpoints.refresh(&context);
-        let controllers = context.controllers();
-        let own_broker = mover.endpoints.own_broker.clone();
-        let (wanted, endpoint) = (controllers.wanted_brokers(), own_broker.as_ref());
-        let mut conditions = Vec::new();
-        let mut interval = IDLE_INTERVAL;
-        if let Some(endpoint) = endpoint.filter(|_| !controllers.is_draining()) {
-            failures.check("a cordon or a throttle may remain", mover.clean_up(endpoint).await);
-        }
-        match wanted.zip(endpoint) {
-            Some((wanted, endpoint)) if !wanted.contains(&own_id) => {
-                automatic = AutomaticRebalance::Drained(Instant::now());
-                let result = mover.drain(endpoint, wanted).await;
-                let is_empty = result.as_ref().is_ok_and(|plan| plan.remaining == 0);
-                let bytes = if is_empty { Ok(0) } else { replica_bytes(endpoint).await };
-                let bytes = failures.check("the size of the replicas is unknown", bytes);
-                conditions.extend(drain.record(&context.publisher, own_id, result, bytes, Instant::now()));
-                // Kafka logs each request that it rejects.
-                if drain.remaining != Some(0) && drain.failures == 0 {
-                    interval = DRAIN_INTERVAL;
-                }
-            }
-            Some((wanted, endpoint)) if wanted.first() == Some(&own_id) => {
-                drain = BrokerDrain::default();
-                let result = unregister_stopped(&context, &mut stopped, endpoint, wanted).await;
-                conditions.extend(failures.check("stopped brokers may remain registered", result).flatten());
-            }
-            Some((_, endpoint)) if may_take_replicas(&context) && !automatic.is_paused(Instant::now()) => {
-                drain = BrokerDrain::default();
-                let was_moving = automatic.is_moving();
-                conditions
-                    .extend(automatic.record(&context.publisher, mover.rebalance(endpoint, RebalanceStep::Move).await));
-                if automatic.is_moving() {
-                    interval = DRAIN_INTERVAL;
-                }
-                if was_moving {
-                    // After a failure, Kafka elects them itself.
-                    mover.rebalance(endpoint, RebalanceStep::ElectLeaders).await;
-                }
-            }
-            _ => drain = BrokerDrain::default(),
-        }
-        context.publisher.set_conditions("brokers", conditions);
-        publish_unfinished(&context, endpoint, &mut failures).await;
-        failures.log_new(&context.publisher);
+        state.mover.endpoints.refresh(&context);
+        let own_broker = state.mover.endpoints.own_broker.clone();
+        let (condition, interval) = match &own_broker {
+            Some(endpoint) => state.execute_next_task(&context, endpoint).await,
+            None => (None, IDLE_INTERVAL),
+        };
+        context.publisher.set_conditions("brokers", condition);
+        publish_unfinished(&context, own_broker.as_ref(), &mut state.failures).await;
+        state.failures.log_new(&context.publisher);
         let next_at = Instant::now() + (2 * started_at.elapsed()).clamp(interval, MAX_INTERVAL);
         while let Ok(order) = timeout_at(next_at.into(), orders.recv()).await {
             // The channel is closed only while the sidecar ends.
             let Some(order) = order else { return pending().await };
             heartbeat.record(Instant::now());
-            rebalance(&context.publisher, &mut mover, endpoint, order).await;
+            rebalance(&context.publisher, &mut state.mover, own_broker.as_ref(), order).await;
         }
+    }
+}
+
+impl BrokerLoop {
+    async fn execute_next_task(&mut self, context: &SidecarContext, own: &Endpoint) -> TaskOutcome {
+        let controllers = context.controllers();
+        if !controllers.is_draining() {
+            self.failures.check("a cordon or a throttle may remain", self.mover.clean_up(own).await);
+        }
+        let task = next_broker_task(&BrokerSituation {
+            own_id: context.channels.node_id,
+            wanted: controllers.wanted_brokers(),
+            may_take_replicas: may_take_replicas(context),
+            is_rebalance_paused: self.automatic.is_paused(Instant::now()),
+        });
+        if !matches!(task, BrokerTask::Drain(_)) {
+            self.drain = BrokerDrain::default();
+        }
+        match task {
+            BrokerTask::Drain(wanted) => self.drain(context, own, wanted).await,
+            BrokerTask::Unregister(wanted) => {
+                let result = unregister_stopped(context, &mut self.stopped, own, wanted).await;
+                (self.failures.check("stopped brokers may remain registered", result).flatten(), IDLE_INTERVAL)
+            }
+            BrokerTask::Rebalance => self.take_replicas(context, own).await,
+            BrokerTask::Idle => (None, IDLE_INTERVAL),
+        }
+    }
+
+    async fn drain(&mut self, context: &SidecarContext, own: &Endpoint, wanted: &BTreeSet<NodeId>) -> TaskOutcome {
+        self.automatic = AutomaticRebalance::Drained(Instant::now());
+        let result = self.mover.drain(own, wanted).await;
+        let is_empty = result.as_ref().is_ok_and(|plan| plan.remaining == 0);
+        let bytes = if is_empty { Ok(0) } else { replica_bytes(own).await };
+        let bytes = self.failures.check("the size of the replicas is unknown", bytes);
+        let condition = self.drain.record(&context.publisher, context.channels.node_id, result, bytes, Instant::now());
+        // Kafka logs each request that it rejects.
+        let is_moving = self.drain.remaining != Some(0) && self.drain.failures == 0;
+        (condition, if is_moving { DRAIN_INTERVAL } else { IDLE_INTERVAL })
+    }
+
+    async fn take_replicas(&mut self, context: &SidecarContext, own: &Endpoint) -> TaskOutcome {
+        let was_moving = self.automatic.is_moving();
+        let result = self.mover.rebalance(own, RebalanceStep::Move).await;
+        let condition = self.automatic.record(&context.publisher, result);
+        if was_moving {
+            // After a failure, Kafka elects them itself.
+            self.mover.rebalance(own, RebalanceStep::ElectLeaders).await;
+        }
+        (condition, if self.automatic.is_moving() { DRAIN_INTERVAL } else { IDLE_INTERVAL })
     }
 }
 
