@@ -29,6 +29,16 @@ pub struct AgentReport {
     pub liveness: Result<(), AgentError>,
 }
 
+/// Gets the name of a pod, the status of its agent, and the time.
+type StatusCheck = fn(&str, &Snapshot, SystemTime) -> Vec<DoctorFinding>;
+
+/// The doctor in a pod, that of an attached agent and that of the plugin run these for each agent.
+const STATUS_CHECKS: &[StatusCheck] = &[
+    |pod, snapshot, _| membership::check_unfinished_changes(pod, snapshot),
+    |pod, snapshot, _| ca_rotation::evaluate(pod, snapshot),
+    |pod, snapshot, now| snapshot.certificates.iter().filter_map(|one| expired_ca::evaluate(pod, one, now)).collect(),
+];
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// A failing renewal has two or three. A compromised agent could list thousands.
@@ -98,10 +108,7 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         let found = agent.critical(Reason::LoopStuck, cause).with_evidence(error_chain(error));
         findings.push(found.with_next(NextCommand::Describe));
     }
-    findings.extend(membership::check_unfinished_changes(&report.pod, snapshot));
-    findings.extend(ca_rotation::evaluate(&report.pod, snapshot));
-    let certificates = snapshot.certificates.iter();
-    findings.extend(certificates.filter_map(|certificate| expired_ca::evaluate(&report.pod, certificate, now)));
+    findings.extend(STATUS_CHECKS.iter().flat_map(|check| check(&report.pod, snapshot, now)));
     let expired = snapshot.channels.iter().filter_map(|channel| {
         let not_after = channel.leaf?.not_after.filter(|not_after| *not_after <= now)?;
         Some(format!("{} since {:.0}", channel.name, rfc3339(not_after)))
