@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result};
-use kraftlet::base::error_chain;
+use kraftlet::base::{HasReason, error_chain};
 use kraftlet::kafka::{
     ConnectionError, Endpoint, EndpointTls, EndpointType, KafkaConnection, LoginMechanism, NodeId, SaslLogin,
     describe_quorum,

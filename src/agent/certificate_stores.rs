@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use crate::base::disk::DiskStep;
-use crate::base::{Reason, disk, error_chain};
+use crate::base::{HasReason, Reason, disk, error_chain};
 use crate::certificates::{
     CertificateBundle, InstalledStores, LeafIssuance, PreflightFinding, RenewalError, RenewalSchedule, StoreRole,
 };

@@ -19,7 +19,7 @@ use crate::agent_api::routes;
 use crate::agent_api::routes::{CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH};
 use crate::base::network::{ByteStream, DialError, RefusalBody, connect_tcp};
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, ReportedError, error_chain, network};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError, error_chain, network};
 use crate::clients::{MAX_CLIENTS_BYTES, NodeClients};
 use crate::health;
 use crate::health::{
@@ -77,7 +77,20 @@ const MAX_STOP_REPORT_BYTES: usize = 32 * 1024;
 const MAX_PEER_BYTES: usize = 2 * MAX_STOP_REPORT_BYTES;
 
 impl AgentError {
-    pub fn reason(&self) -> Reason {
+    /// Whether the response to the TLS handshake was not TLS. A wrong certificate is another error.
+    fn is_from_port_without_tls(&self) -> bool {
+        let Self::NotAuthenticated { source, .. } = self else { return false };
+        matches!(source.get_ref().and_then(|inner| inner.downcast_ref()), Some(rustls::Error::InvalidMessage(_)))
+    }
+
+    /// Whether the agent does not have the path, as one of an earlier release.
+    pub fn is_unknown_path(&self) -> bool {
+        matches!(self, Self::Refused { status, .. } if *status == StatusCode::NOT_FOUND.as_u16())
+    }
+}
+
+impl HasReason for AgentError {
+    fn reason(&self) -> Reason {
         match self {
             Self::Unreachable(_) | Self::PortNotListening { .. } => Reason::AgentUnreachable,
             Self::NotRunning(_) => Reason::AgentNotRunning,
@@ -89,20 +102,8 @@ impl AgentError {
         }
     }
 
-    /// Whether the response to the TLS handshake was not TLS. A wrong certificate is another error.
-    fn is_from_port_without_tls(&self) -> bool {
-        let Self::NotAuthenticated { source, .. } = self else { return false };
-        matches!(source.get_ref().and_then(|inner| inner.downcast_ref()), Some(rustls::Error::InvalidMessage(_)))
-    }
-
-    /// Whether the agent does not have the path, as one of an earlier release.
-    pub fn is_unknown_path(&self) -> bool {
-        matches!(self, Self::Refused { status, .. } if *status == StatusCode::NOT_FOUND.as_u16())
-    }
-
-    /// Whether the same request may succeed later.
-    pub fn may_pass(&self) -> bool {
-        match self {
+    fn class(&self) -> ErrorClass {
+        let is_retryable = match self {
             Self::Unreachable(_)
             | Self::TimedOut { .. }
             | Self::NotRunning(_)
@@ -114,7 +115,8 @@ impl AgentError {
             // 410 Gone: a previous process of the agent accepted the order. It can be sent again.
             Self::Refused { status, .. } => *status >= 500 || *status == StatusCode::GONE.as_u16(),
             Self::NotAnAgent { .. } | Self::Unreadable { .. } => false,
-        }
+        };
+        ErrorClass::retry_if(is_retryable)
     }
 }
 
@@ -292,8 +294,8 @@ pub async fn ask_for_recovery<Answer: DeserializeOwned>(
             return ReportedError::new(Reason::RecoveryUnsupported, message).with_source(&error);
         }
         // Pods are restarted during a recovery, so a connection may end in the middle of a response.
-        let may_pass = error.may_pass() || matches!(error, AgentError::NotAnAgent { .. });
-        ReportedError::new(error.reason(), error_chain(&error)).retryable_if(may_pass)
+        let is_retryable = error.is_retryable() || matches!(error, AgentError::NotAnAgent { .. });
+        ReportedError::new(error.reason(), error_chain(&error)).retryable_if(is_retryable)
     })
 }
 

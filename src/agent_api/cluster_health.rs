@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::agent_api::client::AgentError;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::health::{NodeHealth, Snapshot};
 use crate::kubernetes::ApiError;
 use crate::quorum::{BrokerStatus, QuorumEvaluation, QuorumState, describe_disagreement};

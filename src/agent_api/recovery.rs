@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::agent_api::routes;
 use crate::agent_api::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::base::network::{HttpPort, HttpResponse, READ_TIMEOUT, RefusalBody, response};
-use crate::base::{Reason, ReportedError, error_chain, network};
+use crate::base::{HasReason, Reason, ReportedError, error_chain, network};
 
 /// A request with its JSON body. The operations define the messages.
 #[derive(Debug)]

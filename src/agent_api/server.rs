@@ -29,7 +29,7 @@ use crate::base::network::{
     AGENT_RATES, HandshakeLimiter, HttpCaller, HttpPort, HttpResponse, PortTls, READ_TIMEOUT, RefusalBody, response,
 };
 use crate::base::reporting::{BoundedText, rfc3339};
-use crate::base::{Reason, ReportedError, error_chain, network, steady_now};
+use crate::base::{HasReason, Reason, ReportedError, error_chain, network, steady_now};
 use crate::cluster::{ScaleDownPolicy, ScaleDownRequest};
 use crate::health;
 use crate::health::{

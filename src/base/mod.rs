@@ -5,6 +5,7 @@
 mod error_chain;
 mod named_enum;
 mod reasons;
+mod has_reason;
 mod reported_error;
 mod lock;
 mod clock;
@@ -16,6 +17,7 @@ pub mod network;
 
 pub use clock::{ClockStep, steady_now};
 pub use error_chain::error_chain;
+pub use has_reason::{ErrorClass, HasReason};
 pub use lock::lock;
 pub use named_enum::NamedEnum;
 pub(crate) use named_enum::named_enum;

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt;
 
 use crate::base::error_chain::error_chain;
+use crate::base::has_reason::{ErrorClass, HasReason};
 use crate::base::reasons::Reason;
 
 /// An error with a reason and a message. It has no variants: callers only decide whether to try again.
@@ -41,13 +42,15 @@ impl ReportedError {
         let outer = Self::new(self.reason, message).retryable_if(self.is_retryable);
         Self { source: Some(Box::new(self)), ..outer }
     }
+}
 
-    pub fn reason(&self) -> Reason {
+impl HasReason for ReportedError {
+    fn reason(&self) -> Reason {
         self.reason
     }
 
-    pub fn is_retryable(&self) -> bool {
-        self.is_retryable
+    fn class(&self) -> ErrorClass {
+        ErrorClass::retry_if(self.is_retryable)
     }
 }
 
@@ -62,6 +65,7 @@ pub fn check_size(what: &str, input: &[u8], max_bytes: usize, reason: Reason) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::has_reason::HasReason;
 
     #[test]
     fn message_and_causes_are_printed_once() {

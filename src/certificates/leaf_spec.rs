@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::cluster::{CertificateConfig, Cluster, ClusterNode};
 use crate::pki::{Certificate, Host, KeyAlgorithm, MAX_COMMON_NAME, MAX_LIFETIME, MIN_LIFETIME};
 use crate::{cluster, pki};
@@ -144,6 +144,7 @@ impl LeafSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

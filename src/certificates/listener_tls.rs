@@ -232,6 +232,7 @@ fn tls_12_suite(name: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
 
     const RSA: KeyKind = KeyKind::Rsa { bits: 2048 };

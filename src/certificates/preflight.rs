@@ -191,6 +191,7 @@ mod tests {
     use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyUsagePurpose};
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki;
     use crate::pki::testing::TestCertificate;
     use crate::pki::{PrivateKey, testing};

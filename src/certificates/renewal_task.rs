@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::certificates::node_jitter::NodeJitter;
 use crate::certificates::schedule::RenewalSchedule;
 use crate::pki::{Fingerprint, Validity, timestamp};

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::preflight_finding::PreflightFinding;
 use crate::certificates::requirements::LeafAudience;

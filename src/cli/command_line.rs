@@ -11,7 +11,7 @@ use clap_complete::Shell;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::cli::inject::{InjectArgs, UninjectArgs};
 use crate::cli::new_cluster::NewClusterArgs;
 use crate::cli::{inject, new_cluster};
@@ -240,6 +240,7 @@ fn write_termination_log(failure: &CommandError) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     fn parse_line(line: &str) -> Result<CliCommand, String> {
         parse(line.split(' ').map(OsString::from).collect()).map_err(|error| error.to_string())

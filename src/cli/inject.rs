@@ -10,7 +10,7 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, TextEncoding, decode_text, yaml};
+use crate::base::{HasReason, Reason, TextEncoding, decode_text, yaml};
 use crate::inject::{InjectionConfig, ManifestFileResult, ManifestInputs, Reinjection};
 use crate::program::{CommandError, Exit, print_note};
 use crate::{inject, node, pki};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::cli::cluster_manifests;
 use crate::cli::cluster_manifests::{NodeSize, NodeSizes, PodPermission};
 use crate::kafka::ClusterId;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::base::disk::{DiskStep, FileContent, SymlinkHandling};
-use crate::base::{Reason, ReportedError, disk};
+use crate::base::{HasReason, Reason, ReportedError, disk};
 use crate::certificates::{CertificateBundle, ClientAccess, InstalledStores, SignerClient, StoreFormat, StoreRole};
 use crate::client_sidecar::files::{CA_FOLDER, ClientFiles, FILE_MODE, FOLDER_MODE, PASSWORD_FILE};
 use crate::client_sidecar::renewal;

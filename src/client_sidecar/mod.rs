@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::base::reporting::{BoundedText, pluralize};
-use crate::base::{Reason, ReportedError, error_chain, lock};
+use crate::base::{HasReason, Reason, ReportedError, error_chain, lock};
 use crate::certificates::SignerClient;
 use crate::client_sidecar::io::{ClientFolder, InstalledClient};
 use crate::client_sidecar::renewal::ClientSchedule;

@@ -147,6 +147,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::clients::testing::{DAY, at, certificate, client, node};
 
     #[test]

@@ -105,8 +105,8 @@ impl CoverageGap {
         Self { reason: reason.into(), message: BoundedText::new(message) }
     }
 
-    /// Whether it lasts until a person changes the settings or upgrades the pod.
-    pub fn is_permanent(&self) -> bool {
+    /// Whether the node does not use kraftlet's SSL engine of this release. A person must change that.
+    pub fn lacks_engine(&self) -> bool {
         self.reason == Reason::EngineNotUsed
     }
 }

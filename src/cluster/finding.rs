@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::base::yaml::TextPosition;
-use crate::base::{Reason, decode_text};
+use crate::base::{ErrorClass, HasReason, Reason, decode_text};
 use crate::cluster::property_keys::is_secret;
 use crate::cluster::typography;
 
@@ -60,10 +60,6 @@ impl EntryFindings {
 }
 
 impl SettingsError {
-    pub fn reason(&self) -> Reason {
-        Reason::SettingsInvalid
-    }
-
     /// Sorts the findings by position and removes duplicates. It adds causes that a reader of the line would not see.
     pub fn new(file: &str, bytes: &[u8], mut findings: Vec<SettingsFinding>) -> Self {
         findings.sort_by(|a, b| (a.position, &a.message).cmp(&(b.position, &b.message)));
@@ -88,6 +84,16 @@ impl SettingsError {
             format!("{}:{}:{}: {message}", self.file, position.line, position.column)
         });
         shown.collect::<Vec<_>>().join("\n")
+    }
+}
+
+impl HasReason for SettingsError {
+    fn reason(&self) -> Reason {
+        Reason::SettingsInvalid
+    }
+
+    fn class(&self) -> ErrorClass {
+        ErrorClass::BadInput
     }
 }
 

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use crate::base::HasReason;
 use crate::cluster::derived_properties::RenderContext;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;

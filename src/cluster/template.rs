@@ -6,7 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::base::{NamedEnum, Reason, ReportedError, check_size, named_enum};
+use crate::base::{ErrorClass, HasReason, NamedEnum, Reason, ReportedError, check_size, named_enum};
 
 /// A text with expressions in braces. It is parsed once; [`Template::render`] then fails only if a value is missing.
 /// Each listener has a copy of the cluster's host template, so the text is shared.
@@ -67,12 +67,18 @@ impl TemplateError {
     fn new(message: String) -> Self {
         Self::Invalid(ReportedError::new(Reason::TemplateInvalid, message))
     }
+}
 
-    pub fn reason(&self) -> Reason {
+impl HasReason for TemplateError {
+    fn reason(&self) -> Reason {
         match self {
             Self::MissingValue(..) => Reason::TemplateInvalid,
             Self::Invalid(error) => error.reason(),
         }
+    }
+
+    fn class(&self) -> ErrorClass {
+        ErrorClass::BadInput
     }
 }
 

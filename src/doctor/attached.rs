@@ -5,7 +5,7 @@
 use std::time::SystemTime;
 
 use crate::agent_api::AgentTarget;
-use crate::base::error_chain;
+use crate::base::{HasReason, error_chain};
 use crate::certificates::preflight;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, DoctorSeverity, NextCommand};
 use crate::doctor::agents::{QUERY_TIMEOUT, query_agent};

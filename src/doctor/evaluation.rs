@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::cluster::ClusterNode;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport};
 use crate::doctor::checks::engine::EngineReport;

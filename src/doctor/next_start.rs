@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::node::{CertificateProvisioner, InputArgs, NodeInputs};
 use crate::program::CommandError;

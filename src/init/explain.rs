@@ -7,8 +7,8 @@ use anstyle::{AnsiColor, Style};
 use clap::Args;
 use serde_json::{Value as Json, json};
 
-use crate::base::error_chain;
 use crate::base::reporting::rfc3339;
+use crate::base::{HasReason, error_chain};
 use crate::cluster::{CertificateConfig, PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::init::storage;
 use crate::kafka::KafkaVersion;

@@ -14,10 +14,10 @@ use std::time::Instant;
 use clap::Args;
 use nix::fcntl::Flock;
 
-use crate::base::disk::{DiskError, DiskStep};
+use crate::base::disk::DiskStep;
 use crate::base::reporting::rfc3339;
 use crate::base::yaml::YamlNode;
-use crate::base::{Reason, disk};
+use crate::base::{HasReason, Reason, disk};
 use crate::cluster::{PropertyLine, SECRETS_FILE};
 use crate::node::{
     ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs,
@@ -123,14 +123,14 @@ fn plan_and_apply(
     } else {
         // Plan first: creating the folder, which is needed for the lock, is already a change.
         let prepared = plan()?;
-        disk::apply(&disk::create_dir_steps(run_folder, FOLDER_MODE)).map_err(disk_error)?;
+        disk::apply(&disk::create_dir_steps(run_folder, FOLDER_MODE))?;
         let lock = lock(run_folder)?;
         // A concurrent run may have created the folder and finished already. Then the plan is outdated.
         let is_unused = run_folder.read_dir().is_ok_and(|mut entries| entries.next().is_none());
         (lock, if is_unused { prepared } else { plan()? })
     };
     check_still_unformatted(&prepared.storage)?;
-    disk::apply(&prepared.steps).map_err(disk_error)?;
+    disk::apply(&prepared.steps)?;
     recovery.finish()?;
     Ok(summary(inputs, &prepared, begun))
 }
@@ -191,7 +191,7 @@ fn successes<T>(results: impl IntoIterator<Item = Result<T, CommandError>>, erro
 
 /// Locks the run folder. Concurrent runs would overwrite each other's files.
 pub fn lock(run_folder: &Path) -> Result<Flock<File>, CommandError> {
-    disk::lock_dir(run_folder).map_err(disk_error)?.ok_or_else(|| {
+    disk::lock_dir(run_folder)?.ok_or_else(|| {
         let message = format!("another kraftlet process is using {}", run_folder.display());
         CommandError::new(Exit::Retryable, Reason::RunFolderLocked, message)
     })
@@ -208,11 +208,6 @@ fn check_still_unformatted(plan: &StoragePlan) -> Result<(), CommandError> {
     let path = dir.path.display();
     let message = format!("another process has formatted log directory {path} since this one has started");
     Err(CommandError::new(Exit::Retryable, Reason::StorageRefused, message))
-}
-
-fn disk_error(error: DiskError) -> CommandError {
-    let exit = if error.is_transient() { Exit::Retryable } else { Exit::ActionRequired };
-    CommandError::from_error(exit, error.reason(), &error)
 }
 
 fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {

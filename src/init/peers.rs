@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{ClusterNode, Listener};
 use crate::kafka::{ConnectionError, Endpoint, EndpointTls, KafkaConnection, NodeId, SaslLogin};
 use crate::node::{CheckedCertificate, NodeInputs, other_controllers, tls_client};

@@ -142,7 +142,7 @@ fn check_broker_disk(
             let message = format!("{subject}, and may be formatted: {evidence}");
             Ok(Some(StorageFinding::new(Reason::EmptyDiskVerified, message)))
         }
-        Err(refusal) => Err(CommandError::from_reported(&refusal.context(subject))),
+        Err(refusal) => Err(CommandError::from(refusal.context(subject))),
     }
 }
 
@@ -156,7 +156,7 @@ pub(crate) fn plan_with_responses(
     let mut ids = ids.iter().copied();
     let fresh_id = || ids.next().expect("there is an id for each directory");
     storage::plan_storage(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
-        let failures = refusals.iter().map(CommandError::from_reported);
+        let failures = refusals.into_iter().map(CommandError::from);
         let refused = || CommandError::new(Exit::ActionRequired, Reason::StorageRefused, "the storage cannot be used");
         failures.reduce(CommandError::combine).unwrap_or_else(refused)
     })

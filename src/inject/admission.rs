@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;

@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::inject::plan::InjectionPlan;
 use crate::inject::pod_patch::PodPatch;
 use crate::inject::refusal::InjectionRefusal;

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::base::HasReason;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::plan::{InjectionPlan, PlanResult};
 use crate::inject::pod_patch::PodPatch;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::base::Reason;
 use crate::base::reporting::quoted;
+use crate::base::{HasReason, Reason};
 use crate::cluster::Cluster;
 use crate::inject::checks::{config_map, names, stateful_set};
 use crate::inject::manifest_document::ManifestDocument;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::base::Reason;
 use crate::base::reporting::quoted;
+use crate::base::{HasReason, Reason};
 use crate::cluster;
 use crate::cluster::{Cluster, ImageProfile};
 use crate::inject::admission_policy::StatefulSetChanges;

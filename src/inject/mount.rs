@@ -6,8 +6,8 @@ use std::ptr;
 
 use serde_json::{Value, json};
 
-use crate::base::Reason;
 use crate::base::reporting::quoted;
+use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, ConfiguredSource, ImageProfile};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::refusal::InjectionRefusal;
@@ -223,6 +223,7 @@ mod tests {
     use std::{iter, thread};
 
     use super::*;
+    use crate::base::HasReason;
     use crate::cluster;
 
     const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\

@@ -1,7 +1,7 @@
 //! Why a pod cannot be injected. Each message has to be clear by itself: for a denied pod, it is the only output.
 
-use crate::base::Reason;
 use crate::base::reporting::quoted;
+use crate::base::{ErrorClass, HasReason, Reason};
 
 /// A Pod, a StatefulSet or settings that are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,8 +34,17 @@ impl InjectionRefusal {
         let join = |first: Self, next: Self| Self::new(first.reason, format!("{first}. Also: {next}"));
         refusals.into_iter().flatten().reduce(join).map_or(Ok(()), Err)
     }
+}
 
-    pub fn reason(&self) -> Reason {
+impl HasReason for InjectionRefusal {
+    fn reason(&self) -> Reason {
         self.reason
+    }
+
+    fn class(&self) -> ErrorClass {
+        match self.reason {
+            Reason::SettingsUnreadable | Reason::SettingsReadLimitExceeded => ErrorClass::Retry,
+            _ => ErrorClass::BadInput,
+        }
     }
 }

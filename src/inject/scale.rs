@@ -283,6 +283,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::cluster;
 
     fn cluster(roles: &str, more: &str) -> Cluster {

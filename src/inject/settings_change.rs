@@ -132,6 +132,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::base::HasReason;
 
     const ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
 

@@ -209,6 +209,7 @@ impl fmt::Display for ClusterId {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn uuids_are_parsed_and_printed_like_in_kafka() {

@@ -1,13 +1,13 @@
 //! Errors of requests to the API server.
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
+use std::{fmt, io};
 
 use kube::core::Status;
 use serde::Deserialize;
 
-use crate::base::Reason;
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
@@ -44,18 +44,6 @@ struct ProxyError {
 const MAX_MESSAGE_BYTES: usize = 1024;
 
 impl ApiError {
-    pub fn reason(&self) -> Reason {
-        match self {
-            Self::NotInAPod { .. } => Reason::PodEnvironmentMissing,
-            Self::Unreadable { .. } | Self::InvalidToken { .. } => Reason::ServiceAccountInvalid,
-            Self::InvalidName(_) => Reason::NameInvalid,
-            Self::Unreachable(_) => Reason::ApiServerUnreachable,
-            Self::TimedOut { .. } => Reason::ApiServerNotResponding,
-            Self::TooLarge { .. } | Self::InvalidJson(_) => Reason::ApiServerResponseInvalid,
-            Self::Rejected { .. } => Reason::ApiServerRequestRejected,
-        }
-    }
-
     /// From a response with HTTP status `code`. If its body has no message, the error has the text of the body.
     pub fn from_response(code: u16, body: &[u8]) -> Self {
         let mut status: Status = serde_json::from_slice(body).unwrap_or_default();
@@ -85,6 +73,13 @@ impl ApiError {
         Self::Unreachable(error.into())
     }
 
+    /// The error for a person or a program that has all its permissions already. `what` is the operation.
+    pub fn reported(&self, what: impl fmt::Display) -> ReportedError {
+        ReportedError::new(self.reason(), what)
+            .with_source(self)
+            .retryable_if(self.is_retryable() && !self.is_forbidden())
+    }
+
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Rejected { code: 404, .. })
     }
@@ -102,9 +97,23 @@ impl ApiError {
     pub fn is_gone(&self) -> bool {
         matches!(self, Self::Rejected { code: 410, .. })
     }
+}
 
-    pub fn is_retryable(&self) -> bool {
+impl HasReason for ApiError {
+    fn reason(&self) -> Reason {
         match self {
+            Self::NotInAPod { .. } => Reason::PodEnvironmentMissing,
+            Self::Unreadable { .. } | Self::InvalidToken { .. } => Reason::ServiceAccountInvalid,
+            Self::InvalidName(_) => Reason::NameInvalid,
+            Self::Unreachable(_) => Reason::ApiServerUnreachable,
+            Self::TimedOut { .. } => Reason::ApiServerNotResponding,
+            Self::TooLarge { .. } | Self::InvalidJson(_) => Reason::ApiServerResponseInvalid,
+            Self::Rejected { .. } => Reason::ApiServerRequestRejected,
+        }
+    }
+
+    fn class(&self) -> ErrorClass {
+        let is_retryable = match self {
             Self::Unreachable(_) | Self::TimedOut { .. } | Self::Unreadable { .. } => true,
             // 401 and 403: a new token or role binding may not be effective yet.
             Self::Rejected { code, .. } => matches!(code, 401 | 403 | 404 | 409 | 410 | 429 | 500..=599),
@@ -113,7 +122,8 @@ impl ApiError {
             | Self::InvalidName(_)
             | Self::TooLarge { .. }
             | Self::InvalidJson(_) => false,
-        }
+        };
+        ErrorClass::retry_if(is_retryable)
     }
 }
 
@@ -122,6 +132,7 @@ mod tests {
     use kube::core::WatchEvent;
 
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn error_contains_the_message_of_the_api_server() {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crate::base::disk::{DiskStep, FileContent};
-use crate::base::{ReportedError, error_chain};
+use crate::base::{HasReason, ReportedError, error_chain};
 use crate::certificates::{
     BundleSource, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores, LeafAudience,
     LeafSpec, ListenerTls, LocalCa, MountedFolder, PreflightFinding, PrincipalAuthorization, RenewalSchedule,
@@ -206,7 +206,7 @@ impl CertificateProvisioner {
         let current = certificates::read_installed(installed, kind);
         let anchors = current.iter().flat_map(CertificateBundle::anchors);
         let installed_anchors: Vec<_> = anchors.filter(|anchor| now <= anchor.not_after()).cloned().collect();
-        let trusted = source.current_anchors(request).map_err(|error| CommandError::from_reported(&error))?;
+        let trusted = source.current_anchors(request)?;
         if let (Some(anchors), Some(keystore)) = (trusted, &installed.keystore) {
             let anchors = [anchors, installed_anchors.clone()].concat();
             let kept =
@@ -215,7 +215,7 @@ impl CertificateProvisioner {
                 return Ok((bundle, true));
             }
         }
-        let fetched = self.fetch(now).map_err(|error| CommandError::from_reported(&error))?;
+        let fetched = self.fetch(now)?;
         let with_all_anchors = |bundle: &CertificateBundle| {
             bundle.with_anchors(fetched.anchors().iter().chain(&installed_anchors).cloned())
         };
@@ -304,6 +304,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::base::disk;
     use crate::pki::{KeyAlgorithm, RenewPoint, testing};
 

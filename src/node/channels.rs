@@ -1,6 +1,6 @@
 //! The TLS channels that follow from the inputs of this node, and the client for its peers.
 
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::certificates::{CertificateBundle, RenewalError};
 use crate::node::inputs::NodeInputs;
 use crate::pki::TlsClient;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::cluster::{ClusterNode, QuorumVoters};
 use crate::kafka::{DirectoryId, InitialVoter, MetadataRecord, ScramCredential, ScramMechanism};
 use crate::node::inputs::NodeInputs;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use crate::base::disk::DiskStep;
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster;
 use crate::cluster::BUILT_IN_JAR;
 use crate::node::inputs::NodeInputs;
@@ -80,6 +80,7 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn file_at_the_default_path_replaces_the_built_in_jar() {

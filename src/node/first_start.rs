@@ -1,6 +1,6 @@
 //! What is a warning for a node that has run, and a refusal when its disks are formatted.
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
 use crate::storage::{LogDirOutcome, PlannedLogDir, StoragePlan};

@@ -7,7 +7,7 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::base::yaml::YamlNode;
-use crate::base::{Reason, decode_text};
+use crate::base::{HasReason, Reason, decode_text};
 use crate::cluster::{
     CheckedProperties, Cluster, ClusterIdentity, ClusterNode, ImageProfile, PropertyFinding, PropertyLine,
     RenderContext, SECRETS_FILE, ServerProperties, StoreType, UnseenInputs,

@@ -5,7 +5,7 @@
 
 use std::time::SystemTime;
 
-use crate::base::error_chain;
+use crate::base::{HasReason, error_chain};
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource};
 use crate::node::certificates::CertificateProvisioner;
 use crate::node::desired_storage;

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::base::{Reason, ReportedError, error_chain, yaml};
+use crate::base::{HasReason, Reason, ReportedError, error_chain, yaml};
 use crate::cluster::{
     PropertyLine, PropertyOrigin, SECRETS_FILE, ServerProperties, Template, TemplateVariable, default_run_folder,
 };

@@ -40,6 +40,7 @@ pub(crate) fn check_status(mut snapshot: Snapshot, pod: &str, target: &AgentTarg
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::health::testing::full_snapshot;
 
     #[test]

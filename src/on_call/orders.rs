@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::agent_api::{AgentError, OrderKind};
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::parse_duration;
 use crate::health::{OrderState, OrderStatus};
 use crate::on_call::agents;
@@ -189,7 +189,7 @@ pub async fn wait_until_done(
                 }
             }
             Err(error @ AgentError::Refused { .. }) => return Err(agent_failure(name, &error)),
-            Err(error) if is_last || !error.may_pass() => return Err(agent_failure(name, &error)),
+            Err(error) if is_last || !error.is_retryable() => return Err(agent_failure(name, &error)),
             // An agent may not respond for some time.
             Err(error) => bar.set_message(format!("{name}: {}", error.reason())),
         }
@@ -200,7 +200,7 @@ pub async fn wait_until_done(
 }
 
 fn agent_failure(name: &str, error: &AgentError) -> CommandError {
-    let exit = if error.may_pass() { Exit::Retryable } else { Exit::ActionRequired };
+    let exit = if error.is_retryable() { Exit::Retryable } else { Exit::ActionRequired };
     CommandError::new(exit, error.reason(), format!("{name}: {}", error_chain(error)))
 }
 

@@ -8,8 +8,8 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 
 use crate::agent_api::{AgentError, MissingPods, health_label, missing_pods_unknown};
-use crate::base::error_chain;
 use crate::base::reporting::BoundedText;
+use crate::base::{HasReason, error_chain};
 use crate::health::{CertificateSnapshot, ChannelSnapshot, NodeHealth, Snapshot};
 use crate::on_call::agent_status::{MAX_CONCURRENT, fetch_status};
 use crate::on_call::agents::{AgentArgs, SelectedAgent};

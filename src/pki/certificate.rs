@@ -305,6 +305,7 @@ mod tests {
     use rcgen::{ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose};
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
 
     #[test]

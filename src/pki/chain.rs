@@ -137,6 +137,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::stores::{StorePassword, certificate_pem, truststore_pkcs12};
     use crate::pki::testing;
     use crate::pki::testing::TestCertificate;

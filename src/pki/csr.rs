@@ -132,6 +132,7 @@ mod tests {
     use rustls_pki_types::pem::PemObject;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::io::generate_key;
     use crate::pki::key_kind::KeyAlgorithm;
 

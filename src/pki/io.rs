@@ -12,7 +12,7 @@ use rustls::{ALL_VERSIONS, ClientConfig, InconsistentKeys, ServerConfig};
 use rustls_pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use zeroize::Zeroizing;
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 use crate::pki::certificate::Certificate;
 use crate::pki::handshake::{ShortChainVerifier, TlsClient};
 use crate::pki::key_kind::KeyAlgorithm;
@@ -25,9 +25,13 @@ use crate::pki::serial::CertificateSerial;
 #[error(transparent)]
 pub struct PkiError(ReportedError);
 
-impl PkiError {
-    pub fn reason(&self) -> Reason {
+impl HasReason for PkiError {
+    fn reason(&self) -> Reason {
         self.0.reason()
+    }
+
+    fn class(&self) -> ErrorClass {
+        self.0.class()
     }
 }
 
@@ -154,6 +158,7 @@ mod tests {
     use rustls_pki_types::ServerName;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
     use crate::pki::testing::TestCertificate;
 

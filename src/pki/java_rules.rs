@@ -10,7 +10,7 @@ use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::oid_registry::OID_KEY_TYPE_EC_PUBLIC_KEY;
 use x509_parser::prelude::{X509Certificate, X509Version};
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::hostname::Host;
 use crate::pki::name_constraints::{NameSubtrees, constrained_names, describe_name};
@@ -178,6 +178,7 @@ mod tests {
     use rcgen::{CertificateParams, CustomExtension, DistinguishedName, IsCa, KeyUsagePurpose};
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
     use crate::pki::testing::{TestCertificate, certificates, critical_extension};
 

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::x509::X509Version;
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::name_constraints::{NameSubtrees, constrained_names, describe_name};
 use crate::pki::policies::check_policies;
@@ -33,6 +33,23 @@ pub enum ChainVerifyError {
     SignatureAlgorithm { subject: String, algorithm: String },
     #[error(transparent)]
     Other(ReportedError),
+}
+
+impl HasReason for ChainVerifyError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::NoAnchors => Reason::TrustAnchorsMissing,
+            Self::UnknownIssuer { .. } => Reason::IssuerNotTrusted,
+            Self::Expired => Reason::CertificateExpired,
+            Self::NotYetValid => Reason::CertificateNotYetValid,
+            Self::SignatureAlgorithm { .. } => Reason::ChainSignatureAlgorithmUnsupported,
+            Self::Other(error) => error.reason(),
+        }
+    }
+
+    fn class(&self) -> ErrorClass {
+        ErrorClass::retry_if(matches!(self, Self::NotYetValid))
+    }
 }
 
 /// Certificates of which each is signed by the next.
@@ -66,19 +83,6 @@ const PROCESSED_EXTENSIONS: [&str; 9] = [
     "2.5.29.37",
     "2.5.29.54",
 ];
-
-impl ChainVerifyError {
-    pub fn reason(&self) -> Reason {
-        match self {
-            Self::NoAnchors => Reason::TrustAnchorsMissing,
-            Self::UnknownIssuer { .. } => Reason::IssuerNotTrusted,
-            Self::Expired => Reason::CertificateExpired,
-            Self::NotYetValid => Reason::CertificateNotYetValid,
-            Self::SignatureAlgorithm { .. } => Reason::ChainSignatureAlgorithmUnsupported,
-            Self::Other(error) => error.reason(),
-        }
-    }
-}
 
 /// Verifies signatures, dates, usage and constraints from `leaf` through `intermediates` to one of `anchors`, as a
 /// peer does in a handshake, except for the host name. Without `usage`, any usage is accepted.
@@ -257,6 +261,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
     use crate::pki::testing::{TestCertificate, certificates, critical_extension};
 

@@ -186,6 +186,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
 
     const P256_SEC1: &[u8] = include_bytes!("../../tests/fixtures/keys/p256.sec1.pem");

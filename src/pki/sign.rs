@@ -14,7 +14,7 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::hostname::Host;
 use crate::pki::path::verify_chain;
@@ -156,9 +156,15 @@ impl SignError {
     fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self(ReportedError::new(reason, message.into()))
     }
+}
 
-    pub fn reason(&self) -> Reason {
+impl HasReason for SignError {
+    fn reason(&self) -> Reason {
         self.0.reason()
+    }
+
+    fn class(&self) -> ErrorClass {
+        self.0.class()
     }
 }
 
@@ -227,6 +233,7 @@ fn parse_created(certificate: &rcgen::Certificate) -> Result<Certificate, SignEr
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::base::error_chain;
     use crate::pki::key_kind::KeyAlgorithm;
     use crate::pki::testing;

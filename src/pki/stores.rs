@@ -151,6 +151,7 @@ fn sorted<'a>(anchors: impl IntoIterator<Item = &'a Certificate>) -> Vec<&'a Cer
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
 
     fn password() -> StorePassword {

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use serde_json::{Value as Json, json};
 
 use crate::agent_api::health_label;
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::health::NodeHealth;
 use crate::on_call::{Cell, StatusView, span};
 use crate::program::{CommandError, CommandOutput, OutputFormat, RED};

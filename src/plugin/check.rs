@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity};
 use crate::doctor;
 use crate::doctor::{DoctorView, SIGNER, WEBHOOK};

@@ -10,7 +10,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use zeroize::Zeroizing;
 
-use crate::base::{Reason, ReportedError, yaml};
+use crate::base::{HasReason, Reason, ReportedError, yaml};
 use crate::cluster::{Listener, parse_lifetime};
 use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::CLUSTER_ANNOTATION;
@@ -102,7 +102,7 @@ async fn manifests(
         CommandError::new(Exit::Retryable, Reason::PodsMissing, message)
     };
     let settings = SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_broker)?).await?.cluster;
-    let listener = certificate_listener(&settings).map_err(|error| CommandError::from_reported(&error))?;
+    let listener = certificate_listener(&settings)?;
     let servers = bootstrap_servers(&session.pods, namespace, &settings, listener)?;
     let server = servers.first().ok_or_else(no_broker)?;
     let access = access_note(&settings, listener, &args.name, server);
@@ -134,8 +134,8 @@ async fn issue_secret(
         Some(secret) => wanted.sign_with_secret(session, secret).await?,
         None => wanted.request_from_signer(session).await?,
     };
-    let stores = pkcs12_files(&key, &signed).map_err(|error| CommandError::from_reported(&error))?;
-    let with_roots = openssl_trust(&signed).map_err(|error| CommandError::from_reported(&error))?;
+    let stores = pkcs12_files(&key, &signed)?;
+    let with_roots = openssl_trust(&signed)?;
     let (key, trust) = (key.to_pem(), signed.trust_pem);
     let chain: String = signed.chain.iter().map(pki::certificate_pem).collect();
     let mut client = Zeroizing::new(connection_lines(listener, servers));

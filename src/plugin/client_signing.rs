@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{HasReason, Reason};
 use crate::kubernetes::{ApiError, ApiResource, roots_key};
 use crate::pki::{Certificate, LeafRequest, MAX_BACKDATED_BY, PrivateKey, public_key_info, random_serial};
 use crate::program::{CommandError, Exit};
@@ -81,11 +81,7 @@ impl WantedCertificate<'_> {
         // The signer may have replaced an expired CA for this request.
         let (trust_pem, roots_pem) = published_trust(session).await?.unwrap_or(trust);
         let chain = pki::parse_pem(request.status.certificate.expose());
-        Ok(SignedCertificate {
-            chain: chain.map_err(|error| CommandError::from_reported(&error))?,
-            trust_pem,
-            roots_pem,
-        })
+        Ok(SignedCertificate { chain: chain?, trust_pem, roots_pem })
     }
 
     /// Reads the CA from the Secret with this namespace and name, and signs in this process.
@@ -100,7 +96,7 @@ impl WantedCertificate<'_> {
         let mut secret: CaSecret = session.api.get(&path).await.map_err(failure)?;
         // The label marks the Secrets that the signer may use. Here the person has chosen the Secret.
         secret.metadata.labels.insert(COMPONENT.to_owned(), COMPONENT_CA.to_owned());
-        let issuer = parse_ca_secret(&secret).map_err(|error| CommandError::from_reported(&error))?;
+        let issuer = parse_ca_secret(&secret)?;
         let request = LeafRequest {
             public_key_info: &public_key_info(self.key).map_err(signing_failure)?,
             common_name: self.name,

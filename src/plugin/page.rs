@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use crate::agent_api::{CONTENT_SECURITY_POLICY, PAGE_CONTENT_TYPE};
 use crate::base::network::{HttpPort, HttpResponse};
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain, network};
+use crate::base::{HasReason, Reason, error_chain, network};
 use crate::operations::access::collect_clients;
 use crate::program::{CommandError, Exit, print_note};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, RESPONSE_TIMEOUT, until_signal};

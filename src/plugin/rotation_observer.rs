@@ -61,8 +61,7 @@ impl<'a> RotationObserver<'a> {
     pub(crate) async fn observe(&self) -> Result<ObservedRotation, StepError> {
         let session = self.session;
         let secret: CaSecret = session.api.get(&self.secret_path).await?;
-        let issuer =
-            parse_ca_secret(&secret).map_err(|error| StepError::Failed(CommandError::from_reported(&error)))?;
+        let issuer = parse_ca_secret(&secret).map_err(|error| StepError::Failed(CommandError::from(error)))?;
         let cas = CaGenerations::of(&issuer).ok_or_else(|| StepError::Failed(own_ca_refusal(&secret)))?;
         let published = session.config_map(TRUST_CONFIG_MAP).await?.data.remove(&format!("{}.crt", session.cluster));
         // Anchors that cannot be read count as not published.

@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use crate::base::{Reason, ReportedError, error_chain};
-use crate::cluster::TemplateError;
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError, error_chain};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -72,12 +71,6 @@ impl CommandError {
         Self::from_error(Exit::Usage, error.reason(), &error)
     }
 
-    /// The error of an operation that may succeed if it is tried again, or after a person has changed something.
-    pub fn from_reported(error: &ReportedError) -> Self {
-        let exit = if error.is_retryable() { Exit::Retryable } else { Exit::ActionRequired };
-        Self::from_error(exit, error.reason(), error)
-    }
-
     /// Joins two errors. The higher exit code applies: a retry does not solve what a person must change.
     pub fn combine(mut self, other: Self) -> Self {
         if other.exit.code() > self.exit.code() {
@@ -113,10 +106,14 @@ impl CommandError {
     }
 }
 
-/// A template that cannot be rendered is a wrong setting.
-impl From<TemplateError> for CommandError {
-    fn from(error: TemplateError) -> Self {
-        Self::new(Exit::Usage, Reason::TemplateInvalid, error)
+impl<E: HasReason> From<E> for CommandError {
+    fn from(error: E) -> Self {
+        let exit = match error.class() {
+            ErrorClass::Retry => Exit::Retryable,
+            ErrorClass::NeedsPerson => Exit::ActionRequired,
+            ErrorClass::BadInput => Exit::Usage,
+        };
+        Self::from_error(exit, error.reason(), &error)
     }
 }
 
@@ -137,7 +134,7 @@ mod tests {
     fn exit_code_shows_whether_a_retry_may_help() {
         let [lasting, passing] =
             [ReportedError::new(Reason::FileEmpty, "a"), ReportedError::retryable(Reason::FileMissing, "b")];
-        let errors = [&lasting, &passing].map(CommandError::from_reported);
+        let errors = [lasting, passing.clone()].map(CommandError::from);
         assert_eq!(errors.map(|error| error.exit()), [Exit::ActionRequired, Exit::Retryable]);
         assert_eq!(CommandError::invalid_input(passing).exit(), Exit::Usage);
     }

@@ -5,8 +5,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::Reason;
 use crate::base::reporting::{BoundedText, HealthCondition};
+use crate::base::{HasReason, Reason};
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::partitions::BrokerPartitions;

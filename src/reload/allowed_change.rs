@@ -76,6 +76,7 @@ pub fn change_refusals<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
     use crate::pki::testing::TestCertificate;
     use crate::reload::listener;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::certificates::{CertificateBundle, ReadFile, SmallFileError};
 use crate::pki;
 use crate::pki::{Certificate, JksStore, PrivateKey, StorePassword};

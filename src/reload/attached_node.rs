@@ -126,6 +126,7 @@ mod tests {
     use zeroize::Zeroizing;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::certificates::{PreflightFinding, SmallFileError};
     use crate::pki::testing;
     use crate::pki::testing::TestCertificate;

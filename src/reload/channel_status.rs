@@ -272,6 +272,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::reload::channel::NodeClient;
     use crate::reload::engine::{EngineState, EngineUsage};
     use crate::reload::node_properties::{ListenerName, NodeProperties};

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::certificates::ReadFile;
 use crate::kafka;
 use crate::reload::node_properties::NodeProperties;
@@ -121,6 +121,7 @@ impl ReferenceResolver<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::certificates::SmallFileError;
 
     fn resolved(lines: &str) -> (NodeProperties, Vec<String>) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::base::{Reason, ReportedError, disk, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, disk, error_chain};
 use crate::certificates;
 use crate::certificates::MAX_READS;
 use crate::kafka::{
@@ -244,6 +244,7 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki;
     use crate::pki::testing;
 

@@ -217,6 +217,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::base::HasReason;
 
     fn found(lines: &str) -> Result<Vec<String>, String> {
         let properties = NodeProperties::parse(lines.as_bytes()).unwrap();

@@ -196,6 +196,7 @@ fn add_candidate(all: &mut StartCandidates, listener: &ListenerName, one: Option
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
 
     fn name(text: &str) -> ListenerName {

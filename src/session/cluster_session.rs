@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::agent_api::AgentTarget;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{ClusterPod, DEFAULT_ORDERS_PORT};
 use crate::diagnosis::DoctorLocation;
 use crate::health::Snapshot;
@@ -253,8 +253,8 @@ impl ClusterSession {
 }
 
 impl CommandAccess {
-    pub(crate) fn exit_code(self, is_transient: bool) -> Exit {
-        match (self, is_transient) {
+    pub(crate) fn exit_code(self, is_retryable: bool) -> Exit {
+        match (self, is_retryable) {
             (Self::ReadOnly, _) => Exit::Undetermined,
             (Self::Change, true) => Exit::Retryable,
             (Self::Change, false) => Exit::ActionRequired,
@@ -263,9 +263,8 @@ impl CommandAccess {
 
     /// Converts an error of the API server. `what` is the operation that did not work.
     pub(crate) fn api_failure(self, what: &str, error: &ApiError) -> CommandError {
-        // `ApiError` treats a missing permission as transient, which is right only for a pod that was just created.
-        let exit = self.exit_code(error.is_retryable() && !error.is_forbidden());
-        CommandError::new(exit, error.reason(), format!("{what}: {}", error_chain(error)))
+        let error = error.reported(what);
+        CommandError::from_error(self.exit_code(error.is_retryable()), error.reason(), &error)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, ClusterPod};
 use crate::kubernetes::{ApiError, ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
 use crate::program::{CommandError, Exit};
@@ -36,7 +36,7 @@ impl SettingsConfigMap {
         let cluster = cluster::parse_settings(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
             .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
         let cluster = state::with_stored_identity(&session.api, cluster).await;
-        let cluster = cluster.map_err(|error| CommandError::from_reported(&error))?;
+        let cluster = cluster?;
         Ok(Self { name: name.clone(), resource_version: metadata.resource_version, text, cluster })
     }
 

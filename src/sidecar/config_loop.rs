@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::agent::{BackgroundTask, ConditionLog, SidecarContext, config_tool, read_configs};
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::certificates::RenewalError;
 use crate::cluster::{ConfigComparison, PropertyLine, UnreloadedClient};
 use crate::kafka::NodeConfig;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 use crate::agent::SidecarContext;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::health::{MAX_EVENTS, PodEvent, Snapshot, new_events};
 use crate::kubernetes::ApiClient;
 use crate::program;

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster::{Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, property_differences};
 use crate::node::{InputArgs, NodeInputs};
 use crate::operations::recovery;

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::agent::{AttachedStores, CertificateStores, ManagedStores, NodeState, SidecarContext, SnapshotPublisher};
 use crate::agent_api::{AgentListenAddresses, HostNames};
+use crate::base::HasReason;
 use crate::base::reporting::BoundedText;
 use crate::certificates::{ContentHash, RenewalSchedule};
 use crate::cluster::{ReloadSetting, default_cluster_domain};

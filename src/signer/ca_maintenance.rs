@@ -6,6 +6,7 @@ use std::time::Duration;
 use kube::core::WatchEvent;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use crate::base::HasReason;
 use crate::kubernetes::ApiResult;
 use crate::program::LoggedReasons;
 use crate::signer::ca_replacement::CaReplacementSchedule;

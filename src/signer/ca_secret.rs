@@ -24,7 +24,7 @@ use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::pki;
 use crate::pki::{Certificate, CertificateAuthority, PrivateKey};
 use crate::program::whole_time;
@@ -283,6 +283,7 @@ impl IssuingCa {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::{CertificateSerial, KeyAlgorithm, generate_key, testing};
 
     fn ca(number: u8) -> CertificateAuthority {

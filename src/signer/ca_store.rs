@@ -11,7 +11,7 @@ use kube::core::params::{ListParams, WatchParams};
 use rustls::server::WebPkiClientVerifier;
 use tokio::sync::{OwnedMutexGuard, mpsc};
 
-use crate::base::{Reason, error_chain, lock};
+use crate::base::{HasReason, Reason, error_chain, lock};
 use crate::health::EventType;
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePath, WatchStream};
 use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, generate_key, random_serial};

@@ -144,6 +144,7 @@ impl ClientRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki;
     use crate::pki::{KeyAlgorithm, generate_key};
 

@@ -9,7 +9,7 @@ use kube::core::params::{ListParams, WatchParams};
 use tokio::time::sleep;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE};
 use crate::pki::{LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::{LoggedReasons, whole_time};

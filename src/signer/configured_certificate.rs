@@ -1,6 +1,6 @@
 //! The certificate that the settings describe for a pod.
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::certificates::LeafSpec;
 use crate::cluster::{Cluster, ConfiguredSource};
 use crate::kubernetes::{PodMetadata, PodName};
@@ -82,6 +82,7 @@ pub(crate) fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyR
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::{KeyAlgorithm, generate_key};
     use crate::{cluster, pki};
 

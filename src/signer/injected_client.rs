@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, Listener, bootstrap_address, host_port};
 use crate::kafka::ClusterId;
 use crate::kubernetes::{CLIENT_ANNOTATION, CLUSTER_ANNOTATION, PodMetadata, SettingsReference};

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
-use crate::base::Reason;
+use crate::base::{ErrorClass, HasReason, Reason};
 use crate::certificates::{ClientAccess, SignerApiResponse};
 use crate::kubernetes::ApiResource;
 use crate::pki::{KeyAlgorithm, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
@@ -68,7 +68,7 @@ async fn permitted_client(
     let namespace = reference.namespace(&claim.namespace);
     let (client, witnesses) = match service.settings(namespace, reference.name()).await {
         Ok(cluster) => (injected_client::permit(claim, &reference, &cluster)?, SettingsWitnesses::of(&cluster)),
-        Err(refusal) if refusal.kind.is_transient() => return Err(refusal),
+        Err(refusal) if refusal.class() == ErrorClass::Retry => return Err(refusal),
         Err(_) => return Err(injected_client::not_allowed(claim, &reference)),
     };
     for name in &witnesses.pods {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::base::network::{RateLimiter, TokenBucketRate};
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, ReportedError, error_chain, lock, steady_now};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError, error_chain, lock, steady_now};
 use crate::certificates::{SignerApiResponse, TOKEN_AUDIENCE};
 use crate::cluster::Cluster;
 use crate::health::EventType;
@@ -182,7 +182,7 @@ impl SigningService {
             self.report_refused(&claim, Some(InvolvedObject::PodCertificateRequest { name, uid }), &refusal);
             // After a denial, a kubelet never requests again. So only what can never succeed is denied, and
             // never a refresh: the pod continues with the certificate that it has.
-            if refusal.kind.is_final() && !has_started {
+            if refusal.class() == ErrorClass::BadInput && !has_started {
                 return Ok(pod_certificate_request::denied_status(refusal.reason(), &error_chain(&refusal), now));
             }
             Err(refusal.kind)
@@ -209,7 +209,7 @@ impl SigningService {
             limits.all.acquire("", now).map_err(rate_limited)?;
         }
         self.review_token(token).await.inspect_err(|refusal| {
-            if refusal.kind.is_final() {
+            if refusal.class() == ErrorClass::BadInput {
                 // If the table is full, the token is reviewed again the next time.
                 let _ = lock(&self.limits).rejected_tokens.acquire(&fingerprint, now);
             }
@@ -389,7 +389,9 @@ impl SigningService {
         }
         let about = match refusal.kind {
             RefusalKind::PodNotFound => request,
-            kind => (!kind.is_transient()).then(|| InvolvedObject::Pod { name: pod.clone(), uid: uid.clone() }),
+            kind => {
+                (kind.class() != ErrorClass::Retry).then(|| InvolvedObject::Pod { name: pod.clone(), uid: uid.clone() })
+            }
         };
         if let Some(about) = about {
             self.ca_store.queue_event(NewEvent::new(namespace, about, EventType::Warning, reason, note.as_str()));
@@ -406,7 +408,7 @@ impl SigningService {
         self.count(reason);
         let Some(left_out) = self.take_log_permit() else { return };
         tracing::warn!(reason = reason.name(), %from, left_out, "no certificate issued: {note}");
-        if refusal.kind.is_final() {
+        if refusal.class() == ErrorClass::BadInput {
             let note = format!("a request from {from}: {note}");
             let (namespace, lease) = (self.ca_store.api.namespace(), InvolvedObject::SignerLease);
             self.ca_store.queue_event(NewEvent::new(namespace, lease, EventType::Warning, reason, &note));
@@ -451,6 +453,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::kubernetes::{ApiClient, MAX_OBJECT_BYTES};
     use crate::pki::RenewPoint;
     use crate::signer::ca_replacement::CaReplacementSchedule;

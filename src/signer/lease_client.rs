@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout_at};
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ObjectMeta, SIGNER_LEASE, with_timeout};
 use crate::program::LoggedReasons;
 use crate::signer::election::{LeaseElection, RENEW_DEADLINE, RETRY_PERIOD};

@@ -63,7 +63,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::base::network::ConnectionLimits;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{SIGNER_NAME, parse_lifetime};
 use crate::kubernetes::{ApiClient, SERVICE_ACCOUNT_DIR};
 use crate::pki::{Host, MAX_CSR_BYTES, RenewPoint};

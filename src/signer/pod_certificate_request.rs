@@ -169,6 +169,7 @@ fn begin_refresh_at(leaf: Validity, renew_point: RenewPoint) -> SystemTime {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::pki;
     use crate::pki::{CertificateAuthority, KeyAlgorithm, LeafRequest, testing};
 

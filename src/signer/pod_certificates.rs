@@ -13,7 +13,7 @@ use tokio::task;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::base::error_chain;
+use crate::base::{ErrorClass, HasReason, error_chain};
 use crate::kubernetes;
 use crate::kubernetes::{ApiError, ApiResource, TENANT_PAGE_SIZE};
 use crate::program::LoggedReasons;
@@ -203,7 +203,11 @@ impl PodCertificateRequestQueue {
         };
         // A request that was deleted meanwhile is no longer there.
         let Some(one) = self.open.values_mut().find(|one| one.task == Some(task)) else { return };
-        let backoff = if refusal.is_final() { MAX_BACKOFF } else { MIN_BACKOFF * (1 << one.attempts.min(6)) };
+        let backoff = if refusal.class() == ErrorClass::BadInput {
+            MAX_BACKOFF
+        } else {
+            MIN_BACKOFF * (1 << one.attempts.min(6))
+        };
         one.attempts = one.attempts.saturating_add(1);
         one.try_at = Instant::now() + backoff.min(MAX_BACKOFF);
         one.task = None;

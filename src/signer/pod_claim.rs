@@ -189,6 +189,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::testing;
 
     fn token() -> Value {

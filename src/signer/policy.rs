@@ -138,6 +138,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::certificates::LeafSpec;
     use crate::pki::{KeyAlgorithm, RenewPoint};
     use crate::signer::objects::CaOwner;

@@ -4,7 +4,7 @@ use std::error::Error;
 
 use http::StatusCode;
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 use crate::kubernetes::ApiError;
 use crate::pki::{PkiError, SignError};
 
@@ -70,10 +70,6 @@ impl SignerRefusal {
         Self::new(RefusalKind::Unavailable, error.reason(), "the CA of the cluster cannot be used").with_source(error)
     }
 
-    pub fn reason(&self) -> Reason {
-        self.reason
-    }
-
     /// Whether the API server has no such object or namespace.
     pub fn is_not_found(&self) -> bool {
         let source = self.source.as_ref().and_then(|source| source.downcast_ref::<ApiError>());
@@ -81,15 +77,23 @@ impl SignerRefusal {
     }
 }
 
-impl RefusalKind {
-    /// Whether the same request can never succeed.
-    pub fn is_final(self) -> bool {
-        matches!(self, Self::NotAuthenticated | Self::InvalidCsr | Self::PodNotFound | Self::NotPermitted)
+impl HasReason for SignerRefusal {
+    fn reason(&self) -> Reason {
+        self.reason
     }
 
-    /// Whether the same request may succeed without any change.
-    pub fn is_transient(self) -> bool {
-        matches!(self, Self::RateLimited { .. } | Self::NotLeader | Self::Unavailable)
+    fn class(&self) -> ErrorClass {
+        self.kind.class()
+    }
+}
+
+impl RefusalKind {
+    pub fn class(self) -> ErrorClass {
+        match self {
+            Self::NotAuthenticated | Self::InvalidCsr | Self::PodNotFound | Self::NotPermitted => ErrorClass::BadInput,
+            Self::Misconfigured => ErrorClass::NeedsPerson,
+            Self::RateLimited { .. } | Self::NotLeader | Self::Unavailable => ErrorClass::Retry,
+        }
     }
 
     pub fn http_status(self) -> StatusCode {

@@ -9,7 +9,7 @@ use hyper::{Method, Request, StatusCode, header};
 use serde::Serialize;
 
 use crate::base::network::{HttpCaller, HttpResponse};
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::certificates::{CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, SIGN_PATH, SignerApiRefusal, TRUST_PATH};
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::program::{response, text_response};

@@ -87,9 +87,7 @@ impl<'a> RecordPlace<'a> {
     }
 
     fn failure(&self, verb: &str, error: &ApiError) -> ReportedError {
-        let may_pass = error.is_conflict() || (error.is_retryable() && !error.is_forbidden());
-        let message = format!("cannot {verb} ConfigMap {}", self.config_map);
-        ReportedError::new(error.reason(), message).with_source(error).retryable_if(may_pass)
+        error.reported(format_args!("cannot {verb} ConfigMap {}", self.config_map))
     }
 }
 

@@ -177,6 +177,7 @@ impl fmt::Display for LogPosition {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     /// Nodes read this format for as long as the cluster exists.
     const VERSION_1: &str = r#"{"clusterId":"q0vKzSbHQm6oXGrJv8mYmA","current":{"plan":{"controllers":[0],

@@ -298,6 +298,7 @@ fn list_full(count: usize, limit: usize) -> ReportedError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::clients::testing::{DAY, at, certificate, stamped};
     use crate::state::testing::{pod_group, revocation, subject_group};
 

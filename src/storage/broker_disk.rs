@@ -167,6 +167,7 @@ impl LostReplicas {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::storage::quorum_query::tests::node;
 
     const AT_RISK: Option<Reason> = Some(Reason::EmptyDiskPartitionsAtRisk);

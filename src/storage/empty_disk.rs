@@ -210,6 +210,7 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::cluster::{ProcessRoles, QuorumKind};
     use crate::kafka::InitialVoter;
     use crate::storage::quorum_query::tests::{directory, failure, node, quorum};

@@ -285,6 +285,7 @@ fn is_perhaps_new(path: &Path, metadata: &fs::Metadata) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn large_checkpoint_is_not_kept_in_memory() {

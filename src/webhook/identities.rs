@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::agent_api::{AgentTarget, fetch_formation};
-use crate::base::{Reason, ReportedError, error_chain, lock};
+use crate::base::{HasReason, Reason, ReportedError, error_chain, lock};
 use crate::cluster::{Cluster, ClusterIdentity};
 use crate::health::FormationReport;
 use crate::inject::InjectionRefusal;
@@ -151,6 +151,7 @@ async fn query_agents(api: &ApiClient, name: &str) -> Result<AgentEvidence, Repo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn ids_are_made_once_and_a_lost_record_is_restored() {

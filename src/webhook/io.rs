@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter, TokenBucketRate};
-use crate::base::{Reason, error_chain, lock, steady_now};
+use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{
@@ -350,8 +350,8 @@ impl Webhook {
             let set = async { self.api.get(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await };
             // One message for all lasting errors, so that a caller does not learn which names exist.
             let unreadable = |error: ApiError| {
-                let is_transient = error.is_retryable() && !error.is_forbidden() && !error.is_not_found();
-                let reason = if is_transient { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
+                let is_retryable = error.is_retryable() && !error.is_forbidden() && !error.is_not_found();
+                let reason = if is_retryable { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
                 InjectionRefusal::new(reason, "the StatefulSet cannot be read".to_owned())
             };
             set.await.map(ScaledStatefulSet::into_managed).map_err(unreadable)?

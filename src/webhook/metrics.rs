@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::base::{Reason, lock};
+use crate::base::{HasReason, Reason, lock};
 use crate::inject::{AdmissionRequest, PlanResult};
 use crate::webhook::zones::is_binding;
 

@@ -32,7 +32,7 @@ use rustls::server::WebPkiClientVerifier;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::inject::InjectionConfig;
 use crate::kubernetes::ApiClient;
 use crate::pki::Host;
@@ -88,10 +88,7 @@ pub fn run(args: &WebhookArgs) -> Result<(), CommandError> {
 }
 
 async fn serve(args: &WebhookArgs) -> Result<(), CommandError> {
-    let api = ApiClient::in_cluster().map_err(|error| {
-        let exit = if error.is_retryable() { Exit::Retryable } else { Exit::ActionRequired };
-        CommandError::from_error(exit, error.reason(), &error)
-    })?;
+    let api = ApiClient::in_cluster()?;
     let names = program::service_names(&args.service, api.namespace())?;
     let clients = args.client_ca.as_deref().map_or_else(|| Ok(WebPkiClientVerifier::no_client_auth()), client_verifier);
     let clients = clients.map_err(|error| CommandError::new(Exit::ActionRequired, Reason::ClientCaInvalid, error))?;

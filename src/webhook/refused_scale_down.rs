@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use serde_json::json;
 
+use crate::base::HasReason;
 use crate::base::reporting::rfc3339;
 use crate::inject::InjectionRefusal;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult};

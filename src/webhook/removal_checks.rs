@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::agent_api::{AgentError, AgentTarget, check_other_safe_to_remove, check_safe_to_remove};
+use crate::base::HasReason;
 use crate::inject::{AbsentAgent, RemovedPod};
 use crate::webhook::check_slots::CheckSlots;
 

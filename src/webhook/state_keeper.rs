@@ -11,7 +11,7 @@ use kube::core::params::ListParams;
 use serde::Deserialize;
 use tokio::time::sleep;
 
-use crate::base::{ReportedError, error_chain};
+use crate::base::{HasReason, ReportedError, error_chain};
 use crate::kubernetes::{
     ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, ObjectMeta, TENANT_PAGE_SIZE, is_dns_name,
 };

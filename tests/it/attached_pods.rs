@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use kraftlet::base::yaml;
+use kraftlet::base::{HasReason, yaml};
 use kraftlet::inject;
 use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, PlanResult};
 

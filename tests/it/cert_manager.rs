@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kraftlet::base::HasReason;
 use kraftlet::certificates::{BundleSource, CertManagerClient, CertificateBundle, LeafSpec, SourceError};
 use kraftlet::cluster::Issuer;
 use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, LeafRequest, certificate_pem, generate_key, random_serial};

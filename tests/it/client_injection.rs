@@ -1,6 +1,6 @@
 //! The injection of the sidecar into the pods of applications.
 
-use kraftlet::base::{Reason, yaml};
+use kraftlet::base::{HasReason, Reason, yaml};
 use kraftlet::inject::{
     InjectionConfig, ManifestInputs, Reinjection, admit_client, inject_files, plan_policies, uninject_files,
 };

@@ -9,6 +9,7 @@ use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use kraftlet::base::HasReason;
 use kraftlet::clients::PresentedCertificate;
 use kraftlet::cluster::{BUILT_IN_JAR, parse_settings};
 use kraftlet::health::{ClientEngineState, ClientSidecarStatus};

@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
+use kraftlet::base::HasReason;
 use kraftlet::base::network::DialError;
 use kraftlet::kafka::{
     ConnectionError, Endpoint, EndpointTls, LoginMechanism, QuorumInfo, SaslLogin, ScramMechanism, describe_quorum,

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kraftlet::base::HasReason;
 use kraftlet::certificates::{BundleSource, CertManagerClient, LeafSpec};
 use kraftlet::cluster;
 use kraftlet::cluster::{Cluster, ConfiguredSource, RenderContext};

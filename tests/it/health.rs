@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use kraftlet::agent_api::{AcceptedOrder, AgentServerContext, AgentSockets, AgentTarget, HostNames, OrderKind};
+use kraftlet::base::HasReason;
 use kraftlet::base::reporting::{BoundedText, ReasonText};
 use kraftlet::health::{OrderState, OrderStatus, RecentItems, Snapshot, Watchdog};
 use kraftlet::quorum::ControllerStatus;
@@ -294,7 +295,7 @@ fn orders_are_refused_when_the_queue_is_full() {
             assert_eq!((waiting.state, waiting.reason.as_str()), (OrderState::Running, "OrderAccepted"));
             give().await.unwrap();
             let refused = give().await.unwrap_err();
-            assert!(refused.to_string().ends_with("[OrderLimitExceeded]") && refused.may_pass(), "{refused}");
+            assert!(refused.to_string().ends_with("[OrderLimitExceeded]") && refused.is_retryable(), "{refused}");
             drop(orders);
             let refused = give().await.unwrap_err();
             assert!(refused.to_string().ends_with("[AgentStopping]"), "{refused}");
@@ -403,7 +404,7 @@ fn any_response_of_a_peer_is_handled() {
     let error =
         run(agent_api::fetch_status(&AgentTarget::Direct(closed_address.to_string()), Instant::now() + LONG_TIMEOUT))
             .unwrap_err();
-    assert_eq!((error.reason().name(), error.may_pass()), ("AgentUnreachable", true));
+    assert_eq!((error.reason().name(), error.is_retryable()), ("AgentUnreachable", true));
 }
 
 /// The nodes of one machine: settings, and an agent for each.

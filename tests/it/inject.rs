@@ -3,7 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kraftlet::base::{Reason, yaml};
+use kraftlet::base::{HasReason, Reason, yaml};
 use kraftlet::cluster::Cluster;
 use kraftlet::inject::{
     AdmissionRequest, ControllingOwner, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest,

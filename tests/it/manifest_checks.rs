@@ -1,6 +1,6 @@
 //! `kraftlet inject` and the webhook report what will not work in the pods.
 
-use kraftlet::base::{Reason, yaml};
+use kraftlet::base::{HasReason, Reason, yaml};
 use kraftlet::inject;
 use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, ManifestInputs};
 use serde_json::{Value, json};

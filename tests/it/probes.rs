@@ -11,8 +11,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use kraftlet::agent_api::{AgentServerContext, AgentSockets, AgentTarget, MAX_WAITING_PER_SOURCE};
-use kraftlet::base::Reason;
 use kraftlet::base::reporting::HealthCondition;
+use kraftlet::base::{HasReason, Reason};
 use kraftlet::cluster::ScaleDownPolicy;
 use kraftlet::health::{Snapshot, Watchdog};
 use kraftlet::quorum::{

@@ -10,6 +10,7 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
+use kraftlet::base::HasReason;
 use kraftlet::kafka::{Endpoint, EndpointTls};
 use kraftlet::pki::Fingerprint;
 use kraftlet::reload::{

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use kraftlet::base::HasReason;
 use kraftlet::certificates::{BundleSource, CertificateBundle, FETCH_RETRY_TIMEOUT, LeafSpec, SignerClient};
 use kraftlet::pki;
 use kraftlet::pki::{ExtendedKeyUsage, KeyAlgorithm, generate_key};

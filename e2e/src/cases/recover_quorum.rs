@@ -9,7 +9,7 @@ use std::process::{ChildStdin, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use kraftlet::base::{Reason, ReportedError};
+use kraftlet::base::{HasReason, Reason, ReportedError};
 use kraftlet::operations::recovery;
 use kraftlet::operations::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, RecoverySettings};
 use tokio::runtime::Runtime;

@@ -14,8 +14,8 @@ use nix::fcntl::{Flock, FlockArg, OFlag};
 use nix::libc;
 use zeroize::Zeroizing;
 
-use crate::base::Reason;
 use crate::base::disk::step::{DiskStep, parent_dir};
+use crate::base::{ErrorClass, HasReason, Reason};
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {}", path.display())]
@@ -23,6 +23,21 @@ pub struct DiskError {
     action: &'static str,
     path: PathBuf,
     source: io::Error,
+}
+
+impl HasReason for DiskError {
+    fn reason(&self) -> Reason {
+        match self.source.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Reason::DiskFull,
+            io::ErrorKind::ReadOnlyFilesystem => Reason::DiskReadOnly,
+            io::ErrorKind::PermissionDenied => Reason::DiskPermissionDenied,
+            _ => Reason::DiskFailed,
+        }
+    }
+
+    fn class(&self) -> ErrorClass {
+        ErrorClass::retry_if(is_retryable(&self.source))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,24 +48,9 @@ pub enum SymlinkHandling {
     Refuse,
 }
 
-impl DiskError {
-    pub fn reason(&self) -> Reason {
-        match self.source.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Reason::DiskFull,
-            io::ErrorKind::ReadOnlyFilesystem => Reason::DiskReadOnly,
-            io::ErrorKind::PermissionDenied => Reason::DiskPermissionDenied,
-            _ => Reason::DiskFailed,
-        }
-    }
-
-    pub fn is_transient(&self) -> bool {
-        is_transient(&self.source)
-    }
-}
-
 /// Whether an operation may succeed later without an intervention: disk space becomes free, a disk or network
 /// recovers, the load decreases. Owners, modes, file types and mounts do not change by themselves.
-pub fn is_transient(error: &io::Error) -> bool {
+pub fn is_retryable(error: &io::Error) -> bool {
     let Some(errno) = error.raw_os_error().map(Errno::from_raw) else { return false };
     let is_disk_full = matches!(errno, Errno::ENOSPC | Errno::EDQUOT);
     let is_disturbed = matches!(errno, Errno::EIO | Errno::EINTR | Errno::EAGAIN | Errno::EBUSY | Errno::ETIMEDOUT);
@@ -196,6 +196,7 @@ fn disk_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Di
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn steps_set_modes_and_can_be_repeated() {
@@ -232,7 +233,7 @@ mod tests {
     fn full_disk_is_transient_and_permissions_are_not() {
         let check = |errno: Errno, want| {
             let error = disk_error("write", Path::new("/a"))(errno.into());
-            assert_eq!(error.is_transient(), want, "{errno}");
+            assert_eq!(error.is_retryable(), want, "{errno}");
         };
         for errno in [Errno::ENOSPC, Errno::EDQUOT, Errno::EIO, Errno::EINTR, Errno::EMFILE] {
             check(errno, true);
@@ -296,7 +297,7 @@ mod tests {
         apply([&DiskStep::CreateDir { path: target.clone(), mode: 0o700 }]).unwrap();
         std::os::unix::fs::symlink("target", &link).unwrap();
         let error = apply([&DiskStep::CreateDir { path: link, mode: 0o775 }]).unwrap_err();
-        assert!(error.to_string().ends_with("/link") && !error.is_transient(), "{error}");
+        assert!(error.to_string().ends_with("/link") && !error.is_retryable(), "{error}");
         assert_eq!(fs::metadata(target).unwrap().permissions().mode() & 0o7777, 0o700);
     }
 
@@ -308,7 +309,7 @@ mod tests {
             nix::unistd::mkfifo(&path(name), nix::sys::stat::Mode::S_IRWXU).unwrap();
         }
         let error = apply([&DiskStep::replace(path("keystore.pem"), "key", 0o440)]).unwrap_err();
-        assert!(error.to_string().ends_with("/keystore.pem.tmp") && !error.is_transient(), "{error}");
+        assert!(error.to_string().ends_with("/keystore.pem.tmp") && !error.is_retryable(), "{error}");
         assert_eq!(error.source.to_string(), "not a regular file");
         assert_eq!(read(&path("pipe"), SymlinkHandling::Follow, 9).unwrap_err().to_string(), "not a regular file");
         assert!(open_regular(&path("pipe"), SymlinkHandling::Refuse).unwrap().is_none());

@@ -4,6 +4,6 @@ mod step;
 mod io;
 
 pub use io::{
-    DiskError, SymlinkHandling, apply, create_dir_steps, device_name, is_transient, lock_dir, open_regular, read,
+    DiskError, SymlinkHandling, apply, create_dir_steps, device_name, is_retryable, lock_dir, open_regular, read,
 };
 pub use step::{DiskStep, FileContent, parent_dir};

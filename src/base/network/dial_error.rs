@@ -6,7 +6,7 @@
 use std::io;
 use std::io::ErrorKind;
 
-use crate::base::Reason;
+use crate::base::{ErrorClass, HasReason, Reason};
 
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
@@ -30,7 +30,21 @@ pub enum DialError {
 }
 
 impl DialError {
-    pub fn reason(&self) -> Reason {
+    /// Whether it is certain that no process listens at the address: the name does not exist, or the connection was
+    /// refused. After a timeout or without a route, a network partition or a NetworkPolicy may separate this node from
+    /// a running controller.
+    ///
+    /// This does not block a new cluster. On Kubernetes the headless DNS name of a missing pod does not resolve, and
+    /// an existing pod refuses connections to a port without a listener. Elsewhere packets to a machine that is off
+    /// are lost, but once it is up it refuses connections too. If a majority still times out then, no quorum could
+    /// form over that network either, so nothing is lost by waiting.
+    pub fn is_peer_absent(&self) -> bool {
+        matches!(self, Self::UnknownHost { .. } | Self::ConnectionRefused { .. })
+    }
+}
+
+impl HasReason for DialError {
+    fn reason(&self) -> Reason {
         match self {
             Self::InvalidAddress { .. } => Reason::AddressInvalid,
             Self::UnknownHost { .. } => Reason::PeerNameNotResolved,
@@ -45,16 +59,8 @@ impl DialError {
         }
     }
 
-    /// Whether it is certain that no process listens at the address: the name does not exist, or the connection was
-    /// refused. After a timeout or without a route, a network partition or a NetworkPolicy may separate this node from
-    /// a running controller.
-    ///
-    /// This does not block a new cluster. On Kubernetes the headless DNS name of a missing pod does not resolve, and
-    /// an existing pod refuses connections to a port without a listener. Elsewhere packets to a machine that is off
-    /// are lost, but once it is up it refuses connections too. If a majority still times out then, no quorum could
-    /// form over that network either, so nothing is lost by waiting.
-    pub fn is_peer_absent(&self) -> bool {
-        matches!(self, Self::UnknownHost { .. } | Self::ConnectionRefused { .. })
+    fn class(&self) -> ErrorClass {
+        if matches!(self, Self::InvalidAddress { .. }) { ErrorClass::BadInput } else { ErrorClass::Retry }
     }
 }
 

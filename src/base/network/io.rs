@@ -131,6 +131,7 @@ fn less_certain(first: io::Error, second: io::Error) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn localhost_names_default_to_127_0_0_1() {

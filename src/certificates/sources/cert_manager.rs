@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::base::disk::{DiskStep, SymlinkHandling};
-use crate::base::{Reason, disk};
+use crate::base::{HasReason, Reason, disk};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api::SignerApiResponse;
@@ -389,6 +389,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::KeyAlgorithm;
 
     #[test]

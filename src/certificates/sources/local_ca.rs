@@ -13,7 +13,7 @@ use nix::fcntl::Flock;
 use tokio::time::{sleep, timeout};
 
 use crate::base::disk::DiskStep;
-use crate::base::{Reason, ReportedError, disk, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, disk, error_chain};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::sources::small_file::SmallFileError;
@@ -69,7 +69,7 @@ impl LocalCa {
                     Ok(None) => sleep(LOCK_RETRY_DELAY).await,
                     Err(error) => {
                         let failed = SourceError::new(Reason::CaFolderLockFailed, error_chain(&error));
-                        return Err(failed.retryable_if(error.is_transient()));
+                        return Err(failed.retryable_if(error.is_retryable()));
                     }
                 }
             }
@@ -209,6 +209,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::pki::{ExtendedKeyUsage, testing};
 
     fn spec() -> LeafSpec {

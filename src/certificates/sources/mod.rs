@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use crate::base::disk::{DiskError, DiskStep, SymlinkHandling};
-use crate::base::{Reason, ReportedError, disk};
+use crate::base::{HasReason, Reason, ReportedError, disk};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api::SignerApiResponse;
@@ -61,7 +61,7 @@ fn csr_error(error: SignError) -> SourceError {
 }
 
 fn disk_error(error: DiskError, message: &str) -> SourceError {
-    SourceError::new(error.reason(), message).with_source(&error).retryable_if(error.is_transient())
+    SourceError::new(error.reason(), message).with_source(&error).retryable_if(error.is_retryable())
 }
 
 /// Usually the process has no file descriptors or memory left.

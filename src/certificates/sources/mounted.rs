@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::sources::small_file::{MAX_READS, ReadFile, SmallFileError, SmallFileResult};
@@ -119,6 +119,7 @@ mod tests {
     use std::thread;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::base::disk::{DiskStep, apply};
     use crate::pki::testing::TestCertificate;
     use crate::pki::{KeyAlgorithm, certificate_pem, keystore_pem, testing};

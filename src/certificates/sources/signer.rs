@@ -25,7 +25,7 @@ use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
 use crate::base::network::{connect_tcp, host_and_port};
-use crate::base::{NamedEnum, Reason, error_chain, lock, network};
+use crate::base::{HasReason, NamedEnum, Reason, error_chain, lock, network};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::leaf_spec::LeafSpec;
 use crate::certificates::signer_api;
@@ -128,8 +128,8 @@ impl SignerClient {
             let mut delay = FIRST_RETRY_DELAY;
             loop {
                 let response = self.send(Method::POST, path, csr.clone()).await;
-                let is_transient = response.as_ref().is_err_and(SourceError::is_retryable);
-                if !is_transient || Instant::now() + delay >= deadline {
+                let is_retryable = response.as_ref().is_err_and(SourceError::is_retryable);
+                if !is_retryable || Instant::now() + delay >= deadline {
                     return response;
                 }
                 sleep(delay).await;

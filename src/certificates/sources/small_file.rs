@@ -7,7 +7,7 @@ use std::{fs, io};
 use zeroize::Zeroizing;
 
 use crate::base::disk::SymlinkHandling;
-use crate::base::{Reason, ReportedError, disk};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError, disk};
 use crate::pki::Fingerprint;
 
 /// A Secret or ConfigMap has at most 1 MiB. A larger file does not come from one.
@@ -51,7 +51,13 @@ impl ContentHash {
 }
 
 impl SmallFileError {
-    pub fn reason(&self) -> Reason {
+    pub fn at(&self, path: &Path) -> ReportedError {
+        ReportedError::new(self.reason(), format!("{} {self}", path.display())).retryable_if(self.is_retryable())
+    }
+}
+
+impl HasReason for SmallFileError {
+    fn reason(&self) -> Reason {
         match self {
             Self::Missing => Reason::FileMissing,
             Self::Empty => Reason::FileEmpty,
@@ -61,16 +67,13 @@ impl SmallFileError {
         }
     }
 
-    pub fn is_retryable(&self) -> bool {
-        match self {
+    fn class(&self) -> ErrorClass {
+        let is_retryable = match self {
             Self::Missing | Self::Empty => true,
             Self::NotAFile | Self::TooLarge => false,
-            Self::Io(error) => disk::is_transient(error),
-        }
-    }
-
-    pub fn at(&self, path: &Path) -> ReportedError {
-        ReportedError::new(self.reason(), format!("{} {self}", path.display())).retryable_if(self.is_retryable())
+            Self::Io(error) => disk::is_retryable(error),
+        };
+        ErrorClass::retry_if(is_retryable)
     }
 }
 
@@ -120,6 +123,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn each_unusable_file_has_its_own_message() {

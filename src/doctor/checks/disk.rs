@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::health::{MIN_FREE_BYTES, MIN_FREE_INODES};
 use crate::storage::{

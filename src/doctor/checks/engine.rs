@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::base::disk::FileContent;
 use crate::base::reporting::rfc3339;
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::certificates::CertificateBundle;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::properties::CheckedFile;

@@ -1,6 +1,6 @@
 //! Checks the ConfigMap of the settings. Running pods do not need it, so its loss shows only when a pod is created.
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::cluster;
 use crate::cluster::Cluster;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use crate::base::reporting::rfc3339;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::certificates::{
     CertificateBundle, PreflightFinding, RenewalSchedule, subject_or_fingerprint, verifying_anchors,
 };

@@ -153,6 +153,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::kafka::scram::{ScramCredential, ScramMechanism};
     use crate::kafka::uuid::Uuid;
 

@@ -182,6 +182,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::HasReason;
 
     #[test]
     fn files_are_parsed_like_in_java() {

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::base::network::DialError;
-use crate::base::{Reason, ReportedError};
+use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 use crate::kafka::protocol::access::is_denial;
 use crate::kafka::protocol::requests::{ErrorCode, ResponseError};
 use crate::pki::PresentedCertificates;
@@ -28,16 +28,6 @@ pub enum ConnectionError {
 }
 
 impl ConnectionError {
-    pub fn reason(&self) -> Reason {
-        match self {
-            Self::Dial(error) => error.reason(),
-            Self::Tls { .. } => Reason::TlsHandshakeFailed,
-            Self::ResponseTimedOut { .. } | Self::ConnectionClosed { .. } => Reason::PeerNotResponding,
-            Self::Other(error) => error.reason(),
-            Self::Response { source, .. } => source.reason(),
-        }
-    }
-
     /// Whether the peer rejected the request with an error code. The connection can still be used.
     pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Response { source: ResponseError::Rejected { .. }, .. })
@@ -70,5 +60,27 @@ impl ConnectionError {
     pub fn tls_error(&self) -> Option<&rustls::Error> {
         let Self::Tls { source, .. } = self else { return None };
         source.get_ref().and_then(|inner| inner.downcast_ref())
+    }
+}
+
+impl HasReason for ConnectionError {
+    fn reason(&self) -> Reason {
+        match self {
+            Self::Dial(error) => error.reason(),
+            Self::Tls { .. } => Reason::TlsHandshakeFailed,
+            Self::ResponseTimedOut { .. } | Self::ConnectionClosed { .. } => Reason::PeerNotResponding,
+            Self::Other(error) => error.reason(),
+            Self::Response { source, .. } => source.reason(),
+        }
+    }
+
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::Dial(error) => error.class(),
+            Self::ResponseTimedOut { .. } | Self::ConnectionClosed { .. } => ErrorClass::Retry,
+            Self::Tls { .. } => ErrorClass::NeedsPerson,
+            Self::Other(error) => error.class(),
+            Self::Response { source, .. } => source.class(),
+        }
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::base::network::{ByteStream, connect_tcp};
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::access::KafkaPrincipal;

@@ -7,7 +7,7 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use crate::base::Reason;
+use crate::base::{ErrorClass, HasReason, Reason};
 use crate::kafka::node_id::NodeId;
 use crate::kafka::wire::{WireError, WireReader, WireWriter, sanitize_peer_text};
 
@@ -68,7 +68,17 @@ pub enum ResponseError {
 }
 
 impl ResponseError {
-    pub fn reason(&self) -> Reason {
+    pub fn invalid_field(field: &str, value: impl fmt::Display) -> Self {
+        Self::Invalid(format!("the response has an invalid {field}: {value}"))
+    }
+
+    pub fn missing(what: &str) -> Self {
+        Self::Invalid(format!("the response does not contain {what}"))
+    }
+}
+
+impl HasReason for ResponseError {
+    fn reason(&self) -> Reason {
         match self {
             Self::Rejected { code: ErrorCode::SASL_AUTHENTICATION_FAILED, .. } => Reason::LoginRejected,
             Self::Rejected { .. } => Reason::PeerRequestRejected,
@@ -76,12 +86,11 @@ impl ResponseError {
         }
     }
 
-    pub fn invalid_field(field: &str, value: impl fmt::Display) -> Self {
-        Self::Invalid(format!("the response has an invalid {field}: {value}"))
-    }
-
-    pub fn missing(what: &str) -> Self {
-        Self::Invalid(format!("the response does not contain {what}"))
+    fn class(&self) -> ErrorClass {
+        ErrorClass::retry_if(matches!(
+            self,
+            Self::Rejected { code: ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_CONTROLLER, .. }
+        ))
     }
 }
 
@@ -379,7 +388,7 @@ pub(crate) mod tests {
             (1, 0, 4, Some(4)),
             (80, 0, 0, None),
         ] {
-            let common = versions.common_version(KafkaApi { name: "", key, oldest, version });
+            let common = versions.common_version(KafkaApi { name: "", key, oldest, version, acl: None });
             assert_eq!(common.map(|api| api.version), want, "{key}");
         }
     }

@@ -133,6 +133,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::HasReason;
     use crate::kafka::protocol::requests::KafkaApi;
     use crate::kafka::protocol::requests::tests::check_request;
 

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::clients::{ClusterClients, CoverageGap};
 use crate::cluster::ClusterPod;
 use crate::on_call::MAX_CONCURRENT;

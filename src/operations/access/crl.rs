@@ -135,6 +135,7 @@ fn invalid(message: impl fmt::Display) -> ReportedError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::clients::testing::at;
     use crate::operations::access::testing::signed_crl;
     use crate::pki::certificate_pem;

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use crate::base::disk::DiskStep;
 use crate::base::reporting::pluralize;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster;
 use crate::node::NodeInputs;
 use crate::operations::access::node_files::{

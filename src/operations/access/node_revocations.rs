@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::{BoundedText, rfc3339};
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::clients::PresentedCertificate;
 use crate::operations::access::crl::{Crl, CrlFile};
 use crate::operations::access::engine_list::EngineList;

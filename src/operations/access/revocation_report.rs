@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::{BoundedText, json_format};
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::certificates::CertificateBundle;
 use crate::clients::{CoverageGap, PresentedCertificate, SerialNumber};
 use crate::operations::access::node_revocations::NodeRevocations;

@@ -393,7 +393,7 @@ fn until_now(known: &mut dyn Iterator<Item = &PresentedCertificate>, now: System
 }
 
 fn permanent_gap(response: &Result<RevocationReport, CoverageGap>) -> Option<&CoverageGap> {
-    response.as_ref().map_or_else(Some, |report| report.gap.as_ref()).filter(|gap| gap.is_permanent())
+    response.as_ref().map_or_else(Some, |report| report.gap.as_ref()).filter(|gap| gap.lacks_engine())
 }
 
 /// An open connection outlives its certificate.

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::base::disk::DiskStep;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, disk, error_chain};
+use crate::base::{HasReason, Reason, disk, error_chain};
 use crate::inject::KafkaContainer;
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{INIT_CONTAINER, has_named, list};
@@ -68,7 +68,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlAdoptArgs) -> Result<Comm
         stateful_sets,
         kafka_version: args.kafka_version,
     };
-    let plan = plan_adoption(&running, SystemTime::now()).map_err(|error| CommandError::from_reported(&error))?;
+    let plan = plan_adoption(&running, SystemTime::now())?;
     for (heading, changes) in &plan.changes {
         print_note(format_args!("{heading}:"));
         changes.iter().for_each(|change| print_note(format_args!("  {change}")));

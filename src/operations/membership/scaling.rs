@@ -1,6 +1,6 @@
 //! Plans another number of replicas for a pool: the new text of the settings, and when a node is complete.
 
-use crate::base::{Reason, yaml};
+use crate::base::{HasReason, Reason, ReportedError, yaml};
 use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
 use crate::health::Snapshot;
 use crate::inject::check_voters;
@@ -15,36 +15,32 @@ pub(crate) struct ScalePlan {
     pub settings: Option<String>,
 }
 
-/// Why the settings are not changed.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ScaleRefusal(pub Reason, pub String);
-
 /// `cluster` was parsed from `text`. `stateful_set` is needed if it has several pools.
 pub(crate) fn plan(
     cluster: &Cluster,
     text: &str,
     stateful_set: Option<&str>,
     replicas: u32,
-) -> Result<ScalePlan, ScaleRefusal> {
+) -> Result<ScalePlan, ReportedError> {
     let is_selected = |pool: &Pool| stateful_set.map_or(cluster.pools.len() == 1, |name| pool.stateful_set == name);
     let Some((index, pool)) = cluster.pools.iter().enumerate().find(|(_, pool)| is_selected(pool)) else {
         let message = format!("the settings have pools for {}; want one of these StatefulSets", cluster.pool_names());
-        return Err(ScaleRefusal(Reason::StatefulSetUnknown, message));
+        return Err(ReportedError::new(Reason::StatefulSetUnknown, message));
     };
     if pool.limits.contains(&replicas) {
         return Ok(ScalePlan { pool: pool.scaled(replicas), settings: None });
     }
     check_agents_can_follow(cluster, pool, replicas)?;
-    let invalid = |message: String| ScaleRefusal(Reason::SettingsInvalid, message);
+    let invalid = |message: String| ReportedError::new(Reason::SettingsInvalid, message);
     let not_found = || invalid(format!("the settings have no replicas for pool {}", pool.stateful_set));
     let settings = with_replicas(text, index, replicas).ok_or_else(not_found)?;
     let changed = cluster::parse_settings("the new settings", settings.as_bytes())
         .map_err(|error| invalid(error.without_snippets()))?;
-    check_voters(&changed, cluster).map_err(|refusal| ScaleRefusal(refusal.reason(), refusal.to_string()))?;
+    check_voters(&changed, cluster).map_err(|refusal| ReportedError::new(refusal.reason(), refusal.to_string()))?;
     Ok(ScalePlan { pool: changed.pools.get(index).ok_or_else(not_found)?.clone(), settings: Some(settings) })
 }
 
-fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Result<(), ScaleRefusal> {
+fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Result<(), ReportedError> {
     let has_voters = pool.roles.is_controller();
     let is_smaller = (replicas as usize) < pool.ordinals().len();
     let message = if has_voters && cluster.quorum == QuorumVoters::Static {
@@ -59,7 +55,7 @@ fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Res
     } else {
         return Ok(());
     };
-    Err(ScaleRefusal(Reason::PoolNotScalable, message.to_owned()))
+    Err(ReportedError::new(Reason::PoolNotScalable, message))
 }
 
 /// Keeps comments and format, because the settings are probably in git too.
@@ -88,6 +84,7 @@ pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
 
     const DYNAMIC: &str = "quorum: {type: dynamic}\nformed: true";
 
@@ -123,7 +120,7 @@ mod tests {
                 let text = settings((3, 3));
                 let found =
                     plan(&cluster::parse_settings("cluster.yaml", text.as_bytes()).unwrap(), &text, name, replicas);
-                let found = found.map(|plan| plan.settings).map_err(|refusal| refusal.0);
+                let found = found.map(|plan| plan.settings).map_err(|refusal| refusal.reason());
                 assert_eq!(found, want.map(|counts| counts.map(settings)), "{name:?} {replicas}");
             }
         }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::agent::{ClusterEndpoints, SidecarContext};
 use crate::agent_api::RecoveryCall;
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::health::Snapshot;
 use crate::kafka::{
     ClusterId, ConnectionError, KafkaConnection, NodeId, OngoingReassignments, ReplicaAssignment, TopicPage,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::on_call::{Cell, parse_timeout, render_table, span};
 use crate::operations::recovery::driver::{RecoveryCluster, RecoveryProgress};
 use crate::operations::recovery::plan::RecoverySettings;
@@ -83,12 +83,11 @@ async fn plan(
     is_confirmed: bool,
     progress: &CommandProgress,
 ) -> Result<(), CommandError> {
-    let reported = |error| CommandError::from_reported(&error);
-    let record = pods.load_record().await.map_err(reported)?;
-    let nodes = pods.observe().await.map_err(reported)?;
+    let record = pods.load_record().await?;
+    let nodes = pods.observe().await?;
     let rows: Vec<_> = nodes.iter().map(|node| plan_text::describe_node(node).map(Cell::plain)).collect();
     progress.print(&render_table(["POD", "ROLES", "STATE", "METADATA LOG"], &rows));
-    match steps::assess(&record, &nodes, settings).map_err(reported)? {
+    match steps::assess(&record, &nodes, settings)? {
         RecoveryAssessment::Unfinished => {
             progress.print("A recovery has begun and is not complete.");
             // Its voters may have been lost too. Then this refusal says what a person has to do.
@@ -98,13 +97,13 @@ async fn plan(
                 progress.print(&format!("It is not replaced by a new one: {refusal} [{}]", refusal.reason()));
             }
             if is_confirmed {
-                driver::take_over(pods, &record).await.map_err(reported)?;
+                driver::take_over(pods, &record).await?;
             }
         }
         RecoveryAssessment::New(plan) => {
             progress.print(&plan_text::render_plan(&plan, &nodes, settings));
             if is_confirmed {
-                driver::begin(pods, &record).await.map_err(reported)?;
+                driver::begin(pods, &record).await?;
             }
         }
     }
@@ -123,7 +122,7 @@ async fn recover(
     let mut last_wait = String::new();
     progress.print("");
     loop {
-        let state = driver::advance(pods, settings).await.map_err(|error| CommandError::from_reported(&error))?;
+        let state = driver::advance(pods, settings).await?;
         let elapsed = span(begun.elapsed());
         let message = match state {
             RecoveryProgress::Complete => return Ok(()),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::reporting::{BoundedText, pluralize};
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::kafka::NodeId;
 use crate::operations::recovery::elections::{ElectionPlan, plan_elections};
 use crate::operations::recovery::messages::{

@@ -44,19 +44,18 @@ impl NodeRecovery {
 
     /// Returns when the node may start, with the inputs for that. Changes nothing in a cluster without a recovery.
     pub(crate) fn prepare(&mut self, inputs: &mut NodeInputs) -> Result<(), CommandError> {
-        let reported = |error| CommandError::from_reported(&error);
-        self.read_mounted_record(inputs).map_err(reported)?;
+        self.read_mounted_record(inputs)?;
         if self.record.revision > 0 {
             let disks = &self.node.disks;
-            disks.finish_installation().map_err(|error| reported(disks.failure("cannot install the seed", &error)))?;
+            disks.finish_installation().map_err(|error| disks.failure("cannot install the seed", &error))?;
         }
         if self.start == NodeStart::Wait {
             program::block_on(Exit::Retryable, self.wait(inputs))??;
         }
         let disks = &self.node.disks;
-        disks.check_record_is_current(&self.record).map_err(reported)?;
+        disks.check_record_is_current(&self.record)?;
         let needs_new_id = inputs.node.pool.roles.is_controller() && inputs.cluster.quorum != QuorumVoters::Static;
-        if let Some(path) = disks.retire_old_copy(&self.record, needs_new_id).map_err(reported)? {
+        if let Some(path) = disks.retire_old_copy(&self.record, needs_new_id)? {
             let (path, reason) = (path.display(), Reason::RecoveryCopyMovedAside);
             print_note(format_args!("note: the metadata log from before the recovery is now {path} [{reason}]"));
         }
@@ -86,7 +85,7 @@ impl NodeRecovery {
 
     /// To be called when the disks are formatted.
     pub(crate) fn finish(&self) -> Result<(), CommandError> {
-        self.node.disks.note_recovery(&self.record).map_err(|error| CommandError::from_reported(&error))
+        Ok(self.node.disks.note_recovery(&self.record)?)
     }
 
     /// A pod whose `init` fails has no process that could be asked, so `recover-quorum` reads this from its log.
@@ -121,7 +120,7 @@ impl NodeRecovery {
                 () = &mut signal => return Err(CommandError::new(Exit::Retryable, reason, "ended during a recovery")),
                 Some(call) = calls.recv() => call.respond(async |request| self.respond(request, inputs).await).await,
                 () = sleep(POLL_INTERVAL) => {
-                    self.read_mounted_record(inputs).map_err(|error| CommandError::from_reported(&error))?;
+                    self.read_mounted_record(inputs)?;
                 }
             }
         }

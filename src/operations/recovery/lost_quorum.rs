@@ -1,6 +1,6 @@
 //! Tells a majority that has lost its disks from controllers that are only down.
 
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::operations::recovery::plan::RecoveryNode;
 use crate::operations::recovery::plan_text;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::base::disk::SymlinkHandling;
 use crate::base::network::connect_tcp;
-use crate::base::{Reason, ReportedError, disk};
+use crate::base::{HasReason, Reason, ReportedError, disk};
 use crate::cluster::TemplateError;
 use crate::kafka::{ClusterId, NodeId};
 use crate::node::NodeInputs;

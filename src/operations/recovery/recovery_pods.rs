@@ -8,10 +8,10 @@ use tokio::time::Instant;
 
 use crate::agent_api::AgentTarget;
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster::{Cluster, ClusterPod, ProcessRoles};
 use crate::kafka::{ClusterId, NodeId};
-use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
+use crate::kubernetes::{ApiClient, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
 use crate::on_call::MAX_CONCURRENT;
 use crate::operations::recovery::driver::RecoveryCluster;
 use crate::operations::recovery::messages::{NodeReport, RecoveryRequest, RecoveryResponse};
@@ -111,7 +111,7 @@ impl<'a> RecoveryPods<'a> {
 impl RecoveryCluster for RecoveryPods<'_> {
     async fn load_record(&mut self) -> Result<RecoveryRecord, ReportedError> {
         let config_map = self.session.config_map(&self.config_map).await;
-        let config_map = config_map.map_err(|error| api_error("cannot read the ConfigMap", &error))?;
+        let config_map = config_map.map_err(|error| error.reported("cannot read the ConfigMap"))?;
         self.resource_version = config_map.metadata.resource_version;
         let place = format!("ConfigMap {} key {RECOVERY_KEY}", self.config_map);
         let in_settings = self.decode(config_map.data.get(RECOVERY_KEY), &place)?;
@@ -150,7 +150,7 @@ impl RecoveryCluster for RecoveryPods<'_> {
             } else {
                 self.unconfirmed = Some(record.clone());
             }
-            return Err(api_error("cannot store the record in the ConfigMap", &error));
+            return Err(error.reported("cannot store the record in the ConfigMap"));
         }
         self.latest = Some(record.clone());
         // Every pod reads the copy in the settings, and the webhook adds it to the state.
@@ -162,7 +162,7 @@ impl RecoveryCluster for RecoveryPods<'_> {
 
     /// The nodes of the settings, and the other pods of their pools, such as optional brokers.
     async fn observe(&mut self) -> Result<Vec<RecoveryNode>, ReportedError> {
-        let pods = self.session.list_pods().await.map_err(|error| api_error("cannot list pods", &error))?;
+        let pods = self.session.list_pods().await.map_err(|error| error.reported("cannot list pods"))?;
         let reads = pods.iter().map(|pod| read_report(self.session.api.clone(), pod.clone(), self.orders_port(pod)));
         let reports = program::run_concurrently(MAX_CONCURRENT, reads).await;
         let mut nodes = BTreeMap::new();
@@ -193,7 +193,7 @@ impl RecoveryCluster for RecoveryPods<'_> {
         let options = json!({"gracePeriodSeconds": GRACE_PERIOD_SECONDS, "preconditions": {"uid": pod.metadata.uid}});
         let delete = async { api.delete(&ApiResource::PODS.named(api.namespace(), pod.name())?, &options).await };
         match delete.await {
-            Err(error) if !error.is_not_found() => Err(api_error(&format!("cannot delete pod {}", pod.name()), &error)),
+            Err(error) if !error.is_not_found() => Err(error.reported(format!("cannot delete pod {}", pod.name()))),
             Ok(()) | Err(_) => Ok(()),
         }
     }
@@ -246,9 +246,4 @@ async fn read_init_report(api: ApiClient, pod: ClusterPod, cause: String) -> Res
     };
     let log = read_log.await.map_err(|error| format!("cannot read the log of init: {}", error_chain(&error)))?;
     NodeReport::from_init_log(&log).ok_or(cause)
-}
-
-fn api_error(what: &str, error: &ApiError) -> ReportedError {
-    let may_pass = error.is_conflict() || (error.is_retryable() && !error.is_forbidden());
-    ReportedError::new(error.reason(), what).with_source(error).retryable_if(may_pass)
 }

@@ -149,7 +149,7 @@ impl NodeDisks {
         let message = format!("log directory {}: {what}", self.metadata_log_dir.display());
         ReportedError::new(Reason::RecoveryDiskFailed, message)
             .with_source(error)
-            .retryable_if(disk::is_transient(error))
+            .retryable_if(disk::is_retryable(error))
     }
 
     /// A directory that cannot be searched has no note. The checks of every start refuse it, with a better message.

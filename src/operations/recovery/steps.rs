@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError};
 use crate::kafka::NodeId;
 use crate::operations::recovery::messages::{NodePhase, QuorumLeader, SeedPiece};
 use crate::operations::recovery::plan::{

@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{HasReason, Reason};
 use crate::on_call::{Cell, parse_timeout, render_table, span};
 use crate::operations::replacement::observation::{DiskId, ReplacementObservation};
 use crate::operations::replacement::replaced_pod::ReplacedPod;
@@ -89,7 +89,7 @@ impl Replacement<'_> {
         self.print_state(observed);
         let step = match steps::next_step(&self.plan, observed) {
             Err(refusal) if refusal.is_retryable() && self.args.confirm => return Ok(true),
-            step => step.map_err(|refusal| CommandError::from_reported(&refusal))?,
+            step => step?,
         };
         if step == ReplacementStep::Complete {
             let goal = plan_text::describe_goal(observed.node.roles);
@@ -154,7 +154,7 @@ impl Replacement<'_> {
     }
 
     async fn execute_step(&self, observed: &ReplacementObservation) -> Result<StepOutcome, CommandError> {
-        let step = steps::next_step(&self.plan, observed).map_err(|error| CommandError::from_reported(&error))?;
+        let step = steps::next_step(&self.plan, observed)?;
         let (object, is_deleted) = match step {
             ReplacementStep::Complete => return Ok(StepOutcome::Complete),
             ReplacementStep::Wait(cause) => return Ok(StepOutcome::Waiting(cause, Reason::ReplacementTimedOut)),

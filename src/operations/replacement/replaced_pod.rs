@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{Cluster, ClusterNode, ClusterPod};
 use crate::kafka::NodeId;
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta};

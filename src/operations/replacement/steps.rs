@@ -158,6 +158,7 @@ fn missing_membership(node: &ReplacedNode, CopyReport { metadata, partitions }: 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::cluster::ProcessRoles;
     use crate::operations::replacement::machines::DiskPlace;
     use crate::operations::replacement::testing::{

@@ -123,6 +123,7 @@ pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str, se
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::cluster;
 
     fn cluster(listener: &str, more: &str) -> Cluster {

@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::base::error_chain;
 use crate::base::reporting::BoundedText;
+use crate::base::{HasReason, error_chain};
 use crate::cluster::ClusterPod;
 use crate::health;
 use crate::health::{AgentMode, LASTING_START_REFUSALS, Snapshot};

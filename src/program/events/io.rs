@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use serde::de::IgnoredAny;
 use tokio::sync::mpsc;
 
-use crate::base::{error_chain, steady_now};
+use crate::base::{HasReason, error_chain, steady_now};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource};
 use crate::pki::random_hex;
 use crate::program::events::event;

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::agent::ClusterEndpoints;
 use crate::base::network::{DialError, resolve_address};
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeId};
 use crate::program::run_concurrently;
 use crate::quorum::{PeerLink, StopFinding};

@@ -10,7 +10,7 @@ use crate::agent::{ClusterEndpoints, SidecarContext, agent_tls_client};
 use crate::agent_api;
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::network::DialError;
-use crate::base::{Reason, error_chain, steady_now};
+use crate::base::{HasReason, Reason, error_chain, steady_now};
 use crate::cluster::{ClusterNode, ProcessRoles};
 use crate::health::PeerStatus;
 use crate::kafka::NodeId;

@@ -12,7 +12,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::agent::{BackgroundTask, ClusterEndpoints, ConditionLog, SidecarContext, SnapshotPublisher};
-use crate::base::{Reason, steady_now};
+use crate::base::{HasReason, Reason, steady_now};
 use crate::kafka::{MetaProperties, Uuid};
 use crate::node::QuorumClientConfig;
 use crate::operations::membership;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::agent::{CertificateProfile, LastVerification, SidecarContext};
 use crate::base::disk::DiskStep;
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{Reason, disk};
+use crate::base::{HasReason, Reason, disk};
 use crate::certificates::CertificateBundle;
 use crate::health::{ChannelSnapshot, LeafInUse};
 use crate::kafka::KafkaConnection;

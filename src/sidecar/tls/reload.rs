@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep};
 
 use crate::agent::{CertificateProfile, SidecarContext};
-use crate::base::Reason;
+use crate::base::{HasReason, Reason};
 use crate::certificates::{CertificateBundle, RenewalError, TaskResult};
 use crate::cluster::ReloadSetting;
 use crate::kafka::Endpoint;

@@ -261,6 +261,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::base::HasReason;
     use crate::base::reporting::rfc3339;
     use crate::cluster;
     use crate::health::testing::at;

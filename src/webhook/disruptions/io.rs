@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::agent_api::{AgentTarget, fetch_stop_report};
 use crate::base::network::{RateLimiter, TokenBucketRate, connect_tcp};
 use crate::base::reporting::rfc3339;
-use crate::base::{Reason, error_chain, lock, steady_now};
+use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
 use crate::inject;
 use crate::inject::{InjectionConfig, InjectionPlan, InjectionRefusal, PlanResult, SettingsResult};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kraftlet::agent_api::{AgentTarget, ask_for_recovery};
-use kraftlet::base::{Reason, ReportedError};
+use kraftlet::base::{HasReason, Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::NodeId;
 use kraftlet::operations::recovery::{

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftlet::base::Reason;
+use kraftlet::base::{HasReason, Reason};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{NodeId, Uuid};
 use kraftlet::operations::recovery::{

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use kraftlet::base::{Reason, ReportedError};
+use kraftlet::base::{HasReason, Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{NodeId, Uuid};
 use kraftlet::operations::recovery::{

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use kraftlet::base::HasReason;
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{NodeId, TopicPartitionInfo};
 use kraftlet::operations::replacement::{

@@ -1,6 +1,6 @@
 //! A formatted directory whose metadata log is gone while other files of Kafka are still there.
 
-use kraftlet::base::error_chain;
+use kraftlet::base::{HasReason, error_chain};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::storage::{ClusterFormation, InitialVoters, StorageRefusal, needs_quorum_query};
 

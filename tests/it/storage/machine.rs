@@ -10,7 +10,7 @@ use std::process::Command;
 
 use nix::unistd::geteuid;
 
-use kraftlet::base::disk;
+use kraftlet::base::{HasReason, disk};
 
 use crate::storage::{
     TestDirectoryIds, format_disk, make_plan, normalised_tree, observe_disk, reasons, standalone, wanted, write_file,

@@ -13,7 +13,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kraftlet::base::disk;
+use kraftlet::base::{HasReason, disk};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{
     DirectoryId, InitialVoter, KafkaVersion, MetaProperties, MetadataRecord, NodeId, QuorumInfo, ReplicaState,

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
+use kraftlet::base::HasReason;
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{BatchKind, MetadataRecord, RecordBatch, encode_bootstrap_checkpoint, encode_first_snapshot};
 use kraftlet::storage::{
@@ -583,8 +584,8 @@ fn all_refusals_are_reported_together() {
     let refusals = make_plan(&wanted, &[], &mut TestDirectoryIds(0)).unwrap_err();
     let all: Vec<_> = refusals.iter().map(|one| one.reason().name()).collect();
     assert_eq!(all, ["LogDirClusterIdMismatch", "LogDirNodeIdMismatch", "EmptyDiskLeaderMissing"]);
-    let may_pass: Vec<_> = refusals.iter().map(StorageRefusal::is_retryable).collect();
-    assert_eq!(may_pass, [false, false, true]);
+    let is_retryable: Vec<_> = refusals.iter().map(StorageRefusal::is_retryable).collect();
+    assert_eq!(is_retryable, [false, false, true]);
 }
 
 /// Whether the quorum must be queried, the reasons, and the outcome for the metadata log directory.

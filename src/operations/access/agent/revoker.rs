@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::agent::SidecarContext;
 use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
-use crate::base::{Reason, ReportedError, disk, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, disk, error_chain};
 use crate::certificates::CertificateBundle;
 use crate::clients::{EngineClients, PresentedCertificate};
 use crate::node;

@@ -44,13 +44,11 @@ impl<'a> RevocationStore<'a> {
                 Ok(None) => {}
                 Ok(Some(text)) => {
                     let list = RevocationList::parse_for_change(text.as_bytes());
-                    entries.extend(Vec::from(
-                        list.map_err(|error| CommandError::from_reported(&error.context(place.name())))?,
-                    ));
+                    entries.extend(Vec::from(list.map_err(|error| error.context(place.name()))?));
                 }
                 // A role for 0.2.0 may name only the ConfigMap of the settings.
                 Err(error) if !store.settings.is_empty() => print_note(format_args!("note: {}", error_chain(&error))),
-                Err(error) => return Err(CommandError::from_reported(&error)),
+                Err(error) => return Err(CommandError::from(error)),
             }
         }
         store.entries = entries.into();
@@ -62,7 +60,7 @@ impl<'a> RevocationStore<'a> {
     pub(crate) async fn change(&self, changes: &RevocationList) -> Result<(), CommandError> {
         let now = self.session.now().await;
         let mut list = self.entries.clone();
-        let new = list.merge(changes, now).map_err(|error| CommandError::from_reported(&error))?;
+        let new = list.merge(changes, now)?;
         let places = self.places();
         let mut failures = Vec::new();
         for place in &places {
@@ -71,7 +69,7 @@ impl<'a> RevocationStore<'a> {
         if failures.len() == places.len()
             && let Some(failure) = failures.last()
         {
-            return Err(CommandError::from_reported(failure));
+            return Err(failure.clone().into());
         }
         for failure in &failures {
             print_note(format_args!("note: one copy of the list is not written: {}", error_chain(failure)));
@@ -84,9 +82,7 @@ impl<'a> RevocationStore<'a> {
     /// Adds the records that only the settings have to the state.
     pub(crate) async fn copy_from_settings(&self) -> Result<(), CommandError> {
         for (name, _) in &self.settings {
-            state::copy_from_settings(&self.session.api, name)
-                .await
-                .map_err(|error| CommandError::from_reported(&error))?;
+            state::copy_from_settings(&self.session.api, name).await?;
         }
         Ok(())
     }

@@ -316,12 +316,12 @@ async fn send_to_agent(
 }
 
 fn not_confirmed(pod: &BoundedText, gap: &CoverageGap) -> CommandError {
-    let needs_person = gap.is_permanent() || gap.reason == Reason::RevocationContradicted;
+    let needs_person = gap.lacks_engine() || gap.reason == Reason::RevocationContradicted;
     let exit = if needs_person { Exit::ActionRequired } else { Exit::Retryable };
     let reason = gap.reason.known().unwrap_or(Reason::RevocationNotInForce);
     CommandError::new(exit, reason, format!("{pod} has not confirmed: {}", gap.message))
 }
 
 fn reported(error: ReportedError) -> CommandError {
-    CommandError::from_reported(&error)
+    CommandError::from(error)
 }

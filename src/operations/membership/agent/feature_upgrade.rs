@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::agent::{ClusterEndpoints, SidecarContext, config_tool};
 use crate::agent_api::FeatureUpgrade;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain};
 use crate::health::{OrderResult, OrderState};
 use crate::kafka::{
     ConnectionError, Endpoint, ErrorCode, KafkaConnection, KafkaVersion, MetadataVersion, NodeFeatures, NodeId,

@@ -11,13 +11,13 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::agent_api;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster::{ClusterPod, Pool};
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, PodName, ResourcePath};
 use crate::on_call::{parse_timeout, span};
 use crate::operations::membership::commands::rebalance::rebalance;
 use crate::operations::membership::scaling;
-use crate::operations::membership::scaling::{ScalePlan, ScaleRefusal};
+use crate::operations::membership::scaling::ScalePlan;
 use crate::program::{CommandError, Exit};
 use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, CommandProgress, FieldOwners, ObjectName, RESPONSE_TIMEOUT,
@@ -98,9 +98,11 @@ pub(crate) async fn read_settings(session: &ClusterSession) -> Result<SettingsCo
     SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_pod)?).await
 }
 
-fn refusal_error(ScaleRefusal(reason, message): ScaleRefusal) -> CommandError {
-    let is_usage = matches!(reason, Reason::StatefulSetUnknown | Reason::SettingsInvalid);
-    CommandError::new(if is_usage { Exit::Usage } else { Exit::ActionRequired }, reason, message)
+fn refusal_error(refusal: ReportedError) -> CommandError {
+    match refusal.reason() {
+        Reason::StatefulSetUnknown | Reason::SettingsInvalid => CommandError::invalid_input(refusal),
+        _ => refusal.into(),
+    }
 }
 
 impl PoolScaling {
