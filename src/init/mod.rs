@@ -7,12 +7,10 @@ mod explain;
 
 pub use explain::{ExplainArgs, explain, lines_to_json, render_ignored_lines, render_lines};
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::Args;
-use nix::fcntl::Flock;
 
 use crate::base::disk::DiskStep;
 use crate::base::reporting::rfc3339;
@@ -20,7 +18,7 @@ use crate::base::yaml::YamlNode;
 use crate::base::{HasReason, Reason, disk};
 use crate::cluster::{PropertyLine, SECRETS_FILE};
 use crate::node::{
-    ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs,
+    ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs, lock,
 };
 use crate::operations::access;
 use crate::operations::recovery::NodeRecovery;
@@ -187,14 +185,6 @@ fn plan(
 /// The successful results. The errors of the others are added to `errors`.
 fn successes<T>(results: impl IntoIterator<Item = Result<T, CommandError>>, errors: &mut Vec<CommandError>) -> Vec<T> {
     results.into_iter().filter_map(|result| result.map_err(|error| errors.push(error)).ok()).collect()
-}
-
-/// Locks the run folder. Concurrent runs would overwrite each other's files.
-pub fn lock(run_folder: &Path) -> Result<Flock<File>, CommandError> {
-    disk::lock_dir(run_folder)?.ok_or_else(|| {
-        let message = format!("another kraftlet process is using {}", run_folder.display());
-        CommandError::new(Exit::Retryable, Reason::RunFolderLocked, message)
-    })
 }
 
 /// Refuses if another process has formatted a log directory since it was observed. A source may need half a minute for

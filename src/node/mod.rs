@@ -14,6 +14,7 @@ mod start_inputs;
 mod attach_args;
 mod local_agent;
 mod channels;
+mod run_folder;
 
 pub use accepted_settings::{ACCEPTED_SETTINGS_FILE, AcceptedSettings};
 pub use attach_args::{AttachArgs, pod_name};
@@ -33,4 +34,5 @@ pub use local_agent::{AttachedAgent, accepted_inputs};
 pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 pub use password_file::{password_warning, read_password};
+pub use run_folder::lock;
 pub use start_inputs::read_start_inputs;

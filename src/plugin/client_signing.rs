@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason};
+use crate::base::{HasReason, NamedEnum, Reason};
 use crate::kubernetes::{ApiError, ApiResource, roots_key};
 use crate::pki::{Certificate, LeafRequest, MAX_BACKDATED_BY, PrivateKey, public_key_info, random_serial};
 use crate::program::{CommandError, Exit};
@@ -65,7 +65,16 @@ impl WantedCertificate<'_> {
             if let Some((reason, cause)) = request.failure() {
                 let (reason, cause) = (BoundedText::new(reason), BoundedText::new(cause));
                 // The signer does not repeat a call that its API server has failed.
-                let exit = session.access.exit_code(reason.as_str().starts_with("ApiServer"));
+                let is_of_api_server = matches!(
+                    Reason::from_name(reason.as_str()),
+                    Some(
+                        Reason::ApiServerNotResponding
+                            | Reason::ApiServerRequestRejected
+                            | Reason::ApiServerResponseInvalid
+                            | Reason::ApiServerUnreachable
+                    )
+                );
+                let exit = session.access.exit_code(is_of_api_server);
                 let message = format!("the signer has refused the certificate: {cause} ({reason})");
                 return Err(CommandError::new(exit, Reason::SignerRequestRejected, message));
             }

@@ -24,7 +24,7 @@ use crate::pki::RenewPoint;
 use crate::program::{CommandError, Exit};
 use crate::reload::{NodeChannels, read_node};
 use crate::sidecar::start_warnings;
-use crate::{agent_api, cluster, health, init, node};
+use crate::{agent_api, cluster, health, node};
 
 pub(crate) struct SidecarSetup {
     pub context: SidecarContext,
@@ -50,7 +50,7 @@ const ATTACH_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 impl SidecarSetup {
     pub(crate) fn managed(inputs: NodeInputs) -> Result<Self, CommandError> {
         let inputs = Rc::new(inputs);
-        let lock = init::lock(&inputs.run_folder)?;
+        let lock = node::lock(&inputs.run_folder)?;
         let (properties, channels) = node_channels(&inputs)?;
         let properties = Rc::new(properties);
         let certificates = inputs.cluster.certificates_of(&inputs.node).into_iter().cloned();
@@ -106,7 +106,7 @@ impl SidecarSetup {
         let mut attached = read_node(path, args.kafka_version)
             .map_err(|error| CommandError::from_error(Exit::ActionRequired, error.reason(), &error))?;
         attached.node.mark_fixed_stores(&args.fixed_mounts);
-        let lock = args.state.as_deref().map(init::lock).transpose()?;
+        let lock = args.state.as_deref().map(node::lock).transpose()?;
         let pod = pod_name();
         let renew_point = RenewPoint::from_percent(ATTACHED_RENEW_PERCENT).map_err(CommandError::invalid_input)?;
         let schedule = attached_schedule(renew_point, &pod, attached.node.node_id);

@@ -91,8 +91,6 @@ impl NodeRecovery {
     /// A pod whose `init` fails has no process that could be asked, so `recover-quorum` reads this from its log.
     pub(crate) fn log_disk_report(&self, is_formed: bool, error: &CommandError) {
         let report = self.node.disks.report();
-        let is_about_loss =
-            |reason: Reason| ["EmptyDisk", "Recovery"].iter().any(|start| reason.name().starts_with(start));
         // A mistake at the first start of a new cluster needs no recovery, and the line would only distract from it.
         let has_no_own_data = (report.copy == MetadataCopy::Empty && !report.has_data)
             || error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch);
@@ -182,6 +180,25 @@ impl NodeRecovery {
             self.record = record;
         }
     }
+}
+
+/// Whether a refusal of `init` shows that disks may be lost, or that a recovery has begun.
+fn is_about_loss(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::EmptyDiskControllerNotVoter
+            | Reason::EmptyDiskHighWatermarkUnknown
+            | Reason::EmptyDiskLeaderMissing
+            | Reason::EmptyDiskLeaderPending
+            | Reason::EmptyDiskOtherControllersMissing
+            | Reason::EmptyDiskPartitionsAtRisk
+            | Reason::EmptyDiskPartitionsUnknown
+            | Reason::EmptyDiskVotersBehind
+            | Reason::RecoveryDiskFailed
+            | Reason::RecoveryRecordInvalid
+            | Reason::RecoveryRecordMissing
+            | Reason::RecoveryUnfinished
+    )
 }
 
 /// The name, host and port of this controller's listener; `None` in a static quorum, whose log has no voters.
