@@ -11,10 +11,8 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use crate::base::disk::DiskStep;
-use crate::base::{HasReason, Reason, disk, error_chain};
-use crate::certificates::{
-    CertificateBundle, InstalledStores, LeafIssuance, PreflightFinding, RenewalError, RenewalSchedule, StoreRole,
-};
+use crate::base::{Finding, HasReason, Reason, disk, error_chain};
+use crate::certificates::{CertificateBundle, InstalledStores, LeafIssuance, RenewalError, RenewalSchedule, StoreRole};
 use crate::cluster::{CertificateConfig, ReloadSetting};
 use crate::kafka::KafkaVersion;
 use crate::node::{CertificateProvisioner, NodeInputs};
@@ -333,9 +331,9 @@ fn apply(steps: &[DiskStep]) -> Result<(), RenewalError> {
     disk::apply(steps).map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
 }
 
-fn check_refusals(findings: &[PreflightFinding]) -> Result<(), RenewalError> {
-    let refusals = findings.iter().filter(|finding| finding.is_refusal);
-    refuse(refusals.map(|finding| RenewalError::new(finding.reason(), error_chain(finding))))
+fn check_refusals(findings: &[Finding]) -> Result<(), RenewalError> {
+    let refusals = findings.iter().filter(|finding| finding.is_refusal());
+    refuse(refusals.map(|finding| RenewalError::new(finding.reason, &finding.message)))
 }
 
 /// Fails if there are refusals: with the messages of all, and the reason of the first.

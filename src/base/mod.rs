@@ -1,11 +1,12 @@
-//! What all other rooms build on: errors and reasons, text and YAML, files, and the network.
+//! What all other modules build on: errors, findings and reasons, text and YAML, files, and the network.
 //!
-//! It has nothing about certificates or Kafka. Each of its folders has a face of its own.
+//! It has nothing about certificates or Kafka. Each of its folders has its own exports.
 
 mod error_chain;
 mod named_enum;
 mod reasons;
 mod has_reason;
+mod finding;
 mod reported_error;
 mod lock;
 mod clock;
@@ -17,6 +18,7 @@ pub mod network;
 
 pub use clock::{ClockStep, steady_now};
 pub use error_chain::error_chain;
+pub use finding::{Finding, Severity};
 pub use has_reason::{ErrorClass, HasReason};
 pub use lock::lock;
 pub use named_enum::NamedEnum;

@@ -153,7 +153,7 @@ pub fn reusable_bundle(
     let findings = preflight::preflight(&bundle, requirements, now);
     let is_usable = matches_spec(bundle.leaf(), spec)
         && now < schedule.due_at(bundle.leaf().validity())
-        && findings.iter().all(|finding| !finding.is_refusal);
+        && findings.iter().all(|finding| !finding.is_refusal());
     is_usable.then_some(bundle)
 }
 

@@ -2,10 +2,9 @@
 //!
 //! The rules are those of Java's own provider (SunJSSE) with its default `jdk.tls.disabledAlgorithms`.
 
-use crate::base::Reason;
 use crate::base::reporting::quoted;
+use crate::base::{Finding, Reason};
 use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::preflight_finding::PreflightFinding;
 use crate::cluster::{ClientAuth, Listener};
 use crate::pki::{KeyKind, MAX_INTERMEDIATES};
 
@@ -57,12 +56,12 @@ impl ListenerTls {
         }
     }
 
-    fn algorithm_finding(&self, key: &KeyKind) -> Option<PreflightFinding> {
+    fn algorithm_finding(&self, key: &KeyKind) -> Option<Finding> {
         let name = &self.name;
         let algorithms = self.algorithms.as_ref()?;
         if let Some(defect) = algorithms.defect(key, self.is_between_nodes) {
             // Kafka ends at its start if this is the listener for brokers, and has no quorum if it is for controllers.
-            let finding = if self.is_between_nodes { PreflightFinding::refusal } else { PreflightFinding::warning };
+            let finding = if self.is_between_nodes { Finding::refusal } else { Finding::warning };
             return Some(finding(
                 Reason::TlsAlgorithmsUnusable,
                 format!("listener {name} can make no handshake: {defect}"),
@@ -73,7 +72,7 @@ impl ListenerTls {
                 "the agent cannot connect to listener {name} with its ssl.cipher.suites and ssl.enabled.protocols; want \
                  TLSv1.3, or an ECDHE suite with AES-GCM or ChaCha20 and a key that is not on P-521"
             );
-            PreflightFinding::warning(Reason::TlsAlgorithmsUnusable, message)
+            Finding::warning(Reason::TlsAlgorithmsUnusable, message)
         })
     }
 }
@@ -166,12 +165,12 @@ impl TlsAlgorithms {
     }
 }
 
-pub(crate) fn check_listeners(bundle: &CertificateBundle, listeners: &[ListenerTls]) -> Vec<PreflightFinding> {
+pub(crate) fn check_listeners(bundle: &CertificateBundle, listeners: &[ListenerTls]) -> Vec<Finding> {
     let key = bundle.key().kind();
     let mut findings: Vec<_> = listeners.iter().filter_map(|listener| listener.algorithm_finding(key)).collect();
     // These are warnings because options of Kafka's JVM, which `init` cannot see, raise the limits.
     let sizes = size_defects(bundle, listeners.iter().find(|listener| listener.requests_client_leaf));
-    findings.extend(sizes.into_iter().map(|defect| PreflightFinding::warning(Reason::HandshakeTooLarge, defect)));
+    findings.extend(sizes.into_iter().map(|defect| Finding::warning(Reason::HandshakeTooLarge, defect)));
     findings
 }
 
@@ -232,7 +231,6 @@ fn tls_12_suite(name: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::HasReason;
     use crate::pki::testing;
 
     const RSA: KeyKind = KeyKind::Rsa { bits: 2048 };
@@ -249,7 +247,7 @@ mod tests {
     fn suites_and_protocols_must_fit_the_key() {
         let check = |properties: &str, key: KeyKind, want: &str| {
             let finding = listener(properties).algorithm_finding(&key);
-            let found = finding.map_or("none".to_owned(), |finding| format!("{} {finding}", finding.is_refusal));
+            let found = finding.map_or("none".to_owned(), |finding| format!("{} {finding}", finding.is_refusal()));
             assert!(found.contains(want), "{properties}: {found}");
         };
         check("", KeyKind::EcdsaP521, "none");
@@ -277,7 +275,7 @@ mod tests {
     #[test]
     fn unusable_listener_for_clients_is_a_warning() {
         let for_clients = ListenerTls { is_between_nodes: false, ..listener(RSA_SUITE) };
-        assert!(!for_clients.algorithm_finding(&KeyKind::EcdsaP256).unwrap().is_refusal);
+        assert!(!for_clients.algorithm_finding(&KeyKind::EcdsaP256).unwrap().is_refusal());
     }
 
     #[test]
@@ -293,7 +291,7 @@ mod tests {
         assert_eq!(findings(280, listener("")), []);
         assert_eq!(findings(300, ListenerTls { requests_client_leaf: false, ..listener("") }), []);
         let [warning] = findings(300, listener("")).try_into().unwrap();
-        assert_eq!((warning.reason(), warning.is_refusal), (Reason::HandshakeTooLarge, false));
+        assert_eq!((warning.reason, warning.is_refusal()), (Reason::HandshakeTooLarge, false));
         assert!(warning.to_string().starts_with("listener INTERNAL sends the names of 300 trusted CAs, "), "{warning}");
     }
 }

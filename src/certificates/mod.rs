@@ -8,7 +8,6 @@ mod leaf_spec;
 mod signer_api;
 mod bundle;
 mod sources;
-mod preflight_finding;
 mod listener_tls;
 mod requirements;
 mod truststore_check;
@@ -30,8 +29,7 @@ pub use leaf_spec::LeafSpec;
 pub use listener_tls::ListenerTls;
 pub use node_jitter::NodeJitter;
 pub use node_trust::node_trust_warnings;
-pub use preflight::preflight;
-pub use preflight_finding::PreflightFinding;
+pub use preflight::{expiry_warning, preflight};
 pub use renewal::{RenewalState, step_renewal};
 pub use renewal_task::{
     FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent,

@@ -5,15 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::Reason;
+use crate::base::{Finding, Reason};
 use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::preflight_finding::PreflightFinding;
 use crate::certificates::truststore_check::subject_or_fingerprint;
 use crate::cluster::{Authorizer, CertificateConfig, ClientAuth, Cluster, Listener, SecurityProtocol};
 use crate::pki::Certificate;
 
 /// `bundles` has the certificates of this node by their names.
-pub fn node_trust_warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<PreflightFinding> {
+pub fn node_trust_warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<Finding> {
     let between_nodes = cluster.listeners.iter().filter(|listener| listener.is_between_nodes());
     let of_nodes: Vec<&CertificateConfig> =
         between_nodes.filter_map(|listener| cluster.certificate(listener)).collect();
@@ -46,18 +45,18 @@ fn takes_super_users_by_subject(listener: &Listener) -> bool {
         && listener.allows_super_users
 }
 
-fn anchor_warning(name: &str, bundle: &CertificateBundle) -> Option<PreflightFinding> {
+fn anchor_warning(name: &str, bundle: &CertificateBundle) -> Option<Finding> {
     let anchor = subject_or_fingerprint(anchor_above_issuer(bundle)?);
     let issuer = bundle.leaf().issuer().replace(char::is_control, " ");
     let message = format!(
         "certificate {name}: trust anchor {anchor} is above the nodes' issuer {issuer}, so every CA below it can issue \
          a node; want only the issuer as a trust anchor"
     );
-    Some(PreflightFinding::warning(Reason::TrustAnchorAboveIssuer, message))
+    Some(Finding::warning(Reason::TrustAnchorAboveIssuer, message))
 }
 
 /// Without `trust`, another anchor than the issuer is the old or the next CA of a rotation.
-fn added_anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBundle) -> Option<PreflightFinding> {
+fn added_anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBundle) -> Option<Finding> {
     if certificate.trust_anchor_files.is_empty() {
         return None;
     }
@@ -68,17 +67,17 @@ fn added_anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBun
         certificate.name,
         subject_or_fingerprint(anchor)
     );
-    Some(PreflightFinding::warning(Reason::SuperUsersFromOtherCa, message))
+    Some(Finding::warning(Reason::SuperUsersFromOtherCa, message))
 }
 
-fn listener_warning(listener: &Listener, anchor: &Certificate) -> PreflightFinding {
+fn listener_warning(listener: &Listener, anchor: &Certificate) -> Finding {
     let message = format!(
         "listener {} trusts {}, which the nodes do not trust, so that CA can issue a super user; want allowSuperUsers: \
          false on the listener",
         listener.name,
         subject_or_fingerprint(anchor)
     );
-    PreflightFinding::warning(Reason::SuperUsersFromOtherCa, message)
+    Finding::warning(Reason::SuperUsersFromOtherCa, message)
 }
 
 /// Follows the issuer names upwards. The CAs may be in the chain or among the anchors.
@@ -141,7 +140,7 @@ mod tests {
             );
             let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
             let found = node_trust_warnings(&cluster, &BTreeMap::from([("node", node)]));
-            assert_eq!(Vec::from_iter(found.iter().map(PreflightFinding::reason)), want, "{trust}");
+            assert_eq!(Vec::from_iter(found.iter().map(|finding| finding.reason)), want, "{trust}");
         }
     }
 
@@ -167,7 +166,7 @@ mod tests {
             );
             let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
             let found = node_trust_warnings(&cluster, &BTreeMap::from([("node", node), ("clients", clients)]));
-            assert_eq!(Vec::from_iter(found.iter().map(PreflightFinding::reason)), want, "{listener}");
+            assert_eq!(Vec::from_iter(found.iter().map(|finding| finding.reason)), want, "{listener}");
         }
     }
 }

@@ -7,10 +7,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::Reason;
+use crate::base::{Finding, Reason};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::listener_tls::check_listeners;
-use crate::certificates::preflight_finding::PreflightFinding;
 use crate::certificates::requirements::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
 use crate::certificates::truststore_check::{
     check_trust, fingerprint_and_subject, order_finding, subject_or_fingerprint, unloadable_certificates,
@@ -20,11 +19,7 @@ use crate::pki::{Certificate, ExtendedKeyUsage, KeyKind, timestamp};
 
 /// All findings at `now`, in the order key, leaf, chain, trust anchors, listeners. If the first certificate is not the leaf of
 /// this node, that is the only finding about it.
-pub fn preflight(
-    bundle: &CertificateBundle,
-    requirements: &CertificateRequirements,
-    now: SystemTime,
-) -> Vec<PreflightFinding> {
+pub fn preflight(bundle: &CertificateBundle, requirements: &CertificateRequirements, now: SystemTime) -> Vec<Finding> {
     let mut findings = Vec::from_iter(key_finding(bundle.key().kind()));
     if let Some(cause) = wrong_leaf_finding(bundle) {
         findings.push(cause);
@@ -38,22 +33,22 @@ pub fn preflight(
     findings
 }
 
-fn key_finding(kind: &KeyKind) -> Option<PreflightFinding> {
+fn key_finding(kind: &KeyKind) -> Option<Finding> {
     if kind.is_weak() {
         // TLS libraries reject such a key, including kraftlet's own probes.
         let wanted = format!("RSA of at least {} bits or ECDSA on P-256, P-384 or P-521", KeyKind::MIN_RSA_BITS);
         let message = format!("the key is {kind}, which is too weak; want {wanted}");
-        return Some(PreflightFinding::refusal(Reason::KeyTooWeak, message));
+        return Some(Finding::refusal(Reason::KeyTooWeak, message));
     }
     (!kind.is_supported_by_kafka()).then(|| {
         // Kafka exits with a misleading `Invalid RSA private key`.
         let wanted = "ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits, which Kafka can serve";
-        PreflightFinding::refusal(Reason::KeyAlgorithmUnsupported, format!("the key is {kind}; want {wanted}"))
+        Finding::refusal(Reason::KeyAlgorithmUnsupported, format!("the key is {kind}; want {wanted}"))
     })
 }
 
 /// The finding if the first certificate is not the leaf of this node. Further findings would only be consequences.
-fn wrong_leaf_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
+fn wrong_leaf_finding(bundle: &CertificateBundle) -> Option<Finding> {
     let (key, leaf) = (bundle.key(), bundle.leaf());
     let is_of_key = |certificate: &Certificate| match key.public_key() {
         // kraftlet cannot load keys of some kinds. For those, only the kind is compared.
@@ -68,15 +63,14 @@ fn wrong_leaf_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
     let name = fingerprint_and_subject(leaf);
     if leaf.is_ca() {
         // With it a pod could issue certificates for any node of the cluster.
-        return Some(PreflightFinding::refusal(Reason::LeafIsCa, format!("leaf {name} is a CA certificate")));
+        return Some(Finding::refusal(Reason::LeafIsCa, format!("leaf {name} is a CA certificate")));
     }
     // Kafka loads such a pair without an error. Brokers then exit with `Invalid CertificateVerify signature`;
     // controllers start and fail in every handshake.
-    (!has_key)
-        .then(|| PreflightFinding::refusal(Reason::KeyMismatch, format!("the key does not belong to leaf {name}")))
+    (!has_key).then(|| Finding::refusal(Reason::KeyMismatch, format!("the key does not belong to leaf {name}")))
 }
 
-fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findings: &mut Vec<PreflightFinding>) {
+fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findings: &mut Vec<Finding>) {
     let name = leaf.fingerprint().short();
     for &usage in requirements.audience.usages().iter().filter(|usage| !leaf.allows(**usage)) {
         let reason = match usage {
@@ -84,19 +78,19 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
             ExtendedKeyUsage::ClientAuth => Reason::ClientAuthMissing,
         };
         let message = format!("the extended key usage of leaf {name} does not name {usage}");
-        findings.push(PreflightFinding::refusal(reason, message));
+        findings.push(Finding::refusal(reason, message));
     }
     if !leaf.allows_digital_signature() {
         // Java rejects handshakes with such a leaf.
         let message = format!("the key usage of leaf {name} does not allow digitalSignature");
-        findings.push(PreflightFinding::refusal(Reason::DigitalSignatureNotAllowed, message));
+        findings.push(Finding::refusal(Reason::DigitalSignatureNotAllowed, message));
     }
     for host in requirements.hosts.iter().filter(|host| !host.is_covered_by(leaf)) {
         // Peers and clients reject the leaf under this host name, and the node does not become ready.
         let names = leaf.host_names();
         let names = if names.is_empty() { "no names".to_owned() } else { names.join(", ") };
         let message = format!("leaf {name} does not cover host {host}; it has {names}");
-        findings.push(PreflightFinding::refusal(Reason::HostNotCovered, message));
+        findings.push(Finding::refusal(Reason::HostNotCovered, message));
     }
     let principal = format!("User:{}", leaf.subject());
     match &requirements.authorization {
@@ -105,14 +99,14 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
             let principal = principal.replace(char::is_control, " ");
             let super_users = super_users.iter().map(String::as_str).collect::<Vec<_>>().join(";");
             let message = format!("principal {principal} is not a super user; super.users has {super_users}");
-            findings.push(PreflightFinding::refusal(Reason::PrincipalNotSuperUser, message));
+            findings.push(Finding::refusal(Reason::PrincipalNotSuperUser, message));
         }
         PrincipalAuthorization::MappedExcept(_, super_users) if super_users.contains(&principal) => {}
         PrincipalAuthorization::MappedBy(key) | PrincipalAuthorization::MappedExcept(key, _) => {
             let name = fingerprint_and_subject(leaf);
             let message =
                 format!("{key} maps leaf {name} to another principal; kraftlet does not check that it is a super user");
-            findings.push(PreflightFinding::warning(Reason::PrincipalNotChecked, message));
+            findings.push(Finding::warning(Reason::PrincipalNotChecked, message));
         }
         PrincipalAuthorization::SuperUsers(_) | PrincipalAuthorization::NotChecked => {}
     }
@@ -123,7 +117,7 @@ fn check_certificates(
     bundle: &CertificateBundle,
     requirements: &CertificateRequirements,
     now: SystemTime,
-) -> Vec<PreflightFinding> {
+) -> Vec<Finding> {
     let warn_within = requirements.warn_within;
     let mut needed = bundle.needed_chain().count();
     let has_trusted_issuer = |ca: &Certificate| bundle.anchors().iter().any(|anchor| ca.names_as_issuer(anchor));
@@ -138,18 +132,18 @@ fn check_certificates(
         if let Some(hash) = weak_signature(certificate) {
             // Current TLS libraries reject such a signature, and Java rejects MD5 in all cases.
             let message = format!("certificate {subject} is signed with {hash}; want SHA-256 or better");
-            findings.push(PreflightFinding::refusal(Reason::SignatureWeak, message));
+            findings.push(Finding::refusal(Reason::SignatureWeak, message));
         }
         if now < certificate.not_before() {
             // A broker exits with `CertificateNotYetValidException`. Often the clock of the machine is wrong.
             let (not_before, now) = (timestamp(certificate.not_before()), timestamp(now));
             let message = format!("certificate {subject} is not valid before {not_before}; it is {now} now");
-            findings.push(PreflightFinding::refusal(Reason::CertificateNotYetValid, message));
+            findings.push(Finding::refusal(Reason::CertificateNotYetValid, message));
         } else if certificate.not_after() < now {
             // A broker exits with `CertificateExpiredException`. A controller starts, but no peer can connect to it.
             let (not_after, now) = (timestamp(certificate.not_after()), timestamp(now));
             let message = format!("certificate {subject} expired at {not_after}; it is {now} now");
-            findings.push(PreflightFinding::refusal(Reason::CertificateExpired, message));
+            findings.push(Finding::refusal(Reason::CertificateExpired, message));
         } else {
             findings.extend(expiry_finding(certificate, warn_within, now));
         }
@@ -161,7 +155,7 @@ fn check_certificates(
                 "certificate {subject} in the chain expired at {}; Kafka does not need it, but old clients may reject it",
                 timestamp(certificate.not_after())
             );
-            findings.push(PreflightFinding::warning(Reason::ChainCertificateUnneeded, message));
+            findings.push(Finding::warning(Reason::ChainCertificateUnneeded, message));
         } else {
             findings.extend(expiry_finding(certificate, warn_within, now));
         }
@@ -172,26 +166,28 @@ fn check_certificates(
     findings
 }
 
-fn expiry_finding(certificate: &Certificate, within: Duration, now: SystemTime) -> Option<PreflightFinding> {
+fn expiry_finding(certificate: &Certificate, within: Duration, now: SystemTime) -> Option<Finding> {
     let (subject, not_after) = (subject_or_fingerprint(certificate), certificate.not_after());
     if not_after < now {
         let message = format!("the trusted CA {subject} has expired at {}", timestamp(not_after));
-        return Some(PreflightFinding::warning(Reason::CaExpired, message));
+        return Some(Finding::warning(Reason::CaExpired, message));
     }
-    let message = format!("certificate {subject} expires at {}", timestamp(not_after));
-    let mut finding = PreflightFinding::warning(Reason::CertificateExpiresSoon, message);
-    finding.expiring = Some(certificate.fingerprint());
-    now.checked_add(within).is_none_or(|limit| not_after <= limit).then_some(finding)
+    now.checked_add(within).is_none_or(|limit| not_after <= limit).then(|| expiry_warning(certificate))
+}
+
+/// The finding about a certificate that expires soon.
+pub fn expiry_warning(certificate: &Certificate) -> Finding {
+    let subject = subject_or_fingerprint(certificate);
+    let message = format!("certificate {subject} expires at {}", timestamp(certificate.not_after()));
+    Finding::warning(Reason::CertificateExpiresSoon, message)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::error::Error;
 
     use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyUsagePurpose};
 
     use super::*;
-    use crate::base::HasReason;
     use crate::pki;
     use crate::pki::testing::TestCertificate;
     use crate::pki::{PrivateKey, testing};
@@ -238,10 +234,8 @@ mod tests {
 
     /// The reason and message of each finding, with `<leaf>` in place of the fingerprint.
     fn finding_lines(bundle: &CertificateBundle, requirements: &CertificateRequirements) -> Vec<String> {
-        let message = |finding: &PreflightFinding| {
-            let cause = finding.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-            format!("{}: {finding}{cause}", finding.reason().name())
-                .replace(&bundle.leaf().fingerprint().short(), "<leaf>")
+        let message = |finding: &Finding| {
+            format!("{}: {finding}", finding.reason.name()).replace(&bundle.leaf().fingerprint().short(), "<leaf>")
         };
         preflight(bundle, requirements, testing::now()).iter().map(message).collect()
     }
@@ -395,7 +389,7 @@ mod tests {
             ],
         );
         let warnings = preflight(&bundle(&old_root.sign(valid_params()), &[], &[&old_root]), &requirements(), now);
-        assert!(warnings.len() == 1 && !warnings[0].is_refusal);
+        assert!(warnings.len() == 1 && !warnings[0].is_refusal());
     }
 
     #[test]
@@ -428,7 +422,7 @@ mod tests {
         let middle = root.sign(params);
         let bundle = bundle(&middle.sign(valid_params()), &[&middle], &[&root]);
         let [finding] = preflight(&bundle, &requirements(), testing::now()).try_into().unwrap();
-        assert_eq!((finding.reason(), finding.is_refusal), (Reason::ChainUsageNotAllowed, false));
+        assert_eq!((finding.reason, finding.is_refusal()), (Reason::ChainUsageNotAllowed, false));
         assert!(finding.to_string().starts_with("the extended key usage of CA CN=middle does not name clientAuth"));
     }
 
@@ -464,7 +458,7 @@ mod tests {
                     kraftlet does not check that it is a super user";
         assert_eq!(finding_lines(&bundle, &mapped), [want]);
         let findings = preflight(&bundle, &mapped, testing::now());
-        assert!(findings.iter().all(|finding| !finding.is_refusal));
+        assert!(findings.iter().all(|finding| !finding.is_refusal()));
     }
 
     #[test]
@@ -519,7 +513,7 @@ mod tests {
             [testing::root("root").certificate],
         );
         let reasons: Vec<&str> =
-            preflight(&bundle, &requirements(), testing::now()).iter().map(|one| one.reason().name()).collect();
+            preflight(&bundle, &requirements(), testing::now()).iter().map(|one| one.reason.name()).collect();
         let want = [
             "ClientAuthMissing",
             "HostNotCovered",

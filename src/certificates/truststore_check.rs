@@ -2,18 +2,13 @@
 
 use std::time::SystemTime;
 
-use crate::base::{HasReason, Reason};
+use crate::base::{Finding, HasReason, Reason};
 use crate::certificates::bundle::CertificateBundle;
-use crate::certificates::preflight_finding::PreflightFinding;
 use crate::certificates::requirements::LeafAudience;
 use crate::pki;
 use crate::pki::{Certificate, ChainVerifyError, MAX_INTERMEDIATES};
 
-pub(crate) fn check_trust(
-    bundle: &CertificateBundle,
-    audience: LeafAudience,
-    now: SystemTime,
-) -> Vec<PreflightFinding> {
+pub(crate) fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, now: SystemTime) -> Vec<Finding> {
     let mut findings = Vec::from_iter(order_finding(bundle));
     let is_in_order = findings.is_empty();
     let leaf = bundle.leaf();
@@ -28,7 +23,7 @@ pub(crate) fn check_trust(
         // The file should still be corrected, because other programs use its first certificate as the leaf.
         let message =
             format!("the certificate file is not in order; it is installed with leaf {name} first, then the issuers");
-        findings.push(PreflightFinding::warning(Reason::ChainReordered, message));
+        findings.push(Finding::warning(Reason::ChainReordered, message));
     }
     // Validity is already reported, so trust is verified for a time at which the whole chain is valid.
     match pki::verify_chain(leaf, bundle.intermediates(), bundle.anchors(), bundle.valid_time(now), None) {
@@ -41,7 +36,7 @@ pub(crate) fn check_trust(
             // Kafka does not start (`No matching CERTIFICATE entries in PEM file`).
             let message = "no trust anchors; want a CA certificate in ca.crt, or in a file that the setting \
                            certificates.<name>.trust lists";
-            findings.push(PreflightFinding::refusal(Reason::TrustAnchorsMissing, message));
+            findings.push(Finding::refusal(Reason::TrustAnchorsMissing, message));
         }
         Err(ChainVerifyError::UnknownIssuer { .. }) if audience != LeafAudience::Clients && is_in_order => {
             findings.push(untrusted_leaf_finding(bundle));
@@ -55,63 +50,61 @@ pub(crate) fn check_trust(
             if bundle.needed_chain().any(|certificate| weak_signature(certificate).is_some()) => {}
         Err(error) => {
             let message = format!("leaf {name} does not verify against the truststore: {error}");
-            findings.push(PreflightFinding::refusal(error.reason(), message));
+            findings.push(Finding::refusal(error.reason(), message));
         }
     }
     findings
 }
 
 /// The certificates with which Kafka cannot load its keystore or its truststore.
-pub(crate) fn unloadable_certificates(bundle: &CertificateBundle) -> Vec<PreflightFinding> {
+pub(crate) fn unloadable_certificates(bundle: &CertificateBundle) -> Vec<Finding> {
     let chain = bundle.chain().map(|certificate| (certificate, Reason::CertificateInvalid, "certificate"));
     let anchors = bundle.anchors().iter().map(|anchor| (anchor, Reason::TrustAnchorInvalid, "trust anchor"));
     let finding = |(certificate, reason, role)| {
         let defect = pki::java_parse_defect(certificate)?;
         let message = format!("{role} {} {defect}, so Kafka cannot load it", subject_or_fingerprint(certificate));
-        Some(PreflightFinding::refusal(reason, message))
+        Some(Finding::refusal(reason, message))
     };
     chain.chain(anchors).filter_map(finding).collect()
 }
 
 /// Kafka starts with a leaf for clients that Java rejects, and clients in other languages can connect.
-fn java_finding(bundle: &CertificateBundle, audience: LeafAudience) -> Option<PreflightFinding> {
+fn java_finding(bundle: &CertificateBundle, audience: LeafAudience) -> Option<Finding> {
     let error =
         pki::check_java_rules(bundle.leaf(), bundle.intermediates(), bundle.anchors(), audience.usages()).err()?;
     let name = fingerprint_and_subject(bundle.leaf());
     Some(match audience {
         LeafAudience::Peers | LeafAudience::PeersWithoutClientAuth => {
-            PreflightFinding::refusal(error.reason(), format!("Kafka rejects leaf {name}: {error}"))
+            Finding::refusal(error.reason(), format!("Kafka rejects leaf {name}: {error}"))
         }
-        LeafAudience::Clients => {
-            PreflightFinding::warning(error.reason(), format!("Java clients reject leaf {name}: {error}"))
-        }
+        LeafAudience::Clients => Finding::warning(error.reason(), format!("Java clients reject leaf {name}: {error}")),
     })
 }
 
 /// Java ignores the extended key usage of a CA. OpenSSL and Go apply it to the leaf.
-fn usage_warning(bundle: &CertificateBundle, audience: LeafAudience) -> Option<PreflightFinding> {
+fn usage_warning(bundle: &CertificateBundle, audience: LeafAudience) -> Option<Finding> {
     bundle.needed_chain().skip(1).find_map(|ca| {
         let usage = audience.usages().iter().find(|usage| !ca.allows(**usage))?;
         let message = format!(
             "the extended key usage of CA {} does not name {usage}; Kafka accepts that, but programs with OpenSSL do not",
             subject_or_fingerprint(ca)
         );
-        Some(PreflightFinding::warning(Reason::ChainUsageNotAllowed, message))
+        Some(Finding::warning(Reason::ChainUsageNotAllowed, message))
     })
 }
 
 /// Java's `KeyStore` rejects a chain that is not in order (`Certificate chain is not valid`), and Kafka does not start.
-pub(crate) fn order_finding(bundle: &CertificateBundle) -> Option<PreflightFinding> {
+pub(crate) fn order_finding(bundle: &CertificateBundle) -> Option<Finding> {
     let error = pki::check_chain_order(bundle.chain()).err()?;
-    Some(PreflightFinding::refusal(error.reason(), format!("the chain is not in order: {error}")))
+    Some(Finding::refusal(error.reason(), format!("the chain is not in order: {error}")))
 }
 
 /// Follows the issuer names from the leaf upwards, to report where the chain ends.
-fn untrusted_leaf_finding(bundle: &CertificateBundle) -> PreflightFinding {
+fn untrusted_leaf_finding(bundle: &CertificateBundle) -> Finding {
     let needed = bundle.needed_chain().count() - 1;
     if needed > MAX_INTERMEDIATES {
         let message = format!("the chain has {needed} CAs below a trust anchor; want at most {MAX_INTERMEDIATES}");
-        return PreflightFinding::refusal(Reason::ChainNotVerified, message);
+        return Finding::refusal(Reason::ChainNotVerified, message);
     }
     let mut last = bundle.leaf();
     // Each certificate is used at most once.
@@ -124,13 +117,13 @@ fn untrusted_leaf_finding(bundle: &CertificateBundle) -> PreflightFinding {
         // Kafka's check of its own stores at start fails (`PKIX path building failed`).
         let leaf = fingerprint_and_subject(bundle.leaf());
         let message = format!("the truststore does not trust leaf {leaf}: its chain ends at root {end}");
-        return PreflightFinding::refusal(Reason::IssuerNotTrusted, message);
+        return Finding::refusal(Reason::IssuerNotTrusted, message);
     }
     // Peers that do not have the missing CA certificate cannot build a path.
     let wanted = last.issuer();
     let message =
         format!("the chain ends at {end}, whose issuer {wanted} is neither in the chain nor in the truststore");
-    PreflightFinding::refusal(Reason::ChainIncomplete, message)
+    Finding::refusal(Reason::ChainIncomplete, message)
 }
 
 /// The hash of the certificate's signature, if it is weak. The self-signature of a root is never verified.

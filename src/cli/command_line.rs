@@ -11,7 +11,7 @@ use clap_complete::Shell;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
-use crate::base::{HasReason, Reason};
+use crate::base::{HasReason, Reason, Severity};
 use crate::cli::inject::{InjectArgs, UninjectArgs};
 use crate::cli::new_cluster::NewClusterArgs;
 use crate::cli::{inject, new_cluster};
@@ -108,7 +108,7 @@ pub fn main() -> ExitCode {
         }
     };
     if let Err(error) = protect_process_memory() {
-        print_note(format_args!("warning: cannot disable core dumps, which may contain keys: {error}"));
+        print_note(Severity::Warning.label(format_args!("cannot disable core dumps, which may contain keys: {error}")));
     }
     let output = run(&command).unwrap_or_else(|error| CommandOutput { text: String::new(), exit_error: Some(error) });
     let printed = print(&output.text);

@@ -10,7 +10,7 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, TextEncoding, decode_text, yaml};
+use crate::base::{HasReason, Reason, Severity, TextEncoding, decode_text, yaml};
 use crate::inject::{InjectionConfig, ManifestFileResult, ManifestInputs, Reinjection};
 use crate::program::{CommandError, Exit, print_note};
 use crate::{inject, node, pki};
@@ -111,9 +111,9 @@ fn accepted<T>(files: &[PathBuf], results: Vec<ManifestFileResult<T>>) -> Result
         match result {
             Ok((result, warnings)) => {
                 // A manifest may come from an untrusted source, and its names are part of the warnings.
-                warnings
-                    .iter()
-                    .for_each(|warning| print_note(format_args!("warning: {file}: {}", BoundedText::new(warning))));
+                warnings.iter().for_each(|warning| {
+                    print_note(Severity::Warning.label(format_args!("{file}: {}", BoundedText::new(warning))))
+                });
                 accepted.push(result);
             }
             Err(refusals) => refused.extend(refusals.iter().map(|one| (format!("{file}: {one}"), one.reason()))),
@@ -148,7 +148,10 @@ fn read(file: &Path) -> Result<String, CommandError> {
         Ok(text) => Ok(text.into_owned()),
         // kubectl reads such a file too. Mostly it is in Latin-1, and the bytes are in a comment.
         Err(error) if error.encoding == TextEncoding::Utf8 => {
-            print_note(format_args!("warning: {}: {error}; invalid bytes are replaced by U+FFFD", file.display()));
+            print_note(
+                Severity::Warning
+                    .label(format_args!("{}: {error}; invalid bytes are replaced by U+FFFD", file.display())),
+            );
             Ok(String::from_utf8_lossy(&bytes).into_owned())
         }
         Err(error) => Err(unreadable(Exit::ActionRequired, &error)),

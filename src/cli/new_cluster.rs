@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use crate::base::{HasReason, Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError, Severity};
 use crate::cli::cluster_manifests;
 use crate::cli::cluster_manifests::{NodeSize, NodeSizes, PodPermission};
 use crate::kafka::ClusterId;
@@ -186,10 +186,10 @@ pub(crate) fn run(args: &NewClusterArgs) -> Result<String, CommandError> {
     let cluster = cluster::parse_settings("<new cluster>", text.as_bytes())
         .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
     if let Some(warning) = cluster.kafka_version.newer_release_warning() {
-        print_note(format!("warning: {warning}"));
+        print_note(Severity::Warning.label(warning));
     }
     for warning in cluster::design_warnings(&cluster) {
-        print_note(format_args!("warning: {warning}"));
+        print_note(warning.line());
     }
     if matches!(args.output, NewClusterOutput::Statefulset | NewClusterOutput::All) {
         cluster_manifests::check_names(&cluster)
@@ -226,7 +226,10 @@ impl NewClusterSource {
 impl NewClusterArgs {
     fn check_flags_have_effect(&self, source: Option<NewClusterSource>) -> Result<(), CommandError> {
         if self.controllers != DEFAULT_CONTROLLERS && self.mode == NewClusterMode::Combined {
-            print_note("warning: --controllers has no effect if each node is a controller; want --mode dedicated");
+            print_note(
+                Severity::Warning
+                    .label("--controllers has no effect if each node is a controller; want --mode dedicated"),
+            );
         }
         if self.controller_storage.is_some() && self.mode == NewClusterMode::Combined {
             let message = "--controller-storage has no effect if each node is a broker; want --mode dedicated";
@@ -251,9 +254,10 @@ impl NewClusterArgs {
         ];
         for (flag, is_given) in size_flags {
             if is_given && matches!(self.output, NewClusterOutput::Settings | NewClusterOutput::Configmap) {
-                print_note(format_args!(
-                    "warning: {flag} has no effect, because no StatefulSet is printed; add -o all"
-                ));
+                print_note(
+                    Severity::Warning
+                        .label(format_args!("{flag} has no effect, because no StatefulSet is printed; add -o all")),
+                );
             }
         }
         Ok(())

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{Finding, Reason, Severity};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
 use crate::kafka::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, NodeConfig, NodeId};
@@ -28,15 +28,6 @@ pub struct ConfigTool {
     pub to_own_node: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfigOverride {
-    pub reason: Reason,
-    /// It ends with the command.
-    pub message: String,
-    /// Whether records have fewer copies than wanted, or a listener has stores that kraftlet does not renew.
-    pub is_harmful: bool,
-}
-
 /// kraftlet sets these while it moves replicas, and removes them afterwards.
 const TEMPORARY_KEYS: [&str; 3] =
     ["cordoned.log.dirs", "follower.replication.throttled.rate", "leader.replication.throttled.rate"];
@@ -56,7 +47,10 @@ pub fn overridden_keys(configs: &[NodeConfig]) -> impl Iterator<Item = &str> {
 
 impl ConfigComparison<'_> {
     /// The dynamic configs with another value than their line, the harmful ones first.
-    pub fn overrides(&self) -> Vec<ConfigOverride> {
+    ///
+    /// A warning means that records have fewer copies than wanted, or that a listener has stores that kraftlet does not
+    /// renew. Each message ends with the command.
+    pub fn overrides(&self) -> Vec<Finding> {
         let mut by_command = BTreeMap::new();
         for config in self.configs {
             let Some(dynamic) = dynamic_value(config) else { continue };
@@ -65,14 +59,15 @@ impl ConfigComparison<'_> {
                 continue;
             }
             if let Some((command, found)) = self.describe(dynamic, &line) {
-                let has_harmful = by_command.get(&command).is_some_and(|known: &ConfigOverride| known.is_harmful);
+                let has_harmful =
+                    by_command.get(&command).is_some_and(|known: &Finding| known.severity == Severity::Warning);
                 if !has_harmful {
                     by_command.insert(command, found);
                 }
             }
         }
-        let mut overrides: Vec<ConfigOverride> = by_command.into_values().collect();
-        overrides.sort_by_key(|found| !found.is_harmful);
+        let mut overrides: Vec<Finding> = by_command.into_values().collect();
+        overrides.sort_by_key(|found| found.severity);
         overrides
     }
 
@@ -95,7 +90,7 @@ impl ConfigComparison<'_> {
     }
 
     /// The command and the report; `None` if the difference has no effect on this node.
-    fn describe(&self, dynamic: &ConfigSynonym, line: &ConfigSynonym) -> Option<(String, ConfigOverride)> {
+    fn describe(&self, dynamic: &ConfigSynonym, line: &ConfigSynonym) -> Option<(String, Finding)> {
         let scope = if dynamic.source == ConfigSource::Cluster { "the cluster" } else { "this node" };
         let found = match (&dynamic.value, &line.value) {
             (Some(value), Some(wanted)) => {
@@ -126,7 +121,8 @@ impl ConfigComparison<'_> {
         let advice = format!("; a restart does not change that. Run in Kafka's folder bin: {command}");
         // A message that is too long must not lose the end of its command.
         let length = BoundedText::MAX_CHARS.saturating_sub(advice.chars().count() + 1);
-        Some((command, ConfigOverride { reason, message: format!("{found:.length$}{advice}"), is_harmful }))
+        let severity = if is_harmful { Severity::Warning } else { Severity::Note };
+        Some((command, Finding { severity, reason, message: format!("{found:.length$}{advice}") }))
     }
 
     /// All dynamic keys of a listener's stores. Kafka rejects a location that does not fit the type and the password.
@@ -215,7 +211,7 @@ mod tests {
 
     const LOCATION: &str = "listener.name.a.ssl.keystore.location";
 
-    fn overrides(roles: ProcessRoles, configs: &[NodeConfig], lines: Option<&str>) -> Vec<ConfigOverride> {
+    fn overrides(roles: ProcessRoles, configs: &[NodeConfig], lines: Option<&str>) -> Vec<Finding> {
         let line = |(key, value)| PropertyLine::new(key, value, PropertyOrigin::Default);
         let wanted =
             lines.map(|text| Vec::from_iter(text.split(' ').filter_map(|pair| pair.split_once('=')).map(line)));
@@ -227,7 +223,7 @@ mod tests {
     fn check(configs: &[NodeConfig], lines: Option<&str>, want: &[&str]) {
         let found = overrides(ProcessRoles::Broker, configs, lines).into_iter().map(|found| {
             let change = found.message.split_once("--entity-type brokers ").unwrap().1;
-            format!("{}{} {change}", found.reason, if found.is_harmful { "!" } else { "" })
+            format!("{}{} {change}", found.reason, if found.severity == Severity::Warning { "!" } else { "" })
         });
         assert_eq!(Vec::from_iter(found), want, "{configs:?} {lines:?}");
     }

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::{Finding, Reason};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::{finding, schema_check};
@@ -118,15 +119,20 @@ pub fn rejected_properties(lines: &[PropertyLine], version: KafkaVersion, strict
 }
 
 /// A warning or a note for each line that Kafka would ignore, with the line's origin.
-pub fn ignored_properties(lines: &[PropertyLine], version: KafkaVersion) -> Vec<String> {
+pub(crate) fn ignored_findings(lines: &[PropertyLine], version: KafkaVersion) -> Vec<Finding> {
     let ignored = messages(lines, version).filter_map(|(effect, message)| match effect {
         ConfigLineEffect::Used | ConfigLineEffect::InvalidValue(_) => None,
         ConfigLineEffect::Removed { .. } | ConfigLineEffect::NeedsRelease(_) | ConfigLineEffect::Misspelt(_) => {
-            Some(format!("warning: {message}"))
+            Some(Finding::warning(Reason::PropertiesUnused, message))
         }
-        ConfigLineEffect::Unknown => Some(format!("note: {message}")),
+        ConfigLineEffect::Unknown => Some(Finding::note(Reason::PropertiesUnused, message)),
     });
     ignored.collect()
+}
+
+/// The same as lines for a person.
+pub fn ignored_properties(lines: &[PropertyLine], version: KafkaVersion) -> Vec<String> {
+    ignored_findings(lines, version).iter().map(|finding| finding.severity.label(finding)).collect()
 }
 
 /// The effect of each line that Kafka does not use, and a message about it.

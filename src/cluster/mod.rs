@@ -66,7 +66,7 @@ pub use pods::{ClusterPod, choose_cluster, pods_by_cluster};
 pub use pool::{Pool, ProcessRoles};
 pub use pool_size::{PoolSize, REQUEST_LIFETIME, ScaleDownPolicy, ScaleDownRequest};
 pub use principal_mapping::{BUILDER_KEY, RULES_KEY, has_own_builder, has_rules, is_node_subject, listener_value};
-pub use property_check::{PropertyFinding, UNKNOWN_VALUE, UnseenInputs};
+pub use property_check::{UNKNOWN_VALUE, UnseenInputs, property_warning};
 pub(crate) use property_keys::key_rejection;
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences};

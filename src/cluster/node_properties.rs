@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::base::HasReason;
+use crate::base::{Finding, HasReason, Severity};
 use crate::cluster::derived_properties::RenderContext;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
-use crate::cluster::property_check::{PropertyCheck, PropertyFinding, UnseenInputs};
+use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_refusal};
 use crate::cluster::property_keys::AUTHORIZER_KEY;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::ServerProperties;
@@ -24,7 +24,7 @@ use crate::kafka;
 #[derive(Debug)]
 pub struct CheckedProperties {
     pub properties: ServerProperties,
-    pub findings: Vec<PropertyFinding>,
+    pub findings: Vec<Finding>,
 }
 
 /// Each key that Kafka does not define is compared with all that it does. The webhook leaves longer lists to `init`.
@@ -42,16 +42,18 @@ pub fn node_properties(
     let mut check = PropertyCheck::new(cluster, node.pool.roles, &properties, unseen);
     let mut violations = kafka_rules::rule_violations(&properties.lines, node.pool.roles, version);
     violations.extend(kafka_rules::rejected_properties(&properties.lines, version, cluster.strict_properties));
-    check.findings.extend(violations.iter().map(|message| PropertyFinding::refusal(message)));
+    check.findings.extend(violations.iter().map(|message| property_refusal(message)));
     value_rules::check_values(&mut check);
     security_rules::check_security(&mut check);
     // A newer release may accept what the known ones reject.
-    check.findings.iter_mut().for_each(|finding| finding.is_refusal &= version.is_known());
+    if !version.is_known() {
+        check.findings.iter_mut().for_each(|finding| finding.severity = Severity::Warning);
+    }
     security_rules::check_authorizer(&mut check);
     topology_rules::check_replication(&mut check);
     let mut findings = check.findings;
     let violations = principal_mapping::mapping_violations(cluster, node, &properties.lines);
-    findings.extend(violations.iter().map(|message| PropertyFinding::refusal(message)));
+    findings.extend(violations.iter().map(|message| property_refusal(message)));
     findings.extend(topology_rules::settings_findings(cluster, node.namespace.as_deref()));
     let mut known = BTreeSet::new();
     findings.retain(|finding| known.insert(finding.message.clone()));
@@ -76,13 +78,18 @@ pub fn pool_warnings(
         Ok(checked) => checked,
         Err(error) => return vec![format!("init will refuse: {error} [{}]", error.reason())],
     };
-    let render = |finding: &PropertyFinding| {
-        if finding.is_refusal { format!("init will refuse: {finding}") } else { finding.to_string() }
+    let render = |finding: &Finding| {
+        if finding.is_refusal() {
+            format!("init will refuse: {}", finding.with_reason())
+        } else {
+            finding.with_reason()
+        }
     };
     let mut warnings: Vec<String> = checked.findings.iter().map(render).collect();
     if !cluster.strict_properties {
-        let ignored = kafka_rules::ignored_properties(&checked.properties.lines, cluster.kafka_version);
-        warnings.extend(ignored.iter().filter_map(|line| line.strip_prefix("warning: ")).map(str::to_owned));
+        let ignored = kafka_rules::ignored_findings(&checked.properties.lines, cluster.kafka_version);
+        let ignored = ignored.into_iter().filter(|finding| finding.severity == Severity::Warning);
+        warnings.extend(ignored.map(|finding| finding.message));
     }
     warnings
 }

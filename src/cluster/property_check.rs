@@ -1,23 +1,13 @@
 //! The properties of a node as Kafka reads them, and the findings that the rules add about them.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use crate::base::Reason;
+use crate::base::{Finding, Reason};
 use crate::cluster::finding;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::server_properties::ServerProperties;
-
-/// A cause for which a node would not start, or would not work as its settings intend.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PropertyFinding {
-    pub reason: Reason,
-    pub message: String,
-    /// Whether Kafka certainly does not start. Everything that may run is a warning.
-    pub is_refusal: bool,
-}
 
 /// The sources of Kafka's configuration that a check does not see. What is missing may be there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,23 +28,17 @@ pub(crate) struct PropertyCheck<'a> {
     pub unseen: UnseenInputs,
     /// By key, with the passwords instead of the references to them.
     pub lines: BTreeMap<&'a str, &'a PropertyLine>,
-    pub findings: Vec<PropertyFinding>,
+    pub findings: Vec<Finding>,
 }
 
-impl PropertyFinding {
-    pub fn warning(reason: Reason, message: &str) -> Self {
-        Self { reason, message: finding::truncated_message(message), is_refusal: false }
-    }
-
-    pub(crate) fn refusal(message: &str) -> Self {
-        Self { is_refusal: true, ..Self::warning(Reason::PropertiesInvalid, message) }
-    }
+/// The message may quote long values.
+pub fn property_warning(reason: Reason, message: &str) -> Finding {
+    Finding::warning(reason, finding::truncated_message(message))
 }
 
-impl fmt::Display for PropertyFinding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} [{}]", self.message, self.reason)
-    }
+/// For a cause for which Kafka certainly does not start. Everything that may run is a warning.
+pub(crate) fn property_refusal(message: &str) -> Finding {
+    Finding::refusal(Reason::PropertiesInvalid, finding::truncated_message(message))
 }
 
 impl UnseenInputs {
@@ -102,11 +86,11 @@ impl<'a> PropertyCheck<'a> {
     }
 
     pub(crate) fn refuse(&mut self, key: &str, message: &str) {
-        self.findings.push(PropertyFinding::refusal(&self.about(key, message)));
+        self.findings.push(property_refusal(&self.about(key, message)));
     }
 
     pub(crate) fn warn(&mut self, reason: Reason, key: &str, message: &str) {
-        self.findings.push(PropertyFinding::warning(reason, &self.about(key, message)));
+        self.findings.push(property_warning(reason, &self.about(key, message)));
     }
 
     /// The message after the key and the origin of its value, if it is set.

@@ -3,11 +3,11 @@
 //! Kafka reads the JAAS line and the classes of a mechanism only from keys with the prefix of both the listener and the
 //! mechanism (JaasContext.loadServerContext, SaslChannelBuilder). It ignores the same keys with a shorter prefix.
 
-use crate::base::Reason;
+use crate::base::{Finding, Reason};
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::{ClientAuth, SaslMechanism, SecurityProtocol};
 use crate::cluster::principal_mapping::{BUILDER_KEY, RULES_KEY};
-use crate::cluster::property_check::{PropertyCheck, PropertyFinding, UnseenInputs};
+use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_warning};
 use crate::cluster::property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER};
 use crate::cluster::settings::Authorizer;
 use crate::cluster::{principal_mapping, property_keys};
@@ -70,7 +70,7 @@ pub(crate) fn check_authorizer(check: &mut PropertyCheck<'_>) {
 
 /// A finding for each listener that accepts tokens without a signature, with which anybody can be any user (KIP-255).
 /// `value` returns the value of a key in the properties of a node.
-pub fn unsecured_token_findings<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Vec<PropertyFinding> {
+pub fn unsecured_token_findings<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Vec<Finding> {
     let items = |list: Option<&'a str>| list.unwrap_or_default().split(',').map(str::trim);
     let mut findings = Vec::new();
     for (name, _) in items(value("listeners")).filter_map(|listener| listener.split_once("://")) {
@@ -88,7 +88,7 @@ pub fn unsecured_token_findings<'a>(value: impl Fn(&str) -> Option<&'a str>) -> 
                 "listener {name} accepts unsigned OAUTHBEARER tokens, so anybody can log in as any user; want a \
                  validator in {key}"
             );
-            findings.push(PropertyFinding::warning(Reason::UnsignedTokensAccepted, &message));
+            findings.push(property_warning(Reason::UnsignedTokensAccepted, &message));
         }
     }
     findings
@@ -206,7 +206,7 @@ impl PropertyCheck<'_> {
                  the authorizer denies them",
                 listener.name
             );
-            self.findings.push(PropertyFinding::warning(Reason::NodePrincipalDenied, &message));
+            self.findings.push(property_warning(Reason::NodePrincipalDenied, &message));
         }
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::base::Reason;
+use crate::base::{Finding, Reason};
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
-use crate::cluster::property_check::{PropertyCheck, PropertyFinding};
+use crate::cluster::property_check::{PropertyCheck, property_warning};
 use crate::cluster::typography;
 use crate::kafka::MIN_INSYNC_REPLICAS;
 
@@ -51,20 +51,20 @@ pub(crate) fn check_replication(check: &mut PropertyCheck<'_>) {
 }
 
 /// The findings that need no properties. `namespace` is used if the settings have none.
-pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> Vec<PropertyFinding> {
+pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> Vec<Finding> {
     let mut findings = shared_addresses(cluster, namespace);
     findings.extend(unused_properties(cluster));
     let newer = cluster.kafka_version.newer_release_warning();
-    findings.extend(newer.map(|message| PropertyFinding::warning(Reason::KafkaNewerThanKraftlet, &message)));
+    findings.extend(newer.map(|message| property_warning(Reason::KafkaNewerThanKraftlet, &message)));
     let agent_ports = [cluster.agent.port, cluster.agent.orders_port];
     for listener in cluster.listeners.iter().filter(|listener| agent_ports.contains(&listener.port)) {
         let message = format!("listener {} has port {}, and the agent has it too", listener.name, listener.port);
-        findings.push(PropertyFinding::warning(Reason::ListenerAddressShared, &message));
+        findings.push(property_warning(Reason::ListenerAddressShared, &message));
     }
     for user in cluster.super_users.iter().filter(|user| is_misspelt_principal(user)) {
         let message =
             format!("super user {user} will match no client; Kafka writes User:CN=name,O=unit without blanks");
-        findings.push(PropertyFinding::warning(Reason::TextSuspicious, &message));
+        findings.push(property_warning(Reason::TextSuspicious, &message));
     }
     let names = (cluster.super_users.iter())
         .chain(cluster.scram_users.iter().map(|user| &user.name))
@@ -73,18 +73,18 @@ pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> V
     for name in names {
         let message =
             typography::stray_character(name).map(|found| format!("the name {name} in the settings has {found}"));
-        findings.extend(message.map(|message| PropertyFinding::warning(Reason::TextSuspicious, &message)));
+        findings.extend(message.map(|message| property_warning(Reason::TextSuspicious, &message)));
     }
     findings
 }
 
 /// Choices that are valid, and most likely not intended.
-pub fn design_warnings(cluster: &Cluster) -> Vec<PropertyFinding> {
+pub fn design_warnings(cluster: &Cluster) -> Vec<Finding> {
     let mut findings = Vec::new();
     if cluster.controller_ids().count() == 2 {
         let message =
             "with two controllers, the cluster stops if either fails, and during each restart; want one or three";
-        findings.push(PropertyFinding::warning(Reason::QuorumNotRedundant, message));
+        findings.push(property_warning(Reason::QuorumNotRedundant, message));
     }
     let of_signer = cluster.certificates.values().filter(|certificate| certificate.is_from_signer());
     for certificate in of_signer.filter(|certificate| certificate.lifetime > SIGNER_MAX_LIFETIME) {
@@ -93,13 +93,13 @@ pub fn design_warnings(cluster: &Cluster) -> Vec<PropertyFinding> {
              shorter one, or a higher --max-leaf-lifetime of the signer",
             certificate.name
         );
-        findings.push(PropertyFinding::warning(Reason::LifetimeNotPermitted, &message));
+        findings.push(property_warning(Reason::LifetimeNotPermitted, &message));
     }
     findings
 }
 
 /// `properties.broker` is not for combined nodes, although these are brokers too.
-fn unused_properties(cluster: &Cluster) -> impl Iterator<Item = PropertyFinding> {
+fn unused_properties(cluster: &Cluster) -> impl Iterator<Item = Finding> {
     let has_pool = |group: &str| group == "all" || cluster.pools.iter().any(|pool| pool.roles.short_name() == group);
     let groups = cluster.properties.by_name().into_iter();
     groups.filter(move |(group, properties)| !properties.is_empty() && !has_pool(group)).map(|(group, _)| {
@@ -107,7 +107,7 @@ fn unused_properties(cluster: &Cluster) -> impl Iterator<Item = PropertyFinding>
             "properties.{group} has no effect, because no pool has exactly that role, so Kafka uses its defaults; want \
              them under properties.all"
         );
-        PropertyFinding::warning(Reason::PropertiesUnused, &message)
+        property_warning(Reason::PropertiesUnused, &message)
     })
 }
 
@@ -119,7 +119,7 @@ fn is_misspelt_principal(principal: &str) -> bool {
 }
 
 /// A proxy that speaks Kafka's protocol could tell such brokers apart, so this is no refusal.
-fn shared_addresses(cluster: &Cluster, namespace: Option<&str>) -> Vec<PropertyFinding> {
+fn shared_addresses(cluster: &Cluster, namespace: Option<&str>) -> Vec<Finding> {
     let mut brokers = cluster.nodes(namespace);
     brokers.retain(|node| node.pool.roles.is_broker());
     brokers.truncate(MAX_COMPARED_BROKERS);
@@ -136,7 +136,7 @@ fn shared_addresses(cluster: &Cluster, namespace: Option<&str>) -> Vec<PropertyF
                 listener.name,
                 host_port(&host, port)
             );
-            findings.push(PropertyFinding::warning(Reason::ListenerAddressShared, &message));
+            findings.push(property_warning(Reason::ListenerAddressShared, &message));
         }
     }
     findings

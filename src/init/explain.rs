@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 
 use crate::base::reporting::rfc3339;
-use crate::base::{HasReason, error_chain};
+use crate::base::{Finding, HasReason, Severity, error_chain};
 use crate::cluster::{CertificateConfig, PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::init::storage;
 use crate::kafka::KafkaVersion;
@@ -121,12 +121,12 @@ fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandErro
     node::check_first_start(inputs, &plan)?;
     // `init` generates other ids.
     let without_ids = |line: String| ids.iter().fold(line, |line, id| line.replace(&id.to_string(), "<random>"));
-    let query_note =
-        "note: init first queries the other controllers and may wait for them; explain does not query them";
+    let query_note = Severity::Note
+        .label("init first queries the other controllers and may wait for them; explain does not query them");
     let mut lines: Vec<String> = plan.directories.iter().map(ToString::to_string).map(without_ids).collect();
     lines.extend(plan.steps.iter().map(|step| format!("  {step}")));
-    lines.extend(plan.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));
-    lines.extend(needs_quorum_query(&found, &wanted).then(|| query_note.to_owned()));
+    lines.extend(plan.notes.iter().map(Finding::line));
+    lines.extend(needs_quorum_query(&found, &wanted).then_some(query_note));
     Ok(lines)
 }
 
@@ -139,7 +139,8 @@ impl ExplainView {
         text.push_str(&render_lines(&server_properties.lines));
         text.push_str(&render_ignored_lines(&server_properties.lines, version));
         let warnings = self.inputs.rendered_warnings().into_iter();
-        let mut lines: Vec<String> = warnings.map(|warning| format!("\nwarning: {warning}")).collect();
+        let mut lines: Vec<String> =
+            warnings.map(|warning| format!("\n{}", Severity::Warning.label(warning))).collect();
         match &self.changes {
             None => lines.push("\nThe file does not exist yet.".to_owned()),
             Some(Err(error)) => lines.push(format!("\nThe file cannot be compared: {error}")),

@@ -15,7 +15,7 @@ use clap::Args;
 use crate::base::disk::DiskStep;
 use crate::base::reporting::rfc3339;
 use crate::base::yaml::YamlNode;
-use crate::base::{HasReason, Reason, disk};
+use crate::base::{Finding, HasReason, Reason, Severity, disk};
 use crate::cluster::{PropertyLine, SECRETS_FILE};
 use crate::node::{
     ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs, lock,
@@ -78,11 +78,10 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 fn disk_advice(inputs: &NodeInputs, error: &CommandError) -> Option<String> {
     let cluster = &inputs.cluster;
     if error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch) {
-        return Some(
-            "note: do not delete the disk. To continue with its data, set `clusterId` in the settings to its \
-             cluster.id, and `formed: true`"
-                .to_owned(),
-        );
+        return Some(Severity::Note.label(
+            "do not delete the disk. To continue with its data, set `clusterId` in the settings to its \
+             cluster.id, and `formed: true`",
+        ));
     }
     let is_alone = |reason| {
         matches!(
@@ -104,7 +103,10 @@ fn disk_advice(inputs: &NodeInputs, error: &CommandError) -> Option<String> {
         }
         None => "set `formed: false`".to_owned(),
     };
-    Some(format!("note: only if the cluster is new, or all its disks were deleted on purpose: {remedy}"))
+    Some(
+        Severity::Note
+            .label(format_args!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}")),
+    )
 }
 
 fn plan_and_apply(
@@ -238,15 +240,15 @@ fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<Stri
         let action = if checked.is_kept { "kept" } else { "installed" };
         let (short, subject, end) = (leaf.fingerprint().short(), leaf.subject(), rfc3339(leaf.not_after()));
         lines.push(format!("certificate {name}: {action} leaf {short} of {subject}, valid until {end:.0}"));
-        lines.extend(checked.warnings.iter().map(|warning| format!("warning: {warning}")));
+        lines.extend(checked.warnings.iter().map(|warning| Severity::Warning.label(warning)));
     }
     let bundles = prepared.certificates.iter().map(|checked| (checked.name.as_str(), &checked.bundle)).collect();
     let of_trust = certificates::node_trust_warnings(cluster, &bundles);
-    lines.extend(of_trust.iter().map(|warning| format!("warning: {warning} [{}]", warning.reason())));
+    lines.extend(of_trust.iter().map(Finding::line));
     lines.extend(prepared.revocation_notes.iter().cloned());
     lines.extend(prepared.storage.directories.iter().map(ToString::to_string));
-    lines.extend(inputs.rendered_warnings().iter().map(|warning| format!("warning: {warning}")));
-    lines.extend(prepared.storage.notes.iter().map(|note| format!("note: {note} [{}]", note.reason())));
+    lines.extend(inputs.rendered_warnings().iter().map(|warning| Severity::Warning.label(warning)));
+    lines.extend(prepared.storage.notes.iter().map(Finding::line));
     lines.extend(cluster::ignored_properties(&server_properties.lines, cluster.kafka_version));
     let (path, count) = (run_folder.join("server.properties"), server_properties.lines.len());
     lines.push(format!("wrote {} ({count} lines) in {} ms", path.display(), begun.elapsed().as_millis()));

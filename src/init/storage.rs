@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use crate::base::Reason;
 use crate::base::disk::DiskStep;
+use crate::base::{Finding, Reason};
 use crate::init::broker_queries::BrokerQuery;
 use crate::init::peers;
 use crate::init::peers::Peers;
@@ -16,8 +16,7 @@ use crate::pki::TlsClient;
 use crate::program::{CommandError, Exit};
 use crate::quorum::LogDirLock;
 use crate::storage::{
-    ClusterFormation, DesiredStorage, LeaderUnknown, MetadataLog, ObservedStorage, QuorumQueryResponse, StorageFinding,
-    StoragePlan,
+    ClusterFormation, DesiredStorage, LeaderUnknown, MetadataLog, ObservedStorage, QuorumQueryResponse, StoragePlan,
 };
 use crate::{node, program, quorum, storage};
 
@@ -70,7 +69,7 @@ pub(crate) fn plan(
     if formation == ClusterFormation::NeverFormed && !is_shown_by_peer && !has_records(found) {
         let message = "the cluster is taken for a new one: the settings have `formed: false`, and no other node has \
                        shown committed metadata; set `formed: true` when it runs";
-        plan.notes.push(StorageFinding::new(Reason::ClusterNotMarkedFormed, message));
+        plan.notes.push(Finding::note(Reason::ClusterNotMarkedFormed, message));
     }
     if has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id) {
         // The broker registers when it starts.
@@ -112,14 +111,14 @@ fn check_broker_disk(
     found: &ObservedStorage,
     peers: &Peers,
     responses: &[QuorumQueryResponse],
-) -> Result<Option<StorageFinding>, CommandError> {
+) -> Result<Option<Finding>, CommandError> {
     let empty: Vec<&PathBuf> = storage::empty_log_dirs(found, wanted).iter().map(|dir| &dir.path).collect();
     let Some(first) = empty.first() else { return Ok(None) };
     let subject = format!("log directory {} of broker {} is empty", first.display(), wanted.node_id);
     // After the recovery of a static quorum, `wanted.formation` does not show this setting.
     if inputs.cluster.format_empty_disk_of.contains(&inputs.node.pod.to_string()) {
         let message = format!("{subject}, and is formatted without a check of its partitions, as the settings accept");
-        return Ok(Some(StorageFinding::new(Reason::EmptyDiskLossAccepted, message)));
+        return Ok(Some(Finding::note(Reason::EmptyDiskLossAccepted, message)));
     }
     if wanted.formation == ClusterFormation::NeverFormed && !has_records(found) && !storage::has_leader(responses) {
         return Ok(None);
@@ -140,7 +139,7 @@ fn check_broker_disk(
     match storage::evaluate_broker_disk(&observation) {
         Ok(evidence) => {
             let message = format!("{subject}, and may be formatted: {evidence}");
-            Ok(Some(StorageFinding::new(Reason::EmptyDiskVerified, message)))
+            Ok(Some(Finding::note(Reason::EmptyDiskVerified, message)))
         }
         Err(refusal) => Err(CommandError::from(refusal.context(subject))),
     }

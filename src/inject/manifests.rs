@@ -210,7 +210,8 @@ impl ManifestObject<'_> {
             Ok(cluster) => cluster,
             Err(refusal) => return vec![self.about(format_args!("the settings are invalid: {refusal}"))],
         };
-        let mut warnings = Vec::from_iter(cluster::design_warnings(&cluster).iter().map(|finding| self.about(finding)));
+        let mut warnings =
+            Vec::from_iter(cluster::design_warnings(&cluster).iter().map(|finding| self.about(finding.with_reason())));
         if cluster.cluster_id.is_none() {
             warnings.push(self.about("the settings have no clusterId, so their pods start only with the webhook"));
         }

@@ -26,7 +26,7 @@ pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Vec<String> {
     let pools = cluster.pools.iter().filter(|pool| roles.insert(pool.roles.short_name()));
     let of_pool = |pool| cluster::pool_warnings(cluster, pool, namespace, Vec::new(), UnseenInputs::Properties);
     let mut known = BTreeSet::new();
-    let of_design = cluster::design_warnings(cluster).into_iter().map(|finding| finding.to_string());
+    let of_design = cluster::design_warnings(cluster).into_iter().map(|finding| finding.with_reason());
     let warnings = pools.flat_map(of_pool).chain(of_design).chain(external_name_warnings(cluster, namespace));
     warnings.filter(|warning| known.insert(warning.clone())).take(MAX_WARNINGS).collect()
 }

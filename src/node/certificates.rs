@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crate::base::disk::{DiskStep, FileContent};
-use crate::base::{HasReason, ReportedError, error_chain};
+use crate::base::{Finding, HasReason, ReportedError, error_chain};
 use crate::certificates::{
     BundleSource, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores, LeafAudience,
-    LeafSpec, ListenerTls, LocalCa, MountedFolder, PreflightFinding, PrincipalAuthorization, RenewalSchedule,
-    SignerClient, SourceError, StoreFormat, StoreRole,
+    LeafSpec, ListenerTls, LocalCa, MountedFolder, PrincipalAuthorization, RenewalSchedule, SignerClient, SourceError,
+    StoreFormat, StoreRole,
 };
 use crate::cluster::{
     AUTHORIZER_KEY, BUILDER_KEY, CertificateConfig, ClientAuth, ConfiguredSource, Listener, PropertyLine, RULES_KEY,
@@ -129,7 +129,7 @@ impl CertificateProvisioner {
         }
     }
 
-    pub fn preflight(&self, bundle: &CertificateBundle, now: SystemTime) -> Vec<PreflightFinding> {
+    pub fn preflight(&self, bundle: &CertificateBundle, now: SystemTime) -> Vec<Finding> {
         certificates::preflight(bundle, &self.requirements, now)
     }
 
@@ -160,9 +160,9 @@ impl CertificateProvisioner {
         // Take the time again: fetching may be slow, and a new leaf is not valid before it was issued.
         let mut refusals = Vec::new();
         for finding in self.preflight(&bundle, SystemTime::now()) {
-            let message = format!("certificate {name}: {}", error_chain(&finding));
-            if finding.is_refusal {
-                refusals.push((message, finding.reason()));
+            let message = format!("certificate {name}: {finding}");
+            if finding.is_refusal() {
+                refusals.push((message, finding.reason));
             } else {
                 warnings.push(message);
             }
@@ -188,7 +188,7 @@ impl CertificateProvisioner {
     }
 
     fn is_usable(&self, bundle: &CertificateBundle, now: SystemTime) -> bool {
-        self.preflight(bundle, now).iter().all(|one| !one.is_refusal)
+        self.preflight(bundle, now).iter().all(|one| !one.is_refusal())
     }
 
     /// Returns the installed leaf while it is usable, otherwise a fetched one; and whether the installed one was kept.

@@ -1,6 +1,6 @@
 //! What is a warning for a node that has run, and a refusal when its disks are formatted.
 
-use crate::base::{HasReason, Reason};
+use crate::base::Reason;
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
 use crate::storage::{LogDirOutcome, PlannedLogDir, StoragePlan};
@@ -28,7 +28,7 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
         && plan
             .notes
             .iter()
-            .any(|note| matches!(note.reason(), Reason::EmptyDiskVerified | Reason::ControllerIsObserver));
+            .any(|note| matches!(note.reason, Reason::EmptyDiskVerified | Reason::ControllerIsObserver));
     if !cluster.formed && !has_found_quorum && plan.directories.iter().all(is_new) {
         let unsecured = inputs.warnings.iter().filter(|warning| warning.reason == Reason::UnsignedTokensAccepted);
         let hint = "a cluster that has run starts with `formed: true`";

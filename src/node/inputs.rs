@@ -7,10 +7,10 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::base::yaml::YamlNode;
-use crate::base::{HasReason, Reason, decode_text};
+use crate::base::{Finding, HasReason, Reason, Severity, decode_text};
 use crate::cluster::{
-    CheckedProperties, Cluster, ClusterIdentity, ClusterNode, ImageProfile, PropertyFinding, PropertyLine,
-    RenderContext, SECRETS_FILE, ServerProperties, StoreType, UnseenInputs,
+    CheckedProperties, Cluster, ClusterIdentity, ClusterNode, ImageProfile, PropertyLine, RenderContext, SECRETS_FILE,
+    ServerProperties, StoreType, UnseenInputs,
 };
 use crate::kafka::{ClusterId, KafkaVersion, SaslLogin};
 use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, PodMetadata};
@@ -61,7 +61,7 @@ pub struct NodeInputs {
     /// `client.properties` and its passwords.
     pub client_properties: ServerProperties,
     /// The findings in the properties; empty if `init` has written these before.
-    pub warnings: Vec<PropertyFinding>,
+    pub warnings: Vec<Finding>,
     /// A warning that names environment variables without effect.
     pub ineffective_variables: Option<String>,
     /// The release of Kafka's image, if it is older than that of the settings, or newer than kraftlet knows.
@@ -123,7 +123,10 @@ pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandErr
     let bytes = read_settings_file(&args.settings)?;
     let mut cluster = parse_settings_file(&args.settings, &bytes)?;
     if cluster.cluster_id.is_none() {
-        print_note("note: the settings have no clusterId, so the webhook makes the ids; those shown here are examples");
+        print_note(
+            Severity::Note
+                .label("the settings have no clusterId, so the webhook makes the ids; those shown here are examples"),
+        );
         let example = cluster::random_identity(&cluster).and_then(|identity| cluster.with_identity(identity));
         cluster = example.map_err(CommandError::invalid_input)?;
     }
@@ -174,7 +177,7 @@ impl NodeInputs {
         let files: BTreeSet<_> =
             of_users.chain(self.cluster.agent.sasl.iter().map(|login| &login.password_file)).collect();
         let of_passwords = files.into_iter().filter_map(|file| password_warning(file.as_ref()));
-        let findings = self.warnings.iter().cloned().chain(of_passwords).map(|finding| finding.to_string());
+        let findings = self.warnings.iter().cloned().chain(of_passwords).map(|finding| finding.with_reason());
         self.ineffective_variables.iter().cloned().chain(findings).collect()
     }
 
@@ -203,11 +206,11 @@ pub fn server_properties(
     let context = RenderContext { node, run_folder: &run_folder, store_passwords };
     let unseen = if folder.is_some() { UnseenInputs::beside(&pod.environment) } else { UnseenInputs::Properties };
     let mut checked = cluster::node_properties(cluster, &context, user_lines(cluster, node, pod, folder)?, unseen)?;
-    let refusals = checked.findings.extract_if(.., |finding| finding.is_refusal);
+    let refusals = checked.findings.extract_if(.., |finding| finding.is_refusal());
     let refusals = refusals.map(|finding| (finding.message, finding.reason)).collect();
     let Some(error) = CommandError::from_messages(Exit::Usage, refusals) else { return Ok(checked) };
     // With the warnings, so that one edit can correct all lines. One of them may be the cause.
-    let mut notes: Vec<String> = checked.findings.iter().map(|finding| format!("warning: {finding}")).collect();
+    let mut notes: Vec<String> = checked.findings.iter().map(Finding::line).collect();
     if !cluster.strict_properties {
         notes.extend(cluster::ignored_properties(&checked.properties.lines, cluster.kafka_version));
     }

@@ -68,6 +68,6 @@ fn check_certificate(
 ) -> Result<Vec<String>, String> {
     let provisioner = CertificateProvisioner::new(inputs, certificate).map_err(|error| error.message())?;
     let bundle = provisioner.fetch(now).map_err(|error| format!("{} [{}]", error_chain(&error), error.reason()))?;
-    let refusals = provisioner.preflight(&bundle, now).into_iter().filter(|finding| finding.is_refusal);
-    Ok(refusals.map(|refusal| format!("{refusal} [{}]", refusal.reason())).collect())
+    let refusals = provisioner.preflight(&bundle, now).into_iter().filter(|finding| finding.is_refusal());
+    Ok(refusals.map(|refusal| refusal.with_reason()).collect())
 }

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use crate::base::{Reason, TextEncoding, decode_text};
+use crate::base::{Finding, Reason, TextEncoding, decode_text};
 use crate::cluster;
-use crate::cluster::PropertyFinding;
+use crate::cluster::property_warning;
 use crate::pki::StorePassword;
 use crate::program::{CommandError, Exit};
 
@@ -28,10 +28,10 @@ pub(crate) fn read_store_password(path: &Path) -> Result<StorePassword, CommandE
 }
 
 /// `None` also if the file is unusable, which [`read_password`] reports.
-pub fn password_warning(path: &Path) -> Option<PropertyFinding> {
+pub fn password_warning(path: &Path) -> Option<Finding> {
     let defect = unintended_part(&read_password(path).ok()?)?;
     let message = format!("{}: the password has {defect}, which counts as a part of it", path.display());
-    Some(PropertyFinding::warning(Reason::TextSuspicious, &message))
+    Some(property_warning(Reason::TextSuspicious, &message))
 }
 
 fn parse_password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {

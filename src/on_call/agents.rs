@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use clap::Args;
 
 use crate::agent_api::AgentTarget;
-use crate::base::Reason;
+use crate::base::{Reason, Severity};
 use crate::cluster::{Cluster, ClusterNode, TemplateError};
 use crate::node::{AttachedAgent, InputArgs};
 use crate::program::{CommandError, Exit, print_note};
@@ -69,7 +69,10 @@ fn select_agents(
     if let Some(attached) = AttachedAgent::from_environment()? {
         attached.check_selection(&args.inputs, "status")?;
         if args.all {
-            print_note("note: an attached sidecar has no list of the other nodes; kubectl kraftlet reaches all");
+            print_note(
+                Severity::Note
+                    .label("an attached sidecar has no list of the other nodes; kubectl kraftlet reaches all"),
+            );
         }
         let address = AgentTarget::Direct(attached_address(&attached).to_string());
         return Ok(vec![SelectedAgent { name: attached.pod, address }]);

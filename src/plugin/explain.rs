@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde_json::{Value as Json, json};
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{Finding, Reason, Severity};
 use crate::cluster::{Cluster, ClusterNode, ImageProfile, PropertyLine, StoreType};
 use crate::deprecated::PodFlag;
 use crate::kubernetes::IMAGE_PROFILE_VARIABLE;
@@ -77,7 +77,7 @@ async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesV
         unknown.push("the passwords of PKCS12 stores".to_owned());
     }
     let changed = session.fetch_status(pod).await.map(|snapshot| snapshot.changed_keys);
-    let warnings = server.findings.iter().map(ToString::to_string).collect();
+    let warnings = server.findings.iter().map(Finding::with_reason).collect();
     Ok(PodPropertiesView { cluster, node, lines: server.properties.lines, warnings, changed, unknown })
 }
 
@@ -87,7 +87,7 @@ impl PodPropertiesView {
         let mut text = format!("{BOLD}{pod}{BOLD:#}: node {node_id}, {}, Kafka {version}\n", pool.roles);
         text.push_str(&format!("\n{BOLD}server.properties{BOLD:#}\n{}", init::render_lines(&self.lines)));
         text.push_str(&init::render_ignored_lines(&self.lines, version));
-        text.extend(self.warnings.iter().map(|warning| format!("\nwarning: {warning}\n")));
+        text.extend(self.warnings.iter().map(|warning| format!("\n{}\n", Severity::Warning.label(warning))));
         let pending = match &self.changed {
             Ok(Some(keys)) if keys.is_empty() => "Kafka was started with these lines.".to_owned(),
             Ok(Some(keys)) => {

@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use crate::base::Severity;
 use crate::base::reporting::BoundedText;
 use crate::certificates::AnchorFingerprints;
 use crate::on_call;
@@ -40,9 +41,13 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlForgetOldTrustArgs) -> Re
     with_cluster(cluster, CommandAccess::Change, async |session| {
         let agents = args.selection.orders_ports(&session, &args.orders).await?;
         match endangered_clients(&session, args).await {
-            Ok(clients) => clients.iter().for_each(|one| print_note(format_args!("warning: may lock out {one}"))),
+            Ok(clients) => {
+                clients.iter().for_each(|one| print_note(Severity::Warning.label(format_args!("may lock out {one}"))))
+            }
             Err(error) if args.dry_run => return Err(error),
-            Err(error) => print_note(format_args!("warning: the clients are not checked: {}", error.message())),
+            Err(error) => {
+                print_note(Severity::Warning.label(format_args!("the clients are not checked: {}", error.message())))
+            }
         }
         if args.dry_run {
             return Ok(());

@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
 use crate::base::reporting::pluralize;
-use crate::base::{Reason, error_chain};
+use crate::base::{Reason, Severity, error_chain};
 use crate::cluster::ClusterPod;
 use crate::deprecated::PodsFlag;
 use crate::diagnosis::NextCommand;
@@ -258,7 +258,7 @@ impl RollingRestart<'_> {
 
     fn print_warnings(&self, pod: &ClusterPod, warnings: &[String]) {
         for warning in warnings {
-            self.progress.print(&format!("{}: warning: {warning}", pod.name()));
+            self.progress.print(&format!("{}: {}", pod.name(), Severity::Warning.label(warning)));
         }
     }
 

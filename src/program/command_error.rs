@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::base::{ErrorClass, HasReason, Reason, ReportedError, error_chain};
+use crate::base::{ErrorClass, Finding, HasReason, Reason, ReportedError, error_chain};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -119,7 +119,7 @@ impl<E: HasReason> From<E> for CommandError {
 
 impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let errors = self.messages.iter().map(|(message, reason)| format!("error: {message} [{reason}]"));
+        let errors = self.messages.iter().map(|(message, reason)| Finding::refusal(*reason, message).line());
         let text = errors.chain(self.notes.iter().cloned()).collect::<Vec<_>>().join("\n");
         // A message may quote a certificate or a file, so control characters are removed, except for line ends.
         f.write_str(&text.replace(|char: char| char.is_control() && char != '\n', " "))

@@ -126,8 +126,9 @@ mod tests {
     use zeroize::Zeroizing;
 
     use super::*;
+    use crate::base::Finding;
     use crate::base::HasReason;
-    use crate::certificates::{PreflightFinding, SmallFileError};
+    use crate::certificates::SmallFileError;
     use crate::pki::testing;
     use crate::pki::testing::TestCertificate;
     use crate::reload::channel::ReloadMethod;
@@ -464,7 +465,7 @@ mod tests {
             let certificate = &node.certificates[0];
             let needed = node.requirements(certificate, Some(&in_use.certificate));
             let findings = certificates::preflight(&certificate.bundle().unwrap(), &needed, testing::now());
-            let shown = |finding: &PreflightFinding| format!("{}: {finding}", finding.reason().name());
+            let shown = |finding: &Finding| format!("{}: {finding}", finding.reason.name());
             let short = leaf.certificate.fingerprint().short();
             let found: Vec<String> = findings.iter().map(|finding| shown(finding).replace(&short, "<leaf>")).collect();
             assert_eq!(found, want);

@@ -6,7 +6,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::base::error_chain;
+use crate::base::{Severity, error_chain};
 use crate::kubernetes::{ApiClient, ResourcePath, text};
 use crate::program::print_note;
 
@@ -34,7 +34,10 @@ impl FieldOwners {
             return;
         }
         if let Err(error) = api.patch(path, &json!({"metadata": {"managedFields": self.managed_fields}})).await {
-            print_note(format_args!("note: the next helm upgrade needs --force-conflicts: {}", error_chain(&error)));
+            print_note(
+                Severity::Note
+                    .label(format_args!("the next helm upgrade needs --force-conflicts: {}", error_chain(&error))),
+            );
         }
     }
 }

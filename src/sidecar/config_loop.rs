@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::agent::{BackgroundTask, ConditionLog, SidecarContext, config_tool, read_configs};
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::{HasReason, Reason, Severity, error_chain};
 use crate::certificates::RenewalError;
 use crate::cluster::{ConfigComparison, PropertyLine, UnreloadedClient};
 use crate::kafka::NodeConfig;
@@ -135,7 +135,7 @@ impl ConfigWatch {
         };
         let conditions = comparison.overrides().into_iter().take(MAX_OVERRIDES).map(|found| {
             let mut condition = HealthCondition::without_deadline(found.reason, &found.message, now);
-            if found.is_harmful {
+            if found.severity == Severity::Warning {
                 let known = self.published.iter().find(|known| known.message == condition.message);
                 condition.deadline = known.map_or(now + REPAIR_TIME, |known| known.deadline);
             }
@@ -169,7 +169,7 @@ fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCond
     }
     let bundles: BTreeMap<_, _> = installed.iter().map(|(name, bundle)| (*name, bundle)).collect();
     let warnings = certificates::node_trust_warnings(&inputs.cluster, &bundles);
-    warnings.iter().map(|found| HealthCondition::without_deadline(found.reason(), &found.to_string(), now)).collect()
+    warnings.iter().map(|found| HealthCondition::without_deadline(found.reason, &found.message, now)).collect()
 }
 
 fn plugin_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCondition> {

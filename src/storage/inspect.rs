@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::base::Reason;
+use crate::base::{Finding, Reason};
 use crate::kafka;
 use crate::kafka::{BOOTSTRAP_CHECKPOINT, Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION, MetaProperties};
 use crate::storage::desired::DesiredStorage;
@@ -11,7 +11,7 @@ use crate::storage::observed::{
     WriteAccess,
 };
 use crate::storage::quorum_query::QuorumQueryResponse;
-use crate::storage::refusal::{StorageFinding, StorageRefusal};
+use crate::storage::refusal::StorageRefusal;
 
 /// The inputs of a plan, and what has been found in them so far.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct StorageCheck<'a> {
     pub desired: &'a DesiredStorage,
     pub responses: &'a [QuorumQueryResponse],
     pub refusals: Vec<StorageRefusal>,
-    pub notes: Vec<StorageFinding>,
+    pub notes: Vec<Finding>,
 }
 
 /// The status of a directory without refusals.
@@ -66,7 +66,7 @@ impl<'a> StorageCheck<'a> {
     }
 
     pub fn note(&mut self, reason: Reason, message: String) {
-        self.notes.push(StorageFinding::new(reason, message));
+        self.notes.push(Finding::note(reason, message));
     }
 
     /// The status of one directory, or `None` if it is refused.

@@ -35,5 +35,5 @@ pub use plan::{DirectoryType, LogDirOutcome, PlannedLogDir, StoragePlan, plan_st
 pub use quorum_query::{
     LeaderResponse, QuorumQueryError, QuorumQueryResponse, has_leader, is_only_new_voter, leader, render_responses,
 };
-pub use refusal::{StorageFinding, StorageRefusal};
+pub use refusal::StorageRefusal;
 pub use topic_sizes::TopicSizes;

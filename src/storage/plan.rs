@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crate::base::disk::DiskStep;
-use crate::base::{Reason, named_enum};
+use crate::base::{Finding, Reason, named_enum};
 use crate::kafka::{DirectoryId, InitialVoter, Uuid};
 use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
 use crate::storage::observed::{DirectoryAccess, ObservedFile, ObservedLogDir, ObservedStorage};
 use crate::storage::quorum_query::QuorumQueryResponse;
-use crate::storage::refusal::{StorageFinding, StorageRefusal};
+use crate::storage::refusal::StorageRefusal;
 use crate::storage::{layout, metadata_dir, quorum_query};
 
 #[derive(Debug, Clone)]
@@ -26,7 +26,7 @@ pub struct StoragePlan {
     pub steps: Vec<DiskStep>,
     /// All directories, the metadata log directory first.
     pub directories: Vec<PlannedLogDir>,
-    pub notes: Vec<StorageFinding>,
+    pub notes: Vec<Finding>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

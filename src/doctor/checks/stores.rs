@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use crate::base::reporting::rfc3339;
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::{Finding, Reason};
 use crate::certificates::{
-    CertificateBundle, PreflightFinding, RenewalSchedule, subject_or_fingerprint, verifying_anchors,
+    CertificateBundle, RenewalSchedule, expiry_warning, subject_or_fingerprint, verifying_anchors,
 };
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::properties::{CheckedFile, exposed_secret};
@@ -22,7 +22,7 @@ pub(crate) struct CheckedStores {
     /// Whether the truststore has trust anchors.
     pub is_truststore_valid: bool,
     /// Refusals and warnings about the bundle.
-    pub preflight: Vec<PreflightFinding>,
+    pub preflight: Vec<Finding>,
     pub schedule: RenewalSchedule,
     /// A TLS client that uses the bundle.
     pub client: Option<TlsClient>,
@@ -87,7 +87,7 @@ pub(crate) fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Ve
 pub(crate) fn evaluate_preflight(
     certificate: &CheckedObject,
     bundle: &CertificateBundle,
-    results: &[PreflightFinding],
+    results: &[Finding],
     now: SystemTime,
 ) -> Vec<DoctorFinding> {
     let leaf = bundle.leaf();
@@ -96,11 +96,11 @@ pub(crate) fn evaluate_preflight(
     let valid_issuers = verifying_anchors(leaf, bundle.intermediates(), &valid_anchors, bundle.valid_time(now));
     let mut findings = Vec::new();
     // The leaf's approaching expiry is ignored: leaves may be short-lived, and the schedule shows late renewals.
-    for result in results.iter().filter(|result| result.expiring != Some(leaf.fingerprint())) {
+    for result in results.iter().filter(|result| **result != expiry_warning(leaf)) {
         // Java accepts a leaf of an expired CA, but clients with OpenSSL do not.
-        let is_critical = result.is_refusal || result.reason() == Reason::CaExpired && valid_issuers.is_empty();
+        let is_critical = result.is_refusal() || result.reason == Reason::CaExpired && valid_issuers.is_empty();
         let severity = if is_critical { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
-        findings.push(certificate.finding(severity, result.reason(), error_chain(result)).with_evidence(&evidence));
+        findings.push(certificate.finding(severity, result.reason, result).with_evidence(&evidence));
     }
     findings
 }

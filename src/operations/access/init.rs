@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use crate::base::disk::DiskStep;
 use crate::base::reporting::pluralize;
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::{Finding, HasReason, Reason, error_chain};
 use crate::cluster;
 use crate::node::NodeInputs;
 use crate::operations::access::node_files::{
@@ -22,22 +22,22 @@ pub fn plan_revocations(
     bundles: &InstalledBundles,
 ) -> Result<(Vec<DiskStep>, Vec<String>), CommandError> {
     let files = RevocationFiles::new(settings, &inputs.cluster, &inputs.node);
-    let warning = |reason: Reason, message: &str| format!("warning: {message} [{reason}]");
     if !cluster::is_engine_configured(&inputs.server_properties.lines) {
-        let unused = warning(Reason::EngineNotUsed, "the setting `crls` has no effect without `reload: engine`");
-        return Ok((Vec::new(), Vec::from_iter((!files.crls.is_empty()).then_some(unused))));
+        let unused =
+            Finding::warning(Reason::EngineNotUsed, "the setting `crls` has no effect without `reload: engine`");
+        return Ok((Vec::new(), Vec::from_iter((!files.crls.is_empty()).then(|| unused.line()))));
     }
     let mut lines = Vec::new();
     let mut revocations = read_saved_revocations(&inputs.run_folder).unwrap_or_else(|error| {
-        lines.push(warning(error.reason(), &error_chain(&error)));
+        lines.push(Finding::warning(error.reason(), error_chain(&error)).line());
         NodeRevocations::default()
     });
     let now = SystemTime::now();
     let problems = revocations.update(files.read(bundles), now).problems;
-    let refusals = problems.iter().filter(|problem| problem.prevents_start() && !problem.has_fallback);
+    let refusals = problems.iter().filter(|problem| problem.is_refusal());
     let refusals = refusals.map(|problem| (problem.message.clone(), problem.reason)).collect();
     CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)?;
-    lines.extend(problems.iter().map(|problem| warning(problem.reason, &problem.message)));
+    lines.extend(problems.iter().map(Finding::line));
     let for_engine = revocations.engine_list(&NodeCertificate::all_in_chains(&node_certificates(bundles)), now);
     if for_engine.certificate_count() > 0 {
         lines.push(format!("Kafka refuses {}", pluralize(for_engine.certificate_count(), "revoked certificate")));

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::{BoundedText, rfc3339};
-use crate::base::{HasReason, Reason, ReportedError, error_chain};
+use crate::base::{Finding, HasReason, Reason, ReportedError, Severity, error_chain};
 use crate::clients::PresentedCertificate;
 use crate::operations::access::crl::{Crl, CrlFile};
 use crate::operations::access::engine_list::EngineList;
@@ -38,15 +38,7 @@ pub struct RevocationSources {
 #[derive(Debug, Default)]
 pub struct RevocationUpdate {
     pub changes: Vec<Revocation>,
-    pub problems: Vec<SourceProblem>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SourceProblem {
-    pub reason: Reason,
-    pub message: String,
-    /// Whether the node has an earlier content of this source.
-    pub has_fallback: bool,
+    pub problems: Vec<Finding>,
 }
 
 const FORMAT_VERSION: u32 = 1;
@@ -80,7 +72,7 @@ impl NodeRevocations {
                     update.changes.extend(changes);
                     mounted.extend(Vec::from(list));
                 }
-                Err(error) => update.problems.push(SourceProblem::of(&name, &error, has_list)),
+                Err(error) => update.problems.push(source_finding(&name, &error, has_list)),
             }
         }
         if update.problems.is_empty() {
@@ -94,7 +86,7 @@ impl NodeRevocations {
         for (path, file) in sources.crls {
             let has_fallback = self.crls.contains_key(&path);
             if let Err(error) = file.and_then(|file| self.take_crls(&path, file)) {
-                update.problems.push(SourceProblem::of(&path, &error, has_fallback));
+                update.problems.push(source_finding(&path, &error, has_fallback));
             }
             let crls = self.crls.get(&path).into_iter().flatten();
             update.problems.extend(crls.filter_map(|crl| stale(&path, crl, now)));
@@ -148,7 +140,7 @@ impl NodeRevocations {
         revocations
     }
 
-    fn not_stored(&self, mounted: &RevocationList, now: SystemTime) -> Option<SourceProblem> {
+    fn not_stored(&self, mounted: &RevocationList, now: SystemTime) -> Option<Finding> {
         let is_lost = |entry: &&Revocation| {
             !entry.is_undone && (is_overdue(entry, now) || self.once_mounted.get(entry) == Some(entry))
         };
@@ -157,7 +149,7 @@ impl NodeRevocations {
             "no ConfigMap has {count} of this node's revocations, so a new pod would not have them; kubectl kraftlet \
              revoke --restore stores them"
         );
-        (count > 0).then_some(SourceProblem { reason: Reason::RevocationsNotStored, message, has_fallback: true })
+        (count > 0).then_some(Finding::warning(Reason::RevocationsNotStored, message))
     }
 }
 
@@ -166,23 +158,24 @@ fn is_overdue(change: &Revocation, now: SystemTime) -> bool {
     now.duration_since(change.changed_at).is_ok_and(|age| age > MAX_MOUNT_DELAY)
 }
 
-impl SourceProblem {
-    fn of(file: &str, error: &ReportedError, has_fallback: bool) -> Self {
-        let kept = if has_fallback { "; its last good content stays in force" } else { "" };
-        let message = format!("{}: {}{kept}", BoundedText::new(file), error_chain(error));
-        Self { reason: error.reason(), message, has_fallback }
-    }
-
-    /// Whether `init` refuses it in a new pod. That pod has no earlier content, and would admit revoked certificates.
-    pub fn prevents_start(&self) -> bool {
-        matches!(self.reason, Reason::CrlInvalid | Reason::RevocationListInvalid)
-    }
+/// `has_fallback` is whether the node has an earlier content of this source.
+fn source_finding(file: &str, error: &ReportedError, has_fallback: bool) -> Finding {
+    let kept = if has_fallback { "; its last good content stays in force" } else { "" };
+    let message = format!("{}: {}{kept}", BoundedText::new(file), error_chain(error));
+    let is_refusal = prevents_start(error.reason()) && !has_fallback;
+    let severity = if is_refusal { Severity::Refusal } else { Severity::Warning };
+    Finding { severity, reason: error.reason(), message }
 }
 
-fn stale(path: &str, crl: &Crl, now: SystemTime) -> Option<SourceProblem> {
+/// Whether `init` refuses a source in a new pod. That pod has no earlier content, and would admit revoked certificates.
+pub(crate) fn prevents_start(reason: Reason) -> bool {
+    matches!(reason, Reason::CrlInvalid | Reason::RevocationListInvalid)
+}
+
+fn stale(path: &str, crl: &Crl, now: SystemTime) -> Option<Finding> {
     let due_at = rfc3339(crl.next_update.filter(|due_at| *due_at < now)?);
     let message = format!("{path}: the next CRL of {} was due at {due_at}; this one stays in force", crl.issuer);
-    Some(SourceProblem { reason: Reason::CrlStale, message, has_fallback: true })
+    Some(Finding::warning(Reason::CrlStale, message))
 }
 
 #[cfg(test)]
@@ -236,7 +229,7 @@ mod tests {
             let crls = BTreeMap::from([("ca.crl".to_owned(), content)]);
             let update =
                 node.update(RevocationSources { lists: lists(Ok(RevocationList::default())), crls }, at(day * DAY));
-            let problems = Vec::from_iter(update.problems.iter().map(|one| (one.reason, one.has_fallback)));
+            let problems = Vec::from_iter(update.problems.iter().map(|one| (one.reason, !one.is_refusal())));
             assert_eq!((serials(&node, &[]).as_str(), problems), (want, Vec::from_iter(want_problem)));
         }
         node.update(RevocationSources { lists: lists(Ok(RevocationList::default())), crls: BTreeMap::new() }, at(0));

@@ -99,7 +99,7 @@ fn check_stores(draft: &mut AdoptionDraft<'_>, now: SystemTime) {
                 None => certificate.findings.iter().chain(&node.files.findings).map(|one| error_chain(one)).collect(),
                 Some(bundle) => {
                     let findings = preflight(&bundle, &node.files.requirements(certificate, None), now);
-                    findings.iter().filter(|finding| finding.is_refusal).map(|one| error_chain(one)).collect()
+                    findings.iter().filter(|finding| finding.is_refusal()).map(ToString::to_string).collect()
                 }
             };
             let object =

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::base::disk::DiskStep;
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, disk, error_chain};
+use crate::base::{HasReason, Reason, Severity, disk, error_chain};
 use crate::inject::KafkaContainer;
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{INIT_CONTAINER, has_named, list};
@@ -73,10 +73,12 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlAdoptArgs) -> Result<Comm
         print_note(format_args!("{heading}:"));
         changes.iter().for_each(|change| print_note(format_args!("  {change}")));
     }
-    plan.notes.iter().for_each(|note| print_note(format_args!("note: {note}")));
+    plan.notes.iter().for_each(|note| print_note(Severity::Note.label(note)));
     match &args.folder {
         Some(folder) if plan.obstacles.is_empty() || args.accept_incomplete => write_files(folder, &plan)?,
-        Some(folder) => print_note(format_args!("note: {} is written only with --accept-incomplete", folder.display())),
+        Some(folder) => print_note(
+            Severity::Note.label(format_args!("{} is written only with --accept-incomplete", folder.display())),
+        ),
         None => {}
     }
     let obstacles = plan.obstacles.iter().map(|obstacle| (obstacle.to_string(), Reason::AdoptionIncomplete)).collect();
@@ -115,7 +117,9 @@ fn read_node(reader: &PodReader<'_>, name: &str) -> Result<RunningNode, CommandE
         // Users of one namespace often cannot read machines, and most racks follow from the pods alone.
         match read_object(reader, "node", machine) {
             Ok(machine) => node.set_zone(&machine.unwrap_or_default()),
-            Err(error) => print_note(format_args!("note: the zone of {name} is unknown: {}", error.message())),
+            Err(error) => {
+                print_note(Severity::Note.label(format_args!("the zone of {name} is unknown: {}", error.message())))
+            }
         }
     }
     Ok(node)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::base::{Reason, ReportedError, network};
+use crate::base::{Reason, ReportedError, Severity, network};
 use crate::cluster::{ProcessRoles, QuorumVoters};
 use crate::kafka::InitialVoter;
 use crate::node::NodeInputs;
@@ -57,11 +57,17 @@ impl NodeRecovery {
         let needs_new_id = inputs.node.pool.roles.is_controller() && inputs.cluster.quorum != QuorumVoters::Static;
         if let Some(path) = disks.retire_old_copy(&self.record, needs_new_id)? {
             let (path, reason) = (path.display(), Reason::RecoveryCopyMovedAside);
-            print_note(format_args!("note: the metadata log from before the recovery is now {path} [{reason}]"));
+            print_note(
+                Severity::Note
+                    .label(format_args!("the metadata log from before the recovery is now {path} [{reason}]")),
+            );
         }
         inputs.cluster.formed |= self.record.epoch().is_some();
         if self.start == NodeStart::ControllerOnly {
-            print_note("note: only the controller starts, until the partitions of this broker have other leaders");
+            print_note(
+                Severity::Note
+                    .label("only the controller starts, until the partitions of this broker have other leaders"),
+            );
             node_start::controller_only_properties(&inputs.cluster, &mut inputs.server_properties.lines);
         }
         Ok(())
@@ -108,7 +114,9 @@ impl NodeRecovery {
             CommandError::new(Exit::Retryable, Reason::PortInUse, format!("cannot listen on {address}: {error}"))
         })?;
         let reason = Reason::RecoveryUnfinished;
-        print_note(format_args!("note: this node waits for `kubectl kraftlet recover-quorum` [{reason}]"));
+        print_note(
+            Severity::Note.label(format_args!("this node waits for `kubectl kraftlet recover-quorum` [{reason}]")),
+        );
         let mut signal = pin!(program::termination_signal()?);
         let (sender, mut calls) = mpsc::channel(4);
         let (stop, stopped) = watch::channel(());

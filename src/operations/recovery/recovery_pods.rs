@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::agent_api::AgentTarget;
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, ReportedError, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, Severity, error_chain};
 use crate::cluster::{Cluster, ClusterPod, ProcessRoles};
 use crate::kafka::{ClusterId, NodeId};
 use crate::kubernetes::{ApiClient, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
@@ -155,7 +155,9 @@ impl RecoveryCluster for RecoveryPods<'_> {
         self.latest = Some(record.clone());
         // Every pod reads the copy in the settings, and the webhook adds it to the state.
         if let Err(error) = self.state().change(|stored| record.in_place_of(stored)).await {
-            print_note(format_args!("note: one copy of the record is not written: {}", error_chain(&error)));
+            print_note(
+                Severity::Note.label(format_args!("one copy of the record is not written: {}", error_chain(&error))),
+            );
         }
         Ok(())
     }

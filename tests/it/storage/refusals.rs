@@ -125,7 +125,7 @@ fn example_cluster_id_is_refused_only_for_a_new_cluster() {
             let case = format!("{id} {roles:?} {cluster:?} {on_disk}");
             match make_plan(&wanted, &[], &mut TestDirectoryIds(9)) {
                 Ok(plan) => {
-                    let notes: Vec<_> = plan.notes.iter().map(|note| note.reason().name()).collect();
+                    let notes: Vec<_> = plan.notes.iter().map(|note| note.reason.name()).collect();
                     assert_eq!((want, notes), (true, note.into_iter().collect()), "{case}");
                 }
                 Err(refusals) => assert!(!want && refusals.len() == 1, "{case}: {refusals:?}"),
@@ -486,7 +486,7 @@ fn initial_voters_must_match_the_settings_until_first_start() {
     // After the first start, the log has the voters. There is a note about that, and one about the missing quorum
     // state.
     let notes = make_plan(&wanted, &[], &mut TestDirectoryIds(9)).unwrap().notes;
-    let notes: Vec<_> = notes.iter().map(|note| note.reason().name()).collect();
+    let notes: Vec<_> = notes.iter().map(|note| note.reason.name()).collect();
     assert_eq!(notes, ["QuorumStateFileMissing", "VoterDirectoryIdMismatch"]);
 }
 
@@ -571,7 +571,7 @@ fn failing_disk_is_skipped_unless_it_has_the_metadata_log() {
     let note = plan.notes[0].to_string().replace(root.path().to_str().unwrap(), "<root>");
     let want =
         "log directory <root>/data-1 is skipped, and Kafka continues without it: Input/output error (os error 5)";
-    assert_eq!((note.as_str(), plan.notes[0].reason().name()), (want, "LogDirFailing"));
+    assert_eq!((note.as_str(), plan.notes[0].reason.name()), (want, "LogDirFailing"));
     assert_eq!(reasons(broken(0)), ["LogDirUnreadable"]);
 }
 
@@ -598,7 +598,7 @@ fn plan_for_empty_disk(
         Err(refusals) => (needs_query, refusals.iter().map(|one| one.reason().name()).collect(), None),
         Ok(plan) => match plan.directories[0].outcome {
             LogDirOutcome::Formatted { directory_type: kind, .. } => {
-                (needs_query, plan.notes.iter().map(|note| note.reason().name()).collect(), Some(kind))
+                (needs_query, plan.notes.iter().map(|note| note.reason.name()).collect(), Some(kind))
             }
             LogDirOutcome::Kept { .. } | LogDirOutcome::Skipped => (needs_query, vec![], None),
         },

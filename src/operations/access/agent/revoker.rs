@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::agent::SidecarContext;
 use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
-use crate::base::{HasReason, Reason, ReportedError, disk, error_chain};
+use crate::base::{Finding, HasReason, Reason, ReportedError, disk, error_chain};
 use crate::certificates::CertificateBundle;
 use crate::clients::{EngineClients, PresentedCertificate};
 use crate::node;
@@ -15,7 +15,7 @@ use crate::node::NodeInputs;
 use crate::operations::access::agent::engine_files;
 use crate::operations::access::node_files;
 use crate::operations::access::node_files::{InstalledBundles, RevocationFiles};
-use crate::operations::access::node_revocations::{NodeRevocations, SourceProblem};
+use crate::operations::access::node_revocations::{NodeRevocations, prevents_start};
 use crate::operations::access::revocation_report::{NodeCertificate, RevocationReport};
 use crate::pki::{Certificate, Fingerprint};
 use crate::quorum::ListenerState;
@@ -30,7 +30,7 @@ pub(super) struct Revoker {
     revocations: NodeRevocations,
     /// What the last refresh has used, and its time.
     refreshed: Option<(SourceVersions, Instant)>,
-    problems: Vec<SourceProblem>,
+    problems: Vec<Finding>,
     /// The node's own certificates that are revoked.
     spared: Vec<PresentedCertificate>,
     /// The fingerprint of the file for the engine, or why that is outdated.
@@ -122,8 +122,8 @@ impl Revoker {
     /// `checks_engine` is false right after a change, which the engine cannot have loaded yet.
     pub(super) fn conditions(&self, checks_engine: bool) -> Vec<HealthCondition> {
         let now = SystemTime::now();
-        let of_problem = |problem: &SourceProblem| {
-            if problem.prevents_start() {
+        let of_problem = |problem: &Finding| {
+            if prevents_start(problem.reason) {
                 let message = format!("this pod cannot start again: {}", problem.message);
                 return HealthCondition::new(problem.reason, &message, now, now);
             }

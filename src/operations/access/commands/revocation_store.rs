@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::base::error_chain;
 use crate::base::reporting::BoundedText;
+use crate::base::{Severity, error_chain};
 use crate::health::EventType;
 use crate::kubernetes::{ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
 use crate::program::{CommandError, EventReporter, InvolvedObject, NewEvent, print_note};
@@ -47,7 +47,9 @@ impl<'a> RevocationStore<'a> {
                     entries.extend(Vec::from(list.map_err(|error| error.context(place.name()))?));
                 }
                 // A role for 0.2.0 may name only the ConfigMap of the settings.
-                Err(error) if !store.settings.is_empty() => print_note(format_args!("note: {}", error_chain(&error))),
+                Err(error) if !store.settings.is_empty() => {
+                    print_note(Severity::Note.label(format_args!("{}", error_chain(&error))))
+                }
                 Err(error) => return Err(CommandError::from(error)),
             }
         }
@@ -72,7 +74,9 @@ impl<'a> RevocationStore<'a> {
             return Err(failure.clone().into());
         }
         for failure in &failures {
-            print_note(format_args!("note: one copy of the list is not written: {}", error_chain(failure)));
+            print_note(
+                Severity::Note.label(format_args!("one copy of the list is not written: {}", error_chain(failure))),
+            );
         }
         let (name, uid) = self.settings.first().cloned().unwrap_or((STATE_CONFIG_MAP, String::new()));
         record_event(self.session, InvolvedObject::ConfigMap { name: name.to_owned(), uid }, &new).await;
@@ -101,7 +105,9 @@ impl<'a> RevocationStore<'a> {
 pub(crate) async fn user_name(session: &ClusterSession) -> BoundedText {
     let review: Result<Value, _> = session.api.create(&ApiResource::SELF_REVIEWS.all(), &json!({})).await;
     let review = review.unwrap_or_else(|error| {
-        print_note(format_args!("note: the change is recorded without your name: {}", error_chain(&error)));
+        print_note(
+            Severity::Note.label(format_args!("the change is recorded without your name: {}", error_chain(&error))),
+        );
         Value::Null
     });
     let name = review.pointer("/status/userInfo/username").and_then(Value::as_str).unwrap_or("an unknown user");
@@ -118,6 +124,6 @@ async fn record_event(session: &ClusterSession, regarding: InvolvedObject, chang
     let reporter =
         EventReporter { controller: "kraftlet.dev/kubectl", action: "Revoke", instance: "kubectl".to_owned() };
     if let Err(error) = program::write_event(&session.api, &reporter, &event).await {
-        print_note(format_args!("note: cannot create an Event of the change: {}", error_chain(&error)));
+        print_note(Severity::Note.label(format_args!("cannot create an Event of the change: {}", error_chain(&error))));
     }
 }

@@ -5,8 +5,8 @@ use std::time::SystemTime;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::base::Reason;
 use crate::base::reporting::{BoundedText, pluralize};
+use crate::base::{Reason, Severity};
 use crate::on_call::{Cell, date, render_table, section};
 use crate::operations::access::selection::ClusterAccess;
 use crate::program::{CommandError, CommandOutput, Exit, OutputFormat, RED, print_note};
@@ -45,7 +45,7 @@ pub(crate) fn show(access: &ClusterAccess, format: OutputFormat, now: SystemTime
     };
     let text = format.render(table, || json!({"entries": listed, "crlSerials": crl_serials}));
     if listed.iter().any(|one| !one.is_stored) {
-        print_note(format_args!("note: a new pod would not get entries that are not stored; run revoke --restore"));
+        print_note(Severity::Note.label("a new pod would not get entries that are not stored; run revoke --restore"));
     }
     CommandOutput { text, exit_error: CommandError::from_messages(Exit::NotHealthy, gaps.collect()) }
 }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::agent_api::{AgentError, AgentTarget, OrderKind};
 use crate::base::reporting::{BoundedText, pluralize};
-use crate::base::{Reason, ReportedError};
+use crate::base::{Reason, ReportedError, Severity};
 use crate::clients::{CoverageGap, PresentedCertificate, SerialNumber};
 use crate::on_call::parse_timeout;
 use crate::operations::access::agent_reports::{collect_clients, collect_revocations, query_agents};
@@ -186,7 +186,9 @@ async fn select(
     if !matches!(target, RevocationTarget::Certificate(_) | RevocationTarget::Node(_)) {
         access.clients = collect_clients(session, &session.pods, args.orders.port).await;
         for gap in access.clients.gaps() {
-            print_note(format_args!("note: certificates that only this node has seen may be missed: {gap}"));
+            print_note(
+                Severity::Note.label(format_args!("certificates that only this node has seen may be missed: {gap}")),
+            );
         }
     }
     access.set_signer_cas(&signer_anchors(session).await);
@@ -217,7 +219,7 @@ async fn print_limits(session: &ClusterSession, target: &RevocationTarget, chang
     let Some(pod) = session.pods.first() else { return };
     let settings = SettingsConfigMap::read(session, pod).await.ok().map(|settings| settings.cluster);
     for limit in revocation_limits::limits(target, changes, settings.as_ref()) {
-        print_note(format_args!("note: {limit}"));
+        print_note(Severity::Note.label(limit));
     }
 }
 
@@ -283,7 +285,8 @@ async fn send_and_confirm(
         text.push_str(&format!("in force on {confirmed}, {} ended\n", pluralize(total, "connection")));
     }
     let notes = vec![
-        "note: the change is stored, and a node with the engine applies it before its Kafka next starts".to_owned(),
+        Severity::Note
+            .label("the change is stored, and a node with the engine applies it before its Kafka next starts"),
         format!(
             "try: kubectl kraftlet revoke{} --cluster {}{} --list",
             session.flags,

@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use serde_json::Value;
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{Reason, Severity};
 use crate::kubernetes::{ApiResource, CLIENT_ANNOTATION, annotation, list, text};
 use crate::operations::access::application_pods;
 use crate::operations::access::selection::ApplicationTarget;
@@ -47,9 +47,9 @@ pub(crate) async fn observe(
                 target.serials = status.serials;
             }
             Ok(_) => target.has_sidecar = false,
-            Err(cause) => {
-                print_note(format_args!("note: the sidecar of {name} does not report its certificate: {cause}"))
-            }
+            Err(cause) => print_note(
+                Severity::Note.label(format_args!("the sidecar of {name} does not report its certificate: {cause}")),
+            ),
         }
     }
     Ok(target)
