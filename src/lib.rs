@@ -148,6 +148,7 @@ pub mod pki;
 pub mod kafka;
 pub mod kubernetes;
 pub mod cluster;
+pub mod workloads;
 pub mod storage;
 pub mod certificates;
 pub mod reload;

@@ -34,11 +34,7 @@ mod validate;
 mod parse;
 mod io;
 mod image;
-mod pods;
 mod pool_size;
-
-#[cfg(test)]
-pub(crate) mod testing;
 
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
@@ -62,7 +58,6 @@ pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub use parse::{max_memory_bytes, parse_settings, settings_schema};
 pub use plugin_clients::{UnreloadedClient, unreloaded_clients};
-pub use pods::{ClusterPod, choose_cluster, pods_by_cluster};
 pub use pool::{Pool, ProcessRoles};
 pub use pool_size::{PoolSize, REQUEST_LIFETIME, ScaleDownPolicy, ScaleDownRequest};
 pub use principal_mapping::{BUILDER_KEY, RULES_KEY, has_own_builder, has_rules, is_node_subject, listener_value};

@@ -11,7 +11,7 @@ use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set};
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
-use crate::inject::kafka_container::{KafkaContainer, KafkaContainerMatch};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
@@ -20,6 +20,7 @@ use crate::inject::settings_change::check_settings;
 use crate::inject::stored_settings::{SettingsResult, parse_settings, settings_missing};
 use crate::inject::{injection_request, plan, reinjection, settings_warnings};
 use crate::kubernetes::{CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, annotation, object_name, text};
+use crate::workloads::KafkaContainerMatch;
 
 /// What a Pod or a StatefulSet requests. Settings are checked, and request nothing, as all other objects.
 pub fn requested_injection(request: &AdmissionRequest) -> Result<InjectionRequest, InjectionRefusal> {

@@ -5,13 +5,13 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster::ImageProfile;
-use crate::inject::mesh;
 use crate::inject::pod_patch::PodPatch;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, CONTAINER_ANNOTATION, IMAGE_PROFILE_ANNOTATION, INJECTED_ANNOTATION, RUN_VOLUME, annotation,
-    annotation_lists, has_named, is_dns_name, list, text,
+    annotation_lists, has_named, list, text,
 };
+use crate::workloads::{ContainerTraits, KAFKA_CONTAINER, KafkaContainerMatch, find_kafka_container};
 
 /// Kafka's container in a Pod or a pod template (an object with `metadata` and `spec`), as it was found.
 #[derive(Debug, Clone)]
@@ -26,22 +26,14 @@ pub(crate) struct KafkaContainer<'a> {
     profile: Option<ImageProfile>,
 }
 
-/// How Kafka's container was recognised, the most reliable way first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KafkaContainerMatch {
-    /// An annotation names it, it is called `kafka`, or it mounts the run folder and so was injected before.
-    Certain,
-    /// It is the only one with a known image of Kafka.
-    Image,
-    /// It is the only container so far, apart from the proxy of a mesh; another webhook may add one.
-    OnlyContainer,
-}
-
 impl<'a> KafkaContainer<'a> {
     /// Other webhooks may add containers before or between two calls of this one. Each call has to find the same one.
     pub(crate) fn find(pod: &'a Value) -> Result<Self, InjectionRefusal> {
         let containers = list(pod.get("spec"), "containers");
-        let Some((matched_by, (index, container))) = find_container(pod, containers) else {
+        let traits = Vec::from_iter(containers.iter().map(container_traits));
+        let found = find_kafka_container(annotation(pod, CONTAINER_ANNOTATION), &traits);
+        let found = found.and_then(|(matched_by, index)| Some((matched_by, index, containers.get(index)?)));
+        let Some((matched_by, index, container)) = found else {
             let names = containers.iter().take(20).filter_map(|one| text(one, "name")).map(quoted);
             let names = names.collect::<Vec<_>>().join(", ");
             let name = quoted(annotation(pod, CONTAINER_ANNOTATION).unwrap_or(KAFKA_CONTAINER));
@@ -126,26 +118,12 @@ impl<'a> KafkaContainer<'a> {
     }
 }
 
-pub const KAFKA_CONTAINER: &str = "kafka";
-
-fn find_container<'a>(pod: &Value, containers: &'a [Value]) -> Option<(KafkaContainerMatch, (usize, &'a Value))> {
-    // Many messages contain the name. The API server rejects an invalid one, but only after the webhooks.
-    let has_name = |one: &Value| text(one, "name").is_some_and(is_dns_name);
-    let first =
-        |matches: &dyn Fn(&Value) -> bool| containers.iter().enumerate().find(|(_, one)| matches(one) && has_name(one));
-    let only = |matches: &dyn Fn(&Value) -> bool| {
-        let is_only = containers.iter().filter(|one| matches(one)).count() == 1;
-        first(matches).filter(|_| is_only)
-    };
-    if let Some(name) = annotation(pod, CONTAINER_ANNOTATION) {
-        return Some((KafkaContainerMatch::Certain, first(&|one| text(one, "name") == Some(name))?));
+fn container_traits(container: &Value) -> ContainerTraits<'_> {
+    ContainerTraits {
+        name: text(container, "name").unwrap_or_default(),
+        image: text(container, "image").unwrap_or_default(),
+        mounts_run_volume: has_named(list(Some(container), "volumeMounts"), RUN_VOLUME),
     }
-    let mounts_run_volume = |one: &Value| has_named(list(Some(one), "volumeMounts"), RUN_VOLUME);
-    let is_kafka = |one: &Value| text(one, "image").and_then(ImageProfile::of_image).is_some();
-    let certain = first(&|one| text(one, "name") == Some(KAFKA_CONTAINER)).or_else(|| first(&mounts_run_volume));
-    let found = certain.map(|found| (KafkaContainerMatch::Certain, found));
-    let found = found.or_else(|| Some((KafkaContainerMatch::Image, only(&is_kafka)?)));
-    found.or_else(|| Some((KafkaContainerMatch::OnlyContainer, only(&|one| !mesh::is_proxy(one))?)))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 use serde_json::Value;
 
 use crate::kubernetes::{INIT_CONTAINER, annotation, annotation_lists, has_named, list, text};
+use crate::workloads::{ISTIO_PROXY, LINKERD_PROXY};
 
 struct ServiceMesh {
     proxy: &'static str,
@@ -20,7 +21,7 @@ struct ServiceMesh {
 
 /// istio/istio, pkg/kube/inject/webhook.go.
 const ISTIO: ServiceMesh = ServiceMesh {
-    proxy: "istio-proxy",
+    proxy: ISTIO_PROXY,
     redirection: "istio-init",
     cni_check: "istio-validation",
     outbound_exclusions: "traffic.sidecar.istio.io/excludeOutboundPorts",
@@ -28,7 +29,7 @@ const ISTIO: ServiceMesh = ServiceMesh {
 
 /// linkerd/linkerd2, charts/patch/templates/patch.json.
 const LINKERD: ServiceMesh = ServiceMesh {
-    proxy: "linkerd-proxy",
+    proxy: LINKERD_PROXY,
     redirection: "linkerd-init",
     cni_check: "linkerd-network-validator",
     outbound_exclusions: "config.linkerd.io/skip-outbound-ports",
@@ -37,10 +38,6 @@ const LINKERD: ServiceMesh = ServiceMesh {
 const MESHES: [ServiceMesh; 2] = [ISTIO, LINKERD];
 
 const ISTIO_INBOUND_EXCLUSIONS: &str = "traffic.sidecar.istio.io/excludeInboundPorts";
-
-pub(crate) fn is_proxy(container: &Value) -> bool {
-    MESHES.iter().any(|mesh| text(container, "name") == Some(mesh.proxy))
-}
 
 pub(crate) fn is_redirection(container: &Value) -> bool {
     MESHES.iter().any(|mesh| text(container, "name") == Some(mesh.redirection))

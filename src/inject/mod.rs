@@ -49,7 +49,6 @@ pub use checks::names::MAX_STATEFUL_SET_NAME;
 pub use client_sidecar::{admit_client, requests_client_sidecar};
 pub use injection_request::InjectionRequest;
 pub use kafka_changes::pre_stop_hook;
-pub use kafka_container::KAFKA_CONTAINER;
 pub(crate) use kafka_container::KafkaContainer;
 pub use manifests::{
     ManifestFileResult, ManifestInputs, inject_files, kafka_variables, plan_policies, report, settings_in,
@@ -60,7 +59,7 @@ pub use plan::{ControllingOwner, InjectionPlan, PlanResult, manage};
 pub use pod_patch::apply_patch;
 pub use refusal::InjectionRefusal;
 pub use reinjection::Reinjection;
-pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown, ScaledStatefulSet};
+pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown};
 pub use settings_change::{check_recorded_id, check_revision, check_settings, check_voters};
 pub use stored_settings::{SettingsResult, parse_settings, settings_missing, settings_text};
 pub use yaml::rewrite::{ChangedText, change_text};

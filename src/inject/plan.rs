@@ -7,7 +7,7 @@ use crate::base::reporting::quoted;
 use crate::cluster::{AgentSettings, Cluster, ConfiguredSource, Pool, QuorumVoters};
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::injection_request::AttachRequest;
-use crate::inject::kafka_container::{KafkaContainer, KafkaContainerMatch};
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::pod_user::PodUser;
@@ -18,6 +18,7 @@ use crate::kubernetes::{
     CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, INJECTED_ANNOTATION, SECRETS_ANNOTATION, SIDECAR_CONTAINER, annotation,
     annotation_lists, has_named, list, text,
 };
+use crate::workloads::KafkaContainerMatch;
 use crate::{cluster, health};
 
 /// The changes for a pod, and warnings for its owner.

@@ -12,6 +12,7 @@ use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::NodeId;
 use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists, is_dns_name, lists, object_name};
+use crate::workloads::StatefulSet;
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas, or the deletion of a StatefulSet.
 #[derive(Debug)]
@@ -50,54 +51,7 @@ pub enum AbsentAgent {
     },
 }
 
-/// The fields of a StatefulSet that its subresource `scale` does not have. The webhook reads the StatefulSets of all
-/// tenants, so it skips everything else.
-#[derive(Debug, Deserialize)]
-pub struct ScaledStatefulSet {
-    metadata: ScaledMetadata,
-    spec: ScaledSpec,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ScaledSpec {
-    #[serde(default)]
-    service_name: String,
-    #[serde(default)]
-    ordinals: ScaledOrdinals,
-    template: ScaledTemplate,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct ScaledOrdinals {
-    start: u32,
-}
-
-#[derive(Debug, Deserialize)]
-struct ScaledTemplate {
-    metadata: ScaledMetadata,
-}
-
-#[derive(Debug, Deserialize)]
-struct ScaledMetadata {
-    #[serde(default)]
-    annotations: ScaledAnnotations,
-}
-
-#[derive(Debug, Default, Deserialize)]
-struct ScaledAnnotations {
-    #[serde(rename = "kraftlet.dev/inject")]
-    inject: Option<String>,
-    #[serde(rename = "kraftlet.dev/mode")]
-    mode: Option<String>,
-    #[serde(rename = "kraftlet.dev/cluster")]
-    cluster: Option<String>,
-    #[serde(rename = "kraftlet.dev/accept")]
-    accept: Option<String>,
-}
-
-/// What the later checks need of a [`ScaledStatefulSet`] whose pods kraftlet configures.
+/// What the later checks need of a [`StatefulSet`] whose pods kraftlet configures.
 #[derive(Debug)]
 pub struct ManagedStatefulSet {
     /// The ConfigMap with the settings.
@@ -110,18 +64,18 @@ pub struct ManagedStatefulSet {
 /// With this reason accepted, the nodes are stopped only for a while. So nothing is checked.
 const BELOW_SETTINGS: Reason = Reason::ReplicasBelowSettings;
 
-impl ScaledStatefulSet {
+impl ManagedStatefulSet {
     /// `None` if its replicas need no check.
-    pub fn into_managed(self) -> Option<ManagedStatefulSet> {
-        let ScaledSpec { service_name: service, ordinals, template } = self.spec;
-        let (pod, accepted) = (template.metadata.annotations, self.metadata.annotations.accept.unwrap_or_default());
-        let is_managed = pod.inject.as_deref() == Some("true") && pod.mode.as_deref() != Some("attach");
-        let is_checked = is_managed && !lists(&accepted, BELOW_SETTINGS.name());
-        Some(ManagedStatefulSet {
-            config_map: pod.cluster.filter(|name| is_checked && is_dns_name(name))?,
-            service: Some(service).filter(|name| is_dns_name(name)).unwrap_or_default(),
-            first_ordinal: ordinals.start,
-            accepts_undrained: lists(&accepted, Reason::NodeNotDrained.name()),
+    pub fn of(set: &StatefulSet) -> Option<Self> {
+        let accepted = &set.metadata.annotations.accept;
+        if lists(accepted, BELOW_SETTINGS.name()) {
+            return None;
+        }
+        Some(Self {
+            config_map: set.config_map().filter(|name| is_dns_name(name))?.to_owned(),
+            service: Some(set.spec.service_name.clone()).filter(|name| is_dns_name(name)).unwrap_or_default(),
+            first_ordinal: set.first_ordinal(),
+            accepts_undrained: lists(accepted, Reason::NodeNotDrained.name()),
         })
     }
 }
@@ -311,7 +265,7 @@ mod tests {
         let request =
             json!({"uid": "1", "resource": {"resource": "statefulsets"}, "object": object, "oldObject": stored});
         let change = ScaleDown::of(&serde_json::from_value(request).unwrap());
-        let managed = ScaledStatefulSet::deserialize(&stored).unwrap().into_managed();
+        let managed = ManagedStatefulSet::of(&StatefulSet::deserialize(&stored).unwrap());
         let Some((change, managed)) = change.zip(managed) else { return Ok(Vec::new()) };
         let pods = change.removed_pods(&managed, &cluster(&format!("[{roles}]"), ""), "prod");
         Ok(pods.map_err(|refusal| refusal.reason())?.map(|pod| pod.agent).collect())

@@ -3,8 +3,8 @@
 
 use clap::{Arg, Command, FromArgMatches};
 
-use crate::cluster;
 use crate::session::{ClusterArgs, CommandAccess, list_labelled_pods, with_api};
+use crate::workloads;
 
 /// Cobra's `ShellCompDirectiveDefault`: the shell completes the names of files.
 const FILE_NAMES: &str = ":0\n";
@@ -65,7 +65,7 @@ fn names_in_namespace(root: &Command, words: &[String]) -> Vec<(String, Vec<Stri
     let Ok(args) = matches.and_then(|matches| ClusterArgs::from_arg_matches(&matches)) else { return Vec::new() };
     let list = async |api| Ok(list_labelled_pods(&api).await.unwrap_or_default());
     let clusters =
-        cluster::pods_by_cluster(with_api(&args, CommandAccess::ReadOnly, list).unwrap_or_default()).into_iter();
+        workloads::pods_by_cluster(with_api(&args, CommandAccess::ReadOnly, list).unwrap_or_default()).into_iter();
     let selected = clusters.filter(|((_, cluster), _)| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
     selected.map(|((_, cluster), pods)| (cluster, pods.iter().map(|pod| pod.name().to_owned()).collect())).collect()
 }

@@ -15,7 +15,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, Severity, error_chain};
-use crate::cluster::ClusterPod;
 use crate::deprecated::PodsFlag;
 use crate::diagnosis::NextCommand;
 use crate::health::{AgentMode, Snapshot};
@@ -31,6 +30,7 @@ use crate::session::{
     StepError, with_cluster,
 };
 use crate::webhook::outage_warnings;
+use crate::workloads::ClusterPod;
 use crate::{agent_api, session};
 
 #[derive(Debug, Args)]
@@ -220,7 +220,7 @@ impl RollingRestart<'_> {
 
     /// `None` in attach mode, and without the permission to read it.
     async fn settings_object(&self, pod: &ClusterPod) -> Result<Option<Json>, ApiError> {
-        let (api, name) = (&self.session.api, pod.metadata.annotations.get(CLUSTER_ANNOTATION));
+        let (api, name) = (&self.session.api, pod.metadata.annotations.cluster.as_ref());
         let Some(name) = name else { return Ok(None) };
         let found = api.find(&ApiResource::CONFIG_MAPS.named(api.namespace(), name)?).await;
         found.or_else(|error| if error.is_forbidden() { Ok(None) } else { Err(error) })
@@ -279,7 +279,7 @@ impl RollingRestart<'_> {
         ];
         command.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
         command += &self.args.orders.flag();
-        let youngest = || self.session.pods.iter().filter_map(ClusterPod::created_at).max();
+        let youngest = || self.session.pods.iter().filter_map(|pod| pod.created_at()).max();
         let began = self.args.created_until.or_else(youngest);
         command.extend(began.map(|began| format!(" --created-until {began}")));
         *self.resume_command = Some(command);

@@ -7,7 +7,6 @@ use indicatif::ProgressBar;
 
 use crate::agent_api::OrderKind;
 use crate::base::{HasReason, Reason, error_chain};
-use crate::cluster::ClusterPod;
 use crate::kubernetes::ResourcePath;
 use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
 use crate::operations::access;
@@ -15,6 +14,7 @@ use crate::plugin::decisions::rotation_stage::RotationAction;
 use crate::plugin::rotation_observer::ObservedRotation;
 use crate::program::CommandError;
 use crate::session::{ClusterSession, CommandProgress};
+use crate::workloads::ClusterPod;
 use crate::{on_call, program};
 
 pub(crate) struct RotationActor<'a> {

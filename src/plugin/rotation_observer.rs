@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::base::{Reason, error_chain};
 use crate::certificates::AnchorFingerprints;
-use crate::cluster::{CertificateConfig, Cluster, ClusterPod, ConfiguredSource, ReloadSetting};
+use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
 use crate::kubernetes::{ApiResource, MODE_ANNOTATION, ResourcePath, TRUST_CONFIG_MAP};
 use crate::on_call::AgentResponse;
@@ -17,6 +17,7 @@ use crate::program::{CommandError, Exit};
 use crate::reload::LeafStatus;
 use crate::session::{ClusterSession, SettingsConfigMap, StepError};
 use crate::signer::{CaGenerations, CaSecret, parse_ca_secret};
+use crate::workloads::ClusterPod;
 use crate::{pki, session};
 
 pub(crate) struct RotationObserver<'a> {
@@ -138,7 +139,7 @@ async fn read_settings(session: &ClusterSession, pods: &[ClusterPod]) -> Result<
     let pod = pods.first().ok_or_else(|| {
         CommandError::new(Exit::Retryable, Reason::PodsMissing, format!("cluster {} has no pod", session.cluster))
     })?;
-    if pod.metadata.annotations.get(MODE_ANNOTATION).is_some_and(|mode| mode == "attach") {
+    if pod.metadata.annotations.is_attached() {
         let message =
             "kraftlet is attached, and does not manage the CA; rotate it with the tool that writes the stores";
         return Err(CommandError::new(Exit::ActionRequired, Reason::CaNotManaged, message));

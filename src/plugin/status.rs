@@ -3,12 +3,12 @@
 use clap::{Args, ValueEnum};
 
 use crate::base::reporting::BoundedText;
-use crate::cluster::ClusterPod;
 use crate::on_call;
 use crate::on_call::Cell;
 use crate::plugin::all_clusters;
 use crate::program::{CommandError, CommandOutput, OutputFormat};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, with_api};
+use crate::workloads::ClusterPod;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

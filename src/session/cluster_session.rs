@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::agent_api::AgentTarget;
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, error_chain};
-use crate::cluster::{ClusterPod, DEFAULT_ORDERS_PORT};
+use crate::cluster::DEFAULT_ORDERS_PORT;
 use crate::diagnosis::DoctorLocation;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ObjectMeta};
@@ -21,7 +21,8 @@ use crate::program::{CommandError, Exit};
 use crate::session::object_name::ObjectName;
 use crate::session::pod_owner::PodOwner;
 use crate::session::proxy::{KubeconfigArgs, KubectlProxy};
-use crate::{agent_api, cluster, on_call, program};
+use crate::workloads::ClusterPod;
+use crate::{agent_api, on_call, program, workloads};
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ClusterArgs {
@@ -138,7 +139,7 @@ impl ClusterSession {
         // All pods may be missing. For a command that only reads, that is not wrong usage.
         let is_unknown = access == CommandAccess::ReadOnly && pods.is_empty();
         let exit = if is_unknown { Exit::Undetermined } else { Exit::Usage };
-        let (cluster, pods) = cluster::choose_cluster(pods, args.cluster.as_deref(), &namespace)
+        let (cluster, pods) = workloads::choose_cluster(pods, args.cluster.as_deref(), &namespace)
             .map_err(|message| CommandError::new(exit, Reason::ClusterNotFound, message))?;
         Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace), access })
     }
@@ -148,7 +149,7 @@ impl ClusterSession {
     pub(crate) async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
         let pods = for_first_request(api).list(&ApiResource::PODS.all(), CLUSTER_ANNOTATION).await;
         let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
-        let mut clusters = cluster::pods_by_cluster(pods);
+        let mut clusters = workloads::pods_by_cluster(pods);
         clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
         if clusters.is_empty() {
             let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
@@ -168,7 +169,7 @@ impl ClusterSession {
     pub(crate) async fn list_pods(&self) -> Result<Vec<ClusterPod>, ApiError> {
         let pods = list_labelled_pods(&self.api).await?;
         // The error means that the cluster has no pods any more.
-        let chosen = cluster::choose_cluster(pods, Some(&self.cluster), self.api.namespace());
+        let chosen = workloads::choose_cluster(pods, Some(&self.cluster), self.api.namespace());
         Ok(chosen.map(|(_, pods)| pods).unwrap_or_default())
     }
 
@@ -207,7 +208,7 @@ impl ClusterSession {
         let mut owners = Vec::new();
         for reference in references.into_values() {
             let found = self.api.find(&ApiResource::owner_path(self.api.namespace(), reference)?).await?;
-            owners.extend(found.map(|owner| PodOwner { reference: reference.clone(), ..owner }));
+            owners.extend(found.map(|set| PodOwner { reference: reference.clone(), set }));
         }
         Ok(owners)
     }

@@ -7,12 +7,12 @@ use serde::de::IgnoredAny;
 use serde_json::{Value as Json, json};
 
 use crate::base::Reason;
-use crate::cluster::ClusterPod;
 use crate::inject;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION, INJECT_ANNOTATION,
     MODE_ANNOTATION, SIDECAR_CONTAINER, annotation, annotation_lists, has_named, list, lists, text,
 };
+use crate::workloads::ClusterPod;
 
 /// The kinds of volumes without whose object the kubelet starts no container, and the key with its name.
 const MOUNTED_KINDS: [(&str, &str, &str, ApiResource); 2] = [
@@ -24,7 +24,7 @@ const MOUNTED_KINDS: [(&str, &str, &str, ApiResource); 2] = [
 /// call of a webhook.
 pub(crate) async fn find_obstacle(api: &ApiClient, pod: &ClusterPod) -> ApiResult<Option<String>> {
     let accepted = Reason::DisruptionUnsafe.name();
-    if pod.metadata.annotations.get(ACCEPT_ANNOTATION).is_some_and(|reasons| lists(reasons, accepted)) {
+    if lists(&pod.metadata.annotations.accept, accepted) {
         return Ok(None);
     }
     let Some(reference) = pod.metadata.controlling_owner() else { return Ok(Some("it has no owner".to_owned())) };

@@ -3,13 +3,13 @@
 use clap::Args;
 
 use crate::base::Reason;
-use crate::cluster::ClusterPod;
 use crate::deprecated::PodsFlag;
 use crate::kubernetes::ApiResource;
 use crate::on_call::SelectedAgent;
 use crate::program::{CommandError, Exit};
 use crate::session::cluster_session::{ClusterSession, OrdersPortArgs};
 use crate::session::object_name::ObjectName;
+use crate::workloads::ClusterPod;
 
 #[derive(Debug, Clone, Args)]
 #[group(multiple = false)]

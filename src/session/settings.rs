@@ -3,11 +3,12 @@
 use serde_json::json;
 
 use crate::base::{HasReason, Reason};
-use crate::cluster::{Cluster, ClusterPod};
+use crate::cluster::Cluster;
 use crate::kubernetes::{ApiError, ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
 use crate::program::{CommandError, Exit};
 use crate::session::cluster_session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::session::field_owners::FieldOwners;
+use crate::workloads::ClusterPod;
 use crate::{cluster, state};
 
 pub(crate) struct SettingsConfigMap {
@@ -20,7 +21,7 @@ pub(crate) struct SettingsConfigMap {
 impl SettingsConfigMap {
     /// From the ConfigMap that the pod names.
     pub(crate) async fn read(session: &ClusterSession, pod: &ClusterPod) -> Result<Self, CommandError> {
-        let name = pod.metadata.annotations.get(CLUSTER_ANNOTATION).ok_or_else(|| {
+        let name = pod.metadata.annotations.cluster.as_ref().ok_or_else(|| {
             let message =
                 format!("{} has no annotation {CLUSTER_ANNOTATION}; want the name of its ConfigMap", pod.name());
             CommandError::new(Exit::ActionRequired, Reason::SettingsAnnotationMissing, message)

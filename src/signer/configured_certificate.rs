@@ -5,8 +5,9 @@ use crate::certificates::LeafSpec;
 use crate::cluster::{Cluster, ConfiguredSource};
 use crate::kubernetes::{PodMetadata, PodName};
 use crate::pki::{KeyOnlyRequest, RenewPoint};
-use crate::signer::objects::{CaOwner, SignerPod};
+use crate::signer::objects::CaOwner;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::workloads::Pod;
 
 /// Where a request comes from; this has to match the certificate's source in the settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +24,7 @@ pub struct ConfiguredCertificate {
     pub spec: LeafSpec,
     pub renew_point: RenewPoint,
     pub ca: CaOwner,
-    pub pod: SignerPod,
+    pub pod: Pod,
     /// The pod's headless Service.
     pub service: String,
     pub bootstrap_service: Option<String>,
@@ -31,7 +32,7 @@ pub struct ConfiguredCertificate {
 
 pub(crate) fn configured_certificate(
     cluster: &Cluster,
-    pod: SignerPod,
+    pod: Pod,
     name: PodName,
     certificate: &str,
     origin: CertificateRequestOrigin<'_>,
@@ -95,8 +96,8 @@ mod tests {
         cluster::parse_settings("cluster.yaml", SETTINGS.as_bytes()).unwrap()
     }
 
-    fn pod(name: &str, ip: &str) -> (SignerPod, PodName) {
-        let mut pod = SignerPod::default();
+    fn pod(name: &str, ip: &str) -> (Pod, PodName) {
+        let mut pod = Pod::default();
         pod.metadata.name = name.to_owned();
         pod.metadata.namespace = "prod".to_owned();
         pod.status.pod_ip = ip.to_owned();

@@ -10,10 +10,11 @@ use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, Listener, bootstrap_address, host_port};
 use crate::kafka::ClusterId;
 use crate::kubernetes::{CLIENT_ANNOTATION, CLUSTER_ANNOTATION, PodMetadata, SettingsReference};
-use crate::signer::objects::{CaOwner, SignerPod};
+use crate::signer::objects::CaOwner;
 use crate::signer::pod_claim;
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::workloads::Pod;
 
 #[derive(Debug)]
 pub(crate) struct PermittedClient {
@@ -44,9 +45,9 @@ impl SettingsWitnesses {
     }
 
     /// The label has the name of the pod's cluster, and the annotation that of its ConfigMap.
-    pub(crate) fn confirms(&self, pod: &SignerPod, settings: &SettingsReference) -> bool {
-        let is_of_cluster = pod.metadata.labels.get(CLUSTER_ANNOTATION) == Some(&self.cluster);
-        let config_map = pod.metadata.annotations.get(CLUSTER_ANNOTATION).map(String::as_str);
+    pub(crate) fn confirms(&self, pod: &Pod, settings: &SettingsReference) -> bool {
+        let is_of_cluster = pod.metadata.labels.cluster.as_ref() == Some(&self.cluster);
+        let config_map = pod.metadata.annotations.cluster.as_deref();
         is_of_cluster && config_map == Some(settings.name())
     }
 
@@ -60,9 +61,9 @@ impl SettingsWitnesses {
 }
 
 /// Compares the claim with the pod, and returns the settings that the pod names.
-pub(crate) fn requested_settings(claim: &PodClaim, pod: &SignerPod) -> Result<SettingsReference, SignerRefusal> {
+pub(crate) fn requested_settings(claim: &PodClaim, pod: &Pod) -> Result<SettingsReference, SignerRefusal> {
     pod_claim::check_identity(claim, pod)?;
-    let annotation = pod.metadata.annotations.get(CLIENT_ANNOTATION).map_or("", String::as_str);
+    let annotation = pod.metadata.annotations.client.as_deref().unwrap_or_default();
     annotation.parse().map_err(|want| {
         let message = format!("the pod has no valid annotation {CLIENT_ANNOTATION}; want {want}");
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::PodNotInjected, message)

@@ -12,9 +12,9 @@ use crate::signer::ca_secret::IssuingCa;
 use crate::signer::injected_client;
 use crate::signer::injected_client::{PermittedClient, SettingsWitnesses};
 use crate::signer::io::{SigningService, invalid_csr};
-use crate::signer::objects::SignerPod;
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::workloads::Pod;
 
 /// Issues a certificate for the key in `csr` to the pod that the token identifies. Without `csr`, the response has
 /// everything else. `from` is the caller's address.
@@ -73,7 +73,7 @@ async fn permitted_client(
     };
     for name in &witnesses.pods {
         let place = ApiResource::PODS.named(namespace, name).map_err(|_| witnesses.refusal(&reference))?;
-        let found = service.ca_store.api.find::<SignerPod>(&place).await;
+        let found = service.ca_store.api.find::<Pod>(&place).await;
         let found = found.map_err(SignerRefusal::api_error("a pod of the cluster"))?;
         if found.is_some_and(|pod| witnesses.confirms(&pod, &reference)) {
             return Ok(client);

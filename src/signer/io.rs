@@ -23,13 +23,14 @@ use crate::signer::ca_store::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
 use crate::signer::lease_client::Leadership;
 use crate::signer::metrics::SignerMetrics;
-use crate::signer::objects::{CaOwner, SettingsConfigMap, SignerPod, TokenReview};
+use crate::signer::objects::{CaOwner, SettingsConfigMap, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::settings_cache::SettingsCache;
 use crate::signer::{configured_certificate, pod_certificate_request, pod_claim};
 use crate::state::STATE_CONFIG_MAP;
+use crate::workloads::{KnownMetadata, Pod};
 use crate::{cluster, state};
 
 #[derive(Debug)]
@@ -144,7 +145,7 @@ impl SigningService {
     }
 
     /// Reads the pod with the name in the claim, and checks that the request comes from it.
-    pub(crate) async fn calling_pod(&self, claim: &PodClaim, from: IpAddr) -> Result<SignerPod, SignerRefusal> {
+    pub(crate) async fn calling_pod(&self, claim: &PodClaim, from: IpAddr) -> Result<Pod, SignerRefusal> {
         // With the address, so that a copied token does not use up the rate of its pod.
         self.limit_pod(&format!("{} {from}", claim.uid))?;
         let pod = self.pod(claim).await?;
@@ -236,7 +237,7 @@ impl SigningService {
         PodClaim::from_token_review(created.map_err(SignerRefusal::api_error("the TokenReview"))?.status)
     }
 
-    async fn pod(&self, claim: &PodClaim) -> Result<SignerPod, SignerRefusal> {
+    async fn pod(&self, claim: &PodClaim) -> Result<Pod, SignerRefusal> {
         let place = ApiResource::PODS.named(&claim.namespace, &claim.pod).map_err(|_| claim.pod_not_found())?;
         match self.ca_store.api.find(&place).await {
             // Refused like a pod that does not exist. Otherwise the request would be tried again without end.
@@ -280,7 +281,7 @@ impl SigningService {
     async fn configured_certificate(
         &self,
         claim: &PodClaim,
-        pod: SignerPod,
+        pod: Pod,
         certificate: &str,
         origin: CertificateRequestOrigin<'_>,
     ) -> Result<ConfiguredCertificate, SignerRefusal> {
@@ -342,7 +343,7 @@ impl SigningService {
         let public_key_info = csr.public_key_info();
         let common_name = spec.common_name();
         let request = LeafRequest { public_key_info, common_name, hosts, lifetime, backdated_by };
-        let ObjectMeta { namespace, name, uid, .. } = &pod.metadata;
+        let KnownMetadata { namespace, name, uid, .. } = &pod.metadata;
         let now = SystemTime::now();
         let serial = random_serial()?.stamped(&format!("{namespace}/{name}"), now);
         // Checked last, immediately before signing.

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use k8s_openapi::api::authentication::v1::TokenReviewStatus;
-use k8s_openapi::api::core::v1::PodIP;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -14,54 +12,6 @@ use zeroize::Zeroizing;
 
 use crate::kubernetes::{CLIENT_ANNOTATION, CLUSTER_ANNOTATION, INJECT_ANNOTATION, ObjectMeta, OwnerReference};
 use crate::pki::MAX_COMMON_NAME;
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub struct SignerPod {
-    #[serde(deserialize_with = "relevant_metadata")]
-    pub metadata: ObjectMeta,
-    pub spec: PodSpec,
-    pub status: PodStatus,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct PodSpec {
-    pub node_name: String,
-    pub service_account_name: String,
-    /// Whether the pod has the addresses of its Kubernetes node.
-    pub host_network: bool,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct PodStatus {
-    /// Pending, Running, Succeeded, Failed or Unknown.
-    pub phase: String,
-    /// Empty until the kubelet has reported it.
-    #[serde(rename = "podIP")]
-    pub pod_ip: String,
-    /// One address for each IP family.
-    #[serde(rename = "podIPs")]
-    pub pod_ips: Vec<PodIP>,
-    pub container_statuses: Vec<SignerContainerStatus>,
-    pub init_container_statuses: Vec<SignerContainerStatus>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct SignerContainerStatus {
-    restart_count: u32,
-    state: ContainerState,
-    last_state: ContainerState,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-struct ContainerState {
-    running: Option<IgnoredAny>,
-    terminated: Option<IgnoredAny>,
-}
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
@@ -194,23 +144,6 @@ impl CaSecret {
     }
 }
 
-impl PodStatus {
-    pub fn addresses(&self) -> Vec<IpAddr> {
-        self.pod_ips.iter().map(|one| &one.ip).chain([&self.pod_ip]).filter_map(|ip| ip.parse().ok()).collect()
-    }
-}
-
-impl SignerPod {
-    /// Whether any container has ever run. Before that, the kubelet waits for the certificates in the pod's volumes.
-    pub fn has_run_container(&self) -> bool {
-        let has_run = |one: &SignerContainerStatus| {
-            let states = [&one.state, &one.last_state];
-            one.restart_count > 0 || states.iter().any(|state| state.running.is_some() || state.terminated.is_some())
-        };
-        self.status.container_statuses.iter().chain(&self.status.init_container_statuses).any(has_run)
-    }
-}
-
 impl CaOwner {
     pub fn from_secret_name(name: &str) -> Option<Self> {
         if name == SERVING_CA_SECRET {
@@ -271,6 +204,7 @@ impl<'de> Deserialize<'de> for SecretBytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::workloads::Pod;
 
     #[test]
     fn a_secret_round_trips_and_is_never_printed() {
@@ -304,13 +238,13 @@ mod tests {
                 {"apiVersion": long, "kind": long, "name": long, "uid": long, "controller": true},
             ],
         }});
-        let pod: SignerPod = serde_json::from_value(json).unwrap();
+        let kept = format!("{:?}", NamespaceObject::deserialize(&json).unwrap());
+        assert!(kept.len() < 3000 && kept.contains("kafka-0"), "{}", kept.len());
+        let pod: Pod = serde_json::from_value(json).unwrap();
         let kept = format!("{pod:?}");
         assert!(kept.len() < 3000 && kept.contains("kafka-0") && kept.contains("\"true\""), "{}", kept.len());
-        assert_eq!(pod.metadata.owner_references.len(), 1);
-        assert_eq!(pod.metadata.annotations[CLUSTER_ANNOTATION].len(), MAX_NAME_BYTES);
-        // A pod may have thousands of containers.
-        assert!(size_of::<SignerContainerStatus>() <= 8);
+        assert!(pod.has_owner());
+        assert_eq!(pod.metadata.annotations.cluster.unwrap().len(), MAX_NAME_BYTES);
     }
 
     #[test]
@@ -318,20 +252,6 @@ mod tests {
         let json = r#"{"spec":{"token":"e30.e30.c2ln"},"status":{"authenticated":true}}"#;
         let review: TokenReview = serde_json::from_str(json).unwrap();
         assert!(review.status.authenticated == Some(true) && !format!("{review:?}").contains("e30"));
-    }
-
-    #[test]
-    fn a_pod_has_started_once_a_container_has_run() {
-        let check = |status: &str, want| {
-            let pod: SignerPod = serde_json::from_str(&format!(r#"{{"status":{status}}}"#)).unwrap();
-            assert_eq!(pod.has_run_container(), want, "{status}");
-        };
-        check("{}", false);
-        let waiting = r#"{"restartCount":0,"state":{"waiting":{"reason":"PodInitializing"}},"lastState":{}}"#;
-        check(&format!(r#"{{"containerStatuses":[{waiting}],"initContainerStatuses":[{waiting}]}}"#), false);
-        check(r#"{"initContainerStatuses":[{"state":{"running":{"startedAt":"x"}}}]}"#, true);
-        check(r#"{"initContainerStatuses":[{"state":{"terminated":{"exitCode":0}}}]}"#, true);
-        check(r#"{"containerStatuses":[{"restartCount":3}]}"#, true);
     }
 
     #[test]

@@ -13,9 +13,9 @@ use serde::Deserialize;
 
 use crate::base::Reason;
 use crate::certificates::TOKEN_AUDIENCE;
-use crate::kubernetes::{CLUSTER_ANNOTATION, INJECT_ANNOTATION, PodName};
-use crate::signer::objects::SignerPod;
+use crate::kubernetes::{CLUSTER_ANNOTATION, PodName};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::workloads::Pod;
 
 /// The pod that a request is for, as its token or the kubelet describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl PodClaim {
 /// Compares the claim with the pod. Returns the pod's name and the name of the ConfigMap with its settings.
 ///
 /// The owner is not looked up: a user who can create a pod can name any owner that exists.
-pub(crate) fn check_pod<'a>(claim: &PodClaim, pod: &'a SignerPod) -> Result<(PodName, &'a str), SignerRefusal> {
+pub(crate) fn check_pod<'a>(claim: &PodClaim, pod: &'a Pod) -> Result<(PodName, &'a str), SignerRefusal> {
     check_identity(claim, pod)?;
     let metadata = &pod.metadata;
     let refused = |reason, message: String| SignerRefusal::new(RefusalKind::NotPermitted, reason, message);
@@ -132,17 +132,17 @@ pub(crate) fn check_pod<'a>(claim: &PodClaim, pod: &'a SignerPod) -> Result<(Pod
         let message = format!("the pod has no annotation {annotation}");
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::PodNotInjected, message)
     };
-    if metadata.annotations.get(INJECT_ANNOTATION).is_none_or(|value| value != "true") {
+    if metadata.annotations.inject != "true" {
         return Err(not_injected("kraftlet.dev/inject: \"true\""));
     }
-    let config_map = metadata.annotations.get(CLUSTER_ANNOTATION).map(String::as_str);
+    let config_map = metadata.annotations.cluster.as_deref();
     let config_map = config_map.filter(|name| !name.is_empty()).ok_or_else(|| not_injected(CLUSTER_ANNOTATION))?;
     Ok((name, config_map))
 }
 
 /// Checks that this is the pod of the claim, and that it has not ended.
-pub(crate) fn check_identity(claim: &PodClaim, pod: &SignerPod) -> Result<(), SignerRefusal> {
-    let SignerPod { metadata, spec, status } = pod;
+pub(crate) fn check_identity(claim: &PodClaim, pod: &Pod) -> Result<(), SignerRefusal> {
+    let Pod { metadata, spec, status } = pod;
     if metadata.uid != claim.uid || metadata.uid.is_empty() {
         return Err(claim.pod_not_found());
     }
@@ -157,7 +157,7 @@ pub(crate) fn check_identity(claim: &PodClaim, pod: &SignerPod) -> Result<(), Si
             return Err(refused(Reason::PodMismatch, message));
         }
     }
-    if metadata.deletion_timestamp.is_some() || matches!(status.phase.as_str(), "Succeeded" | "Failed") {
+    if metadata.deletion_timestamp.is_some() || status.has_ended() {
         return Err(refused(Reason::PodTerminating, "the pod is terminating".to_owned()));
     }
     Ok(())
@@ -166,7 +166,7 @@ pub(crate) fn check_identity(claim: &PodClaim, pod: &SignerPod) -> Result<(), Si
 /// Checks that a request comes from an address of the pod, so that a copied token cannot be used elsewhere.
 ///
 /// Pods with `hostNetwork` are not checked: their requests may come from any address of the Kubernetes node.
-pub(crate) fn check_source_address(pod: &SignerPod, from: IpAddr) -> Result<(), SignerRefusal> {
+pub(crate) fn check_source_address(pod: &Pod, from: IpAddr) -> Result<(), SignerRefusal> {
     let addresses = pod.status.addresses();
     if pod.spec.host_network || addresses.iter().any(|ip| ip.to_canonical() == from) {
         return Ok(());
@@ -224,7 +224,7 @@ mod tests {
             let status: TokenReviewStatus = serde_json::from_value(token).unwrap();
             let claim = PodClaim::from_token_review(status)?;
             assert_eq!((claim.namespace.as_str(), claim.pod.as_str()), ("prod", "kafka-0"));
-            let pod: SignerPod = serde_json::from_value(pod).unwrap();
+            let pod: Pod = serde_json::from_value(pod).unwrap();
             check_pod(&claim, &pod).map(|(name, config_map)| assert_eq!((name.ordinal(), config_map), (0, "events")))
         };
         admit().map_or_else(|refusal: SignerRefusal| refusal.reason().name(), |()| "Admitted")
@@ -272,7 +272,7 @@ mod tests {
     #[test]
     fn a_token_is_accepted_only_from_its_pods_address() {
         let check = |spec: Value, status: Value, want: &str| {
-            let pod: SignerPod = serde_json::from_value(json!({"spec": spec, "status": status})).unwrap();
+            let pod: Pod = serde_json::from_value(json!({"spec": spec, "status": status})).unwrap();
             let found = check_source_address(&pod, "10.1.2.3".parse().unwrap());
             assert_eq!(found.map_or_else(|refusal| refusal.reason().name(), |()| "Accepted"), want, "{status}");
         };

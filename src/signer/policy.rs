@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::Reason;
 use crate::pki::Host;
 use crate::signer::configured_certificate::ConfiguredCertificate;
-use crate::signer::objects::SignerPod;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::workloads::Pod;
 
 /// What the signer issues to the pods of one cluster. Published for people, beside the cluster's trust anchors.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,7 +114,7 @@ impl ClusterSigningPolicy {
 }
 
 /// Whether cluster DNS gives `name` to the pod or its Service. Short names resolve only in the same namespace.
-fn owns_name(pod: &SignerPod, service: &str, name: &str, may_be_short: bool) -> bool {
+fn owns_name(pod: &Pod, service: &str, name: &str, may_be_short: bool) -> bool {
     let (pod, namespace) = (&pod.metadata.name, &pod.metadata.namespace);
     // If the pod's name has a dot, DNS would take the part after the dot for a namespace.
     if name == pod {
@@ -156,7 +156,7 @@ mod tests {
         names: &[&str],
         lifetime: Duration,
     ) -> Result<(), SignerRefusal> {
-        let pod: SignerPod = serde_json::from_value(json!({
+        let pod: Pod = serde_json::from_value(json!({
             "metadata": {"name": "kafka-0", "namespace": "prod"},
             "status": {"podIP": "10.1.2.3", "podIPs": [{"ip": "10.1.2.3"}, {"ip": "fd00::3"}]},
         }))

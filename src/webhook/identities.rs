@@ -20,7 +20,7 @@ use crate::health::FormationReport;
 use crate::inject::InjectionRefusal;
 use crate::kubernetes::{ApiClient, ApiResource, CLUSTER_ANNOTATION};
 use crate::state::{RecordPlace, STATE_CONFIG_MAP};
-use crate::webhook::disruptions::objects::DisruptedPod;
+use crate::workloads::Pod;
 use crate::{cluster, state};
 
 /// The clusters that have not formed yet, by namespace and name, with the admission of their last pod.
@@ -126,7 +126,7 @@ fn next_record(
 /// The pods of a cluster that is being uninstalled do not count, so that a new one can follow at once.
 async fn query_agents(api: &ApiClient, name: &str) -> Result<AgentEvidence, ReportedError> {
     let mut addresses = Vec::new();
-    let mut add = |pod: DisruptedPod| {
+    let mut add = |pod: Pod| {
         let is_running = pod.is_kafka_running() && pod.metadata.deletion_timestamp.is_none();
         if is_running && addresses.len() < MAX_QUERIED_AGENTS {
             addresses.extend(pod.agent_address());

@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{
     AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, ManagedStatefulSet,
-    PlanResult, ScaleDown, ScaledStatefulSet, SettingsResult,
+    PlanResult, ScaleDown, SettingsResult,
 };
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
 use crate::program::{response, text_response};
@@ -354,7 +354,7 @@ impl Webhook {
                 let reason = if is_retryable { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
                 InjectionRefusal::new(reason, "the StatefulSet cannot be read".to_owned())
             };
-            set.await.map(ScaledStatefulSet::into_managed).map_err(unreadable)?
+            set.await.map(|set| ManagedStatefulSet::of(&set)).map_err(unreadable)?
         };
         let Some(set) = set else { return Ok(None) };
         let cluster = self.settings(namespace, &set.config_map, from).await?;

@@ -8,21 +8,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kube::core::params::ListParams;
-use serde::Deserialize;
 use tokio::time::sleep;
 
 use crate::base::{HasReason, ReportedError, error_chain};
-use crate::kubernetes::{
-    ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, ObjectMeta, TENANT_PAGE_SIZE, is_dns_name,
-};
+use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE, is_dns_name};
 use crate::state::{STATE_CONFIG_MAP, StoredSettings};
 use crate::webhook::identities;
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ListedPod {
-    metadata: ObjectMeta,
-}
+use crate::workloads::Pod;
 
 /// Each round lists the Kafka pods of all namespaces.
 pub(crate) const COPY_INTERVAL: Duration = Duration::from_mins(5);
@@ -59,8 +51,8 @@ pub(crate) async fn run<Permit>(api: &ApiClient, reserve_memory: impl AsyncFn() 
 
 async fn used_config_maps(api: &ApiClient) -> ApiResult<BTreeSet<(String, String)>> {
     let mut used: BTreeSet<(String, String)> = BTreeSet::new();
-    let mut add = |ListedPod { mut metadata }| {
-        let Some(name) = metadata.annotations.remove(CLUSTER_ANNOTATION).filter(|name| is_dns_name(name)) else {
+    let mut add = |Pod { metadata, .. }| {
+        let Some(name) = metadata.annotations.cluster.filter(|name| is_dns_name(name)) else {
             return;
         };
         let of_namespace = used.iter().filter(|(namespace, _)| *namespace == metadata.namespace).count();

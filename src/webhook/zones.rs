@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use serde::Deserialize;
 use tokio::time::timeout;
 
 use crate::base::network::{RateLimiter, TokenBucketRate};
@@ -15,6 +14,7 @@ use crate::base::{error_chain, lock, steady_now};
 use crate::inject;
 use crate::inject::{AdmissionRequest, InjectionPlan};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, MachineZone, ZONE_ANNOTATION, text};
+use crate::workloads::Pod;
 
 #[derive(Debug)]
 pub(crate) struct ZoneCopier {
@@ -31,26 +31,6 @@ enum ZoneUnknown {
     Busy,
     #[error("the API server does not respond in time")]
     TimedOut,
-}
-
-/// The pod may be that of any workload, so only this label of it is kept in memory.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct ScheduledPod {
-    metadata: ScheduledMetadata,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct ScheduledMetadata {
-    labels: ScheduledLabels,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct ScheduledLabels {
-    #[serde(rename = "kraftlet.dev/cluster")]
-    cluster: String,
 }
 
 /// After 3 s, the API server binds the pod without a zone (manifests/chart/objects/webhook-configuration.yaml).
@@ -83,8 +63,8 @@ impl ZoneCopier {
     /// `None` if the pod is not one of Kafka, or its machine has no zone.
     async fn read_zone(&self, request: &AdmissionRequest, from: IpAddr) -> Result<Option<String>, ZoneUnknown> {
         lock(&self.read_limit).acquire(&from.to_string(), steady_now()).map_err(|_| ZoneUnknown::Busy)?;
-        let pod: ScheduledPod = self.api.get(&ApiResource::PODS.named(&request.namespace, &request.name)?).await?;
-        if pod.metadata.labels.cluster.is_empty() {
+        let pod: Pod = self.api.get(&ApiResource::PODS.named(&request.namespace, &request.name)?).await?;
+        if pod.cluster().is_empty() {
             return Ok(None);
         }
         let name = request.object.get("target").and_then(|target| text(target, "name"));

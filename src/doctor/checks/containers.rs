@@ -4,12 +4,12 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::reporting::{BoundedText, pluralize, rfc3339};
 use crate::base::{Reason, error_chain};
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand, without_secrets};
 use crate::doctor::checks::kafka_log;
 use crate::doctor::checks::kafka_log::LoggedError;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiError, ContainerExit, ExitSequel, INIT_CONTAINER, SIDECAR_CONTAINER};
+use crate::workloads::ClusterPod;
 
 /// What is wrong with the containers of a pod. The log of one container has the details.
 #[derive(Debug, Clone, PartialEq, Eq)]

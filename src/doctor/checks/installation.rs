@@ -10,10 +10,10 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::base::{HasReason, Reason, error_chain};
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::kubernetes::{ApiError, ApiResult, list, object_name, text};
 use crate::pki;
+use crate::workloads::ClusterPod;
 
 /// The Deployments in manifests/chart.
 pub const WEBHOOK: &str = "kraftlet-webhook";

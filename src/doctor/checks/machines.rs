@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::kubernetes::{ApiResult, list, text};
+use crate::workloads::ClusterPod;
 
 /// After the grace period, the kubelet kills the containers and unmounts the volumes.
 const CLEANUP_DURATION: Duration = Duration::from_mins(1);

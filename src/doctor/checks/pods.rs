@@ -5,12 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
 use crate::doctor::checks::properties::difference_reason;
 use crate::health::{NodeInfo, Snapshot};
+use crate::workloads::ClusterPod;
 use crate::{agent_api, health};
 
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.
@@ -106,7 +106,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster;
+
     use crate::diagnosis::DoctorSeverity;
     use crate::health::testing::{at, full_snapshot};
 
@@ -118,7 +118,7 @@ mod tests {
     }
 
     fn pending_pod(name: &str) -> ClusterPod {
-        cluster::testing::pod(name, json!({"phase": "Pending"}))
+        crate::workloads::testing::pod(name, json!({"phase": "Pending"}))
     }
 
     fn check(all: &[(&str, bool, &Snapshot)], want: &[(DoctorSeverity, &str, &str)]) {
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn new_pod_may_still_be_starting() {
         let mut pod = pending_pod("events-0");
-        pod.metadata.creation_timestamp = Some("2027-01-15T08:00:00Z".to_owned());
+        pod.metadata.creation_timestamp = Some("2027-01-15T08:00:00Z".parse::<jiff::Timestamp>().unwrap().into());
         assert_eq!([299, 300].map(|age| not_ready(&pod, &[], at(age)).unwrap().evidence.len()), [1, 0]);
     }
 

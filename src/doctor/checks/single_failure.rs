@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::base::Reason;
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::health::Snapshot;
+use crate::workloads::ClusterPod;
 
 /// A pod, and what its agent reports.
 #[derive(Debug)]

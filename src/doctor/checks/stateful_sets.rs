@@ -5,10 +5,10 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use crate::base::{HasReason, Reason, error_chain};
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::changed_node::DownNode;
 use crate::kubernetes::{ApiError, text};
+use crate::workloads::ClusterPod;
 
 /// A broker that was fenced, or whose container has restarted, is usually ready again within this time.
 const RETURN_DURATION: Duration = Duration::from_mins(2);

@@ -6,10 +6,10 @@ use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, error_chain};
 use crate::clients::{ClusterClients, CoverageGap};
-use crate::cluster::ClusterPod;
 use crate::on_call::MAX_CONCURRENT;
 use crate::operations::access::revocation_report::RevocationReport;
 use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::workloads::ClusterPod;
 use crate::{agent_api, program};
 
 /// A node that does not respond, or that cannot see its clients, has a gap in the result.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::error_chain;
-use crate::cluster::{ClientPolicy, ClusterPod};
+use crate::cluster::ClientPolicy;
 use crate::health::ClientSidecarStatus;
 use crate::kubernetes::{
     ApiError, ApiResource, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, CLIENT_SIDECAR_PORT, SettingsReference,
@@ -19,6 +19,7 @@ use crate::operations::access::agent_reports::{collect_clients, collect_revocati
 use crate::operations::access::client_evidence::{ApplicationPod, ClientEvidence};
 use crate::operations::access::selection::ClusterAccess;
 use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::workloads::ClusterPod;
 use crate::{agent_api, program};
 
 #[derive(Debug, Args)]

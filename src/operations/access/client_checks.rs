@@ -5,10 +5,10 @@ use std::time::{Duration, SystemTime};
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, rfc3339};
 use crate::clients::{ClusterClients, FailedHandshakes, FailureCause, expiring_clients};
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand, without_secrets};
 use crate::health::Snapshot;
-use crate::kubernetes::{CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, SettingsReference};
+use crate::kubernetes::{CLIENT_INIT_CONTAINER, SettingsReference};
+use crate::workloads::ClusterPod;
 
 /// A client that still fails has tried again within this time.
 const RECENT: Duration = Duration::from_mins(10);
@@ -45,7 +45,7 @@ pub(super) fn evaluate_clients(found: &ClusterClients, snapshots: &[&Snapshot], 
 /// Whether `pod` is an application that has waited too long for its first certificate. `settings` is the name of the
 /// cluster's ConfigMap in `namespace`.
 pub(super) fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str, now: SystemTime) -> bool {
-    let annotation = pod.metadata.annotations.get(CLIENT_ANNOTATION);
+    let annotation = pod.metadata.annotations.client.as_ref();
     let is_of_cluster = annotation.and_then(|text| text.parse::<SettingsReference>().ok()).is_some_and(|reference| {
         reference.name() == settings && reference.namespace(&pod.metadata.namespace) == namespace
     });

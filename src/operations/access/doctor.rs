@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use crate::base::error_chain;
-use crate::cluster::{Cluster, ClusterPod};
+use crate::cluster::Cluster;
 use crate::diagnosis::DoctorReport;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER};
 use crate::operations::access::agent_reports::collect_clients;
 use crate::operations::access::client_checks;
 use crate::session::{ClusterSession, read_last_lines};
+use crate::workloads::ClusterPod;
 
 pub(crate) async fn check_clients(
     session: &ClusterSession,

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::agent_api::AgentTarget;
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, ReportedError, Severity, error_chain};
-use crate::cluster::{Cluster, ClusterPod, ProcessRoles};
+use crate::cluster::{Cluster, ProcessRoles};
 use crate::kafka::{ClusterId, NodeId};
 use crate::kubernetes::{ApiClient, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
 use crate::on_call::MAX_CONCURRENT;
@@ -19,6 +19,7 @@ use crate::operations::recovery::plan::RecoveryNode;
 use crate::program::{CommandError, Exit, print_note};
 use crate::session::{ClusterSession, SettingsConfigMap};
 use crate::state::{RECOVERY_KEY, RecordPlace, RecoveryRecord, StateRecord};
+use crate::workloads::ClusterPod;
 use crate::{agent_api, program};
 
 pub(crate) struct RecoveryPods<'a> {
@@ -49,7 +50,7 @@ const INIT_LOG_LINES: u32 = 200;
 impl<'a> RecoveryPods<'a> {
     pub(crate) async fn new(session: &'a ClusterSession) -> Result<Self, CommandError> {
         let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pod");
-        let annotations = session.pods.iter().filter_map(|pod| pod.metadata.annotations.get(CLUSTER_ANNOTATION));
+        let annotations = session.pods.iter().filter_map(|pod| pod.metadata.annotations.cluster.as_ref());
         let names: BTreeSet<&str> = annotations.map(String::as_str).collect();
         if names.len() > 1 {
             let names = BoundedText::new(Vec::from_iter(names).join(", "));

@@ -4,11 +4,12 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::base::reporting::BoundedText;
-use crate::cluster::{Cluster, ClusterNode, ClusterPod, MembershipMode, ProcessRoles, QuorumVoters};
+use crate::cluster::{Cluster, ClusterNode, MembershipMode, ProcessRoles, QuorumVoters};
 use crate::kafka::NodeId;
 use crate::kubernetes::{ContainerExit, ExitSequel, INIT_CONTAINER};
 use crate::operations::replacement::copies::CopyReport;
 use crate::operations::replacement::machines::{DiskPlace, MachinePower};
+use crate::workloads::ClusterPod;
 
 #[derive(Debug, Clone)]
 pub struct ReplacementObservation {

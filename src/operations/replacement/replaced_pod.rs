@@ -10,9 +10,9 @@ use tokio::time::Instant;
 
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, error_chain};
-use crate::cluster::{Cluster, ClusterNode, ClusterPod};
+use crate::cluster::{Cluster, ClusterNode};
 use crate::kafka::NodeId;
-use crate::kubernetes::{ApiError, ApiResource, ObjectMeta};
+use crate::kubernetes::{ApiError, ApiResource};
 use crate::operations::replacement::copies::{CopyQuery, CopyReport};
 use crate::operations::replacement::machines::{DiskPlace, MachineObject, MachinePower, VolumeObject};
 use crate::operations::replacement::observation::{
@@ -21,6 +21,7 @@ use crate::operations::replacement::observation::{
 use crate::operations::replacement::steps::ReplacementPlan;
 use crate::program::{CommandError, Exit};
 use crate::session::{ClusterSession, CommandAccess, RESPONSE_TIMEOUT, SettingsConfigMap};
+use crate::workloads::{ClusterPod, KnownMetadata, StatefulSet};
 use crate::{agent_api, session};
 
 pub(crate) struct ReplacedPod<'a> {
@@ -31,28 +32,8 @@ pub(crate) struct ReplacedPod<'a> {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct StatefulSetObject {
-    spec: StatefulSetSpec,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct StatefulSetSpec {
-    replicas: u32,
-    ordinals: StatefulSetOrdinals,
-    volume_claim_templates: Vec<ClaimObject>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct StatefulSetOrdinals {
-    start: u32,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
 struct ClaimObject {
-    metadata: ObjectMeta,
+    metadata: KnownMetadata,
     spec: ClaimSpec,
 }
 
@@ -160,14 +141,14 @@ impl ReplacedPod<'_> {
         let api = &self.session.api;
         let name = &node.pool.stateful_set;
         let find = async { api.find(&ApiResource::STATEFUL_SETS.named(api.namespace(), name)?).await };
-        let found: Option<StatefulSetObject> = find.await.map_err(failure("cannot read the StatefulSet"))?;
-        let spec = found.unwrap_or_default().spec;
-        if node.pod.ordinal().checked_sub(spec.ordinals.start).is_none_or(|index| index >= spec.replicas) {
+        let found: Option<StatefulSet> = find.await.map_err(failure("cannot read the StatefulSet"))?;
+        let set = found.unwrap_or_default();
+        if !set.includes(node.pod.ordinal()) {
             let message =
                 format!("no StatefulSet {name} has {} among its replicas, so no new pod would start", self.name);
             return Err(CommandError::new(Exit::ActionRequired, Reason::ReplacementBlocked, message));
         }
-        Ok(spec.volume_claim_templates.iter().map(|claim| format!("{}-{}", claim.metadata.name, self.name)).collect())
+        Ok(set.claim_names(self.name))
     }
 
     /// `None` until the pod is scheduled.
@@ -192,7 +173,7 @@ impl ReplacedPod<'_> {
                 Some(volume) => volume.place(&api.list(&ApiResource::NODES.all(), "").await?),
             }
         };
-        let ObjectMeta { name, uid, deletion_timestamp, .. } = claim.metadata.clone();
+        let KnownMetadata { name, uid, deletion_timestamp, .. } = claim.metadata.clone();
         let owner = if deletion_timestamp.is_some() { DiskOwner::DeletedClaim } else { DiskOwner::Claim };
         Ok(NodeDisk { name, uid, owner, place })
     }

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{
-    Authorizer, ClientAuth, Cluster, ClusterPod, ConfiguredSource, Issuer, Listener, TemplateError, bootstrap_address,
-    host_port, super_users,
+    Authorizer, ClientAuth, Cluster, ConfiguredSource, Issuer, Listener, TemplateError, bootstrap_address, host_port,
+    super_users,
 };
 use crate::kubernetes;
+use crate::workloads::ClusterPod;
 
 /// The first listener that takes certificates from clients.
 pub(crate) fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {

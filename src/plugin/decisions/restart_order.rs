@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, error_chain};
-use crate::cluster::ClusterPod;
 use crate::health;
 use crate::health::{AgentMode, LASTING_START_REFUSALS, Snapshot};
 use crate::kubernetes::{ApiError, list, text};
 use crate::quorum::{ControllerStatus, QuorumState};
+use crate::workloads::ClusterPod;
 
 /// A pod, and the status that its agent reports.
 #[derive(Debug, Clone)]
@@ -176,10 +176,10 @@ mod tests {
     use super::*;
     use crate::base::reporting::{HealthCondition, ReasonText};
     use crate::cluster::ProcessRoles;
-    use crate::cluster::testing::{pod, ready};
     use crate::health::testing::{at, full_snapshot};
     use crate::quorum::BrokerStatus;
     use crate::quorum::testing::node;
+    use crate::workloads::testing::{pod, ready};
 
     fn found(name: &str, node_id: i32, roles: ProcessRoles, is_leader: bool) -> ObservedPod {
         let mut snapshot = full_snapshot();
@@ -312,7 +312,7 @@ mod tests {
         let all = ["events-0", "events-1", "events-2"].map(|name| pod(name, ready()));
         let mut pods = all.to_vec();
         assert_eq!(check_other_pods(&all[..1], &all, &pods), Ok(()));
-        pods[1].metadata.deletion_timestamp = Some("2026-11-23T18:08:54Z".to_owned());
+        pods[1].metadata.deletion_timestamp = Some("2026-11-23T18:08:54Z".parse::<jiff::Timestamp>().unwrap().into());
         let want = "pod events-1 is not ready: it is being deleted";
         assert_eq!(check_other_pods(&all[..1], &all, &pods), Err(want.to_owned()));
         // The state of the stopping pods does not count.

@@ -5,13 +5,13 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::ClusterPod;
 use crate::diagnosis::DoctorFinding;
 use crate::doctor::AgentReport;
 use crate::kafka::NodeId;
 use crate::on_call::MAX_CONCURRENT;
 use crate::plugin::doctor::dependencies::ClusterSettings;
 use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::workloads::ClusterPod;
 use crate::{agent_api, doctor, program};
 
 /// An agent waits for less than two seconds for its peers.

@@ -4,7 +4,6 @@ use std::time::SystemTime;
 
 use serde_json::Value;
 
-use crate::cluster::ClusterPod;
 use crate::diagnosis::DoctorReport;
 use crate::doctor::{ContainerFault, DownNode, NodeDetails, PlacedNode};
 use crate::health::Snapshot;
@@ -14,6 +13,7 @@ use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};
 use crate::plugin::doctor::machines::Machines;
 use crate::plugin::doctor::{agents, dependencies, logs, stateful_sets};
 use crate::session::ClusterSession;
+use crate::workloads::ClusterPod;
 use crate::{doctor, program, session};
 
 pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) -> DoctorReport {

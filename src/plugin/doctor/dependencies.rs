@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::error_chain;
-use crate::cluster::{CertificateConfig, Cluster, ClusterPod};
+use crate::cluster::{CertificateConfig, Cluster};
 use crate::diagnosis::{DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
 use crate::doctor;
 use crate::health::Snapshot;
 use crate::kubernetes::{CLUSTER_ANNOTATION, MODE_ANNOTATION, SETTINGS_KEY};
 use crate::plugin::check;
 use crate::session::ClusterSession;
+use crate::workloads::ClusterPod;
 
 /// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
 pub(super) type ClusterSettings = BTreeMap<String, Cluster>;
@@ -21,10 +22,8 @@ pub(super) async fn check_settings(
     snapshots: &[&Snapshot],
     report: &mut DoctorReport,
 ) -> ClusterSettings {
-    let is_managed =
-        |pod: &&ClusterPod| pod.metadata.annotations.get(MODE_ANNOTATION).is_none_or(|mode| mode != "attach");
-    let names =
-        session.pods.iter().filter(is_managed).filter_map(|pod| pod.metadata.annotations.get(CLUSTER_ANNOTATION));
+    let is_managed = |pod: &&ClusterPod| !pod.metadata.annotations.is_attached();
+    let names = session.pods.iter().filter(is_managed).filter_map(|pod| pod.metadata.annotations.cluster.as_ref());
     let mut valid = ClusterSettings::new();
     for name in BTreeSet::from_iter(names) {
         let text = match session.config_map(name).await {

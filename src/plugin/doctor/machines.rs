@@ -7,11 +7,11 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::error_chain;
-use crate::cluster::ClusterPod;
 use crate::diagnosis::DoctorReport;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, MachineZone};
 use crate::plugin::doctor::logs::MAX_CONCURRENT_READS;
 use crate::session::ClusterSession;
+use crate::workloads::ClusterPod;
 use crate::{doctor, program};
 
 /// The `Node` objects by their names; `None` for one that does not exist.
@@ -19,7 +19,7 @@ pub(super) struct Machines(BTreeMap<String, ApiResult<Option<Value>>>);
 
 impl Machines {
     pub(super) async fn read(session: &ClusterSession) -> Self {
-        let names = session.pods.iter().map(ClusterPod::machine).filter(|name| !name.is_empty());
+        let names = session.pods.iter().map(|pod| pod.machine()).filter(|name| !name.is_empty());
         let reads = BTreeSet::from_iter(names).into_iter().map(|name| {
             let api = session.api.clone();
             let name = name.to_owned();

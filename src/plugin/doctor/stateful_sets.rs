@@ -4,11 +4,11 @@ use kube::core::params::ListParams;
 use serde_json::Value;
 
 use crate::base::error_chain;
-use crate::cluster::ClusterPod;
 use crate::diagnosis::DoctorReport;
 use crate::doctor;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION};
 use crate::session::{ClusterSession, PodOwner};
+use crate::workloads::ClusterPod;
 
 /// Returns the names of the pods that were created from an earlier template.
 pub(super) async fn check_stateful_sets<'a>(session: &'a ClusterSession, report: &mut DoctorReport) -> Vec<&'a str> {
@@ -34,7 +34,7 @@ pub(super) async fn check_stateful_sets<'a>(session: &'a ClusterSession, report:
 /// A pod that was created without kraftlet lacks the label of the cluster, so it only seems to be missing.
 async fn check_missing_pods(session: &ClusterSession, owner: &PodOwner, report: &mut DoctorReport) {
     let own = list_own_pods(session, owner).await.unwrap_or_else(|_| session.pods.clone());
-    let unlabelled = own.iter().filter(|pod| !pod.metadata.labels.contains_key(CLUSTER_ANNOTATION));
+    let unlabelled = own.iter().filter(|pod| pod.metadata.labels.cluster.is_none());
     report.add_check(unlabelled.map(doctor::pod_not_injected));
     let Some(message) = owner.missing_pods(&own) else { return };
     let events = list_failed_creations(session, owner).await.unwrap_or_else(|error| {

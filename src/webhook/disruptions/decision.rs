@@ -18,17 +18,17 @@ use crate::cluster::{Cluster, ConfiguredSource, SIGNER_ADDRESS};
 use crate::inject::InjectionRefusal;
 use crate::kubernetes::{ACCEPT_ANNOTATION, PodName, lists};
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
-use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet};
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 use crate::webhook::disruptions::verdict::AgentVerdict;
+use crate::workloads::{Pod, StatefulSet};
 
 /// A disruption with the objects that it affects.
 #[derive(Debug)]
 pub(crate) struct DisruptionTarget<'a> {
     pub disruption: &'a Disruption,
-    pub pod: DisruptedPod,
+    pub pod: Pod,
     /// `None` if the pod has another owner, or none.
-    pub stateful_set: Option<OwningStatefulSet>,
+    pub stateful_set: Option<StatefulSet>,
 }
 
 /// The last step, for a pod that has passed the others.
@@ -91,7 +91,7 @@ impl DisruptionTarget<'_> {
 
     /// The advice if the rolling update waits for `sibling`, which it may be meant to repair. The controller always
     /// deletes the outdated pod with the highest ordinal (`updateStatefulSet`), so it would never reach that one.
-    pub(crate) fn broken_pod_advice(&self, sibling: &DisruptedPod) -> Option<String> {
+    pub(crate) fn broken_pod_advice(&self, sibling: &Pod) -> Option<String> {
         let set = self.stateful_set.as_ref()?;
         let name = &sibling.metadata.name;
         let is_broken = !sibling.is_ready() && sibling.metadata.deletion_timestamp.is_none();
@@ -119,7 +119,7 @@ impl DisruptionTarget<'_> {
         if self.pod.stateful_set().is_none() {
             return Ok(self.pod.metadata.annotations.config_map());
         }
-        Ok(self.stateful_set.as_ref().filter(|set| set.replaces(&self.pod)).and_then(OwningStatefulSet::config_map))
+        Ok(self.stateful_set.as_ref().filter(|set| set.replaces(&self.pod)).and_then(StatefulSet::config_map))
     }
 
     pub(crate) fn not_replaceable(&self, cause: &str) -> InjectionRefusal {
@@ -135,7 +135,7 @@ impl DisruptionTarget<'_> {
 
 impl SiblingCheck<'_> {
     /// `sibling` is a pod of the same cluster.
-    pub(crate) fn check_pod(&self, sibling: &DisruptedPod) -> DisruptionResult {
+    pub(crate) fn check_pod(&self, sibling: &Pod) -> DisruptionResult {
         let (name, metadata) = (&sibling.metadata.name, &sibling.metadata);
         if !self.depends_on(name) {
             return Ok(());
@@ -152,7 +152,7 @@ impl SiblingCheck<'_> {
         Ok(())
     }
 
-    pub(crate) fn possibly_lost(&self, sibling: &DisruptedPod) -> Option<PossiblyLostPod> {
+    pub(crate) fn possibly_lost(&self, sibling: &Pod) -> Option<PossiblyLostPod> {
         let name = sibling.metadata.name.clone();
         let is_deleted = sibling.metadata.deletion_timestamp.is_some();
         if (sibling.is_ready() && !is_deleted) || !sibling.is_kafka_running() || !self.depends_on(&name) {
@@ -199,7 +199,7 @@ impl SiblingCheck<'_> {
 
     pub(crate) fn own_stop(&self, at: SystemTime) -> AdmittedStop {
         let Disruption { namespace, pod, .. } = self.target.disruption;
-        let cluster = self.target.pod.metadata.labels.cluster.clone();
+        let cluster = self.target.pod.cluster().to_owned();
         let uid = Some(self.target.pod.metadata.uid.clone());
         AdmittedStop { namespace: namespace.clone(), cluster, pod: pod.clone(), uid, since: at, at }
     }
@@ -326,7 +326,7 @@ mod tests {
         let (namespace, pod) = ("prod".to_owned(), world["pod"]["metadata"]["name"].as_str().unwrap().to_owned());
         let disruption =
             Disruption { kind, namespace, pod, accepted: text("accept"), is_dry_run: false, is_guarded: false };
-        let pod = DisruptedPod::deserialize(&world["pod"]).unwrap();
+        let pod = Pod::deserialize(&world["pod"]).unwrap();
         let stateful_set = Option::deserialize(&world["set"]).unwrap();
         let target = DisruptionTarget { disruption: &disruption, pod, stateful_set };
         if !target.needs_check() {
@@ -340,7 +340,7 @@ mod tests {
         let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
         let settings = (request["hasSettings"] == true).then_some(&cluster);
         let siblings = SiblingCheck { target: &target, verdict, settings, now: at(NOW) };
-        siblings.check_pod(&DisruptedPod::deserialize(&world["sibling"]).unwrap())?;
+        siblings.check_pod(&Pod::deserialize(&world["sibling"]).unwrap())?;
         let time = |key: &str| at(request[key].as_u64().unwrap());
         let admitted = AdmittedStop {
             pod: text("admitted"),

@@ -25,12 +25,13 @@ use crate::webhook::disruptions::decision::{
     DisruptionTarget, PossiblyLostPod, SiblingCheck, needs_installed_signer, unfinished_check,
 };
 use crate::webhook::disruptions::event_times::EventTimes;
-use crate::webhook::disruptions::objects::{DisruptedPod, OwningStatefulSet, PodMachine};
+use crate::webhook::disruptions::machine::PodMachine;
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 use crate::webhook::disruptions::verdict::{AgentVerdict, outage_warnings};
 use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::not_queried;
+use crate::workloads::{Pod, StatefulSet};
 
 #[derive(Debug)]
 pub(crate) struct DisruptionChecks {
@@ -161,7 +162,7 @@ impl DisruptionChecks {
     }
 
     /// The review of a deletion contains the pod, but any client can send a review.
-    async fn read_pod(&self, disruption: &Disruption, from: IpAddr) -> Result<Option<DisruptedPod>, CheckFailure> {
+    async fn read_pod(&self, disruption: &Disruption, from: IpAddr) -> Result<Option<Pod>, CheckFailure> {
         let Disruption { namespace, pod, .. } = disruption;
         self.count_read(disruption, from).map_err(|_| CheckFailure::Busy)?;
         let path = ApiResource::PODS.named(namespace, pod)?;
@@ -195,7 +196,7 @@ impl DisruptionChecks {
         let _running = self.slots.start(namespace).ok_or(CheckFailure::Busy)?;
         if let Some(owner) = target.pod.stateful_set() {
             let path = ApiResource::STATEFUL_SETS.named(namespace, &owner.name)?;
-            target.stateful_set = self.api.find::<OwningStatefulSet>(&path).await?;
+            target.stateful_set = self.api.find::<StatefulSet>(&path).await?;
         }
         if !target.needs_check() {
             return Ok(Vec::new());
@@ -258,11 +259,11 @@ impl DisruptionChecks {
 
     async fn is_signer_ready(&self) -> ApiResult<bool> {
         let path = ApiResource::PODS.in_namespace(self.api.namespace())?;
-        let pods: Vec<DisruptedPod> = self.api.list(&path, SIGNER_PODS).await?;
+        let pods: Vec<Pod> = self.api.list(&path, SIGNER_PODS).await?;
         Ok(pods.iter().any(|pod| pod.is_ready() && pod.metadata.deletion_timestamp.is_none()))
     }
 
-    async fn query_agent(&self, pod: &DisruptedPod) -> ApiResult<AgentVerdict> {
+    async fn query_agent(&self, pod: &Pod) -> ApiResult<AgentVerdict> {
         let mut cause = "its agent has no address".to_owned();
         if let Some(address) = pod.agent_address() {
             let queried_at = steady_now();
@@ -296,7 +297,7 @@ impl DisruptionChecks {
         let now = steady_now();
         let mut listed = ListedPods::default();
         let mut result = Ok(());
-        let mut check_pod = |mut sibling: DisruptedPod| {
+        let mut check_pod = |mut sibling: Pod| {
             let mut times = lock(&self.pod_times);
             sibling.metadata.convert_timestamps(|uid, at| times.time_of_timestamp(uid, at, server_now, now));
             if result.is_ok() {
@@ -315,13 +316,9 @@ impl DisruptionChecks {
     }
 
     /// Passes each pod of the target's cluster to `take`.
-    async fn for_each_pod(
-        &self,
-        target: &DisruptionTarget<'_>,
-        take: &mut (dyn FnMut(DisruptedPod) + Send),
-    ) -> ApiResult<()> {
+    async fn for_each_pod(&self, target: &DisruptionTarget<'_>, take: &mut (dyn FnMut(Pod) + Send)) -> ApiResult<()> {
         let path = ApiResource::PODS.in_namespace(&target.disruption.namespace)?;
-        let selector = format!("{CLUSTER_ANNOTATION}={}", target.pod.metadata.labels.cluster);
+        let selector = format!("{CLUSTER_ANNOTATION}={}", target.pod.cluster());
         self.api.for_each(&path, ListParams::default().labels(&selector), take).await.map(drop)
     }
 

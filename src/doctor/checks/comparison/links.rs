@@ -10,7 +10,6 @@ use std::time::{Duration, SystemTime};
 
 use crate::agent_api::AgentError;
 use crate::base::Reason;
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::agents::{AgentReport, FROZEN_REMEDY};
 use crate::doctor::checks::comparison::join_pods;
@@ -19,6 +18,7 @@ use crate::health;
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
 use crate::quorum::{BrokerStatus, PeerLink, StopFinding};
+use crate::workloads::ClusterPod;
 
 struct LinkedNode<'a> {
     pod: &'a ClusterPod,

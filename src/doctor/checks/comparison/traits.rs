@@ -11,7 +11,6 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::cluster::ClusterPod;
 use crate::diagnosis::{
     CheckedObject, DoctorArea, DoctorFinding, DoctorReport, DoctorSeverity, FaultStage, FindingRank, NextCommand,
 };
@@ -19,6 +18,7 @@ use crate::doctor::checks::comparison::join_pods;
 use crate::doctor::checks::{kafka_log, pods};
 use crate::health::Snapshot;
 use crate::kubernetes::{list, text};
+use crate::workloads::ClusterPod;
 
 /// What is known about a node. A part that could not be read is `None`, and is not compared.
 #[derive(Debug)]

@@ -27,7 +27,7 @@ const MAX_USER_CHARS: usize = 128;
 
 impl<'a> RevocationStore<'a> {
     pub(crate) async fn read(session: &'a ClusterSession) -> Result<Self, CommandError> {
-        let names = session.pods.iter().filter_map(|pod| pod.metadata.annotations.get(CLUSTER_ANNOTATION));
+        let names = session.pods.iter().filter_map(|pod| pod.metadata.annotations.cluster.as_ref());
         let mut store = Self { session, settings: Vec::new(), entries: RevocationList::default() };
         for name in BTreeSet::from_iter(names) {
             match session.config_map(name).await {

@@ -11,7 +11,6 @@ use tokio::time::Instant;
 
 use crate::agent_api::{OrderKind, RebalanceStep};
 use crate::base::Reason;
-use crate::cluster::ClusterPod;
 use crate::health::OrderStatus;
 use crate::on_call;
 use crate::on_call::SelectedAgent;
@@ -20,6 +19,7 @@ use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, PodSelectionArgs, StepError,
     with_cluster,
 };
+use crate::workloads::ClusterPod;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::agent_api;
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
-use crate::cluster::{ClusterPod, Pool};
+use crate::cluster::Pool;
 use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, PodName, ResourcePath};
 use crate::on_call::{parse_timeout, span};
 use crate::operations::membership::commands::rebalance::rebalance;
@@ -23,6 +23,7 @@ use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, CommandProgress, FieldOwners, ObjectName, RESPONSE_TIMEOUT,
     SettingsConfigMap, StepError, with_cluster,
 };
+use crate::workloads::ClusterPod;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::pods::ClusterPod;
+use crate::workloads::cluster_pod::ClusterPod;
 
 /// A pod of cluster `events`.
 pub(crate) fn pod(name: &str, status: Json) -> ClusterPod {

@@ -1,0 +1,253 @@
+//! The pods of a Kafka cluster for the plugin, which also needs their variables and volumes.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::kubernetes::{CLUSTER_ANNOTATION, INIT_CONTAINER, PodName};
+use crate::workloads::pod::Pod;
+
+/// Its size has no limit, so webhook and signer do not use it.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(try_from = "Value")]
+pub struct ClusterPod {
+    pod: Pod,
+    details: PodDetails,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodDetails {
+    containers: Vec<ContainerDetails>,
+    init_containers: Vec<ContainerDetails>,
+    volumes: Vec<PodVolume>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ContainerDetails {
+    name: String,
+    env: Vec<EnvironmentVariable>,
+    volume_mounts: Vec<VolumeMount>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct EnvironmentVariable {
+    name: String,
+    value: String,
+    value_from: Option<serde::de::IgnoredAny>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodVolume {
+    name: String,
+    empty_dir: Option<serde::de::IgnoredAny>,
+    ephemeral: Option<serde::de::IgnoredAny>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VolumeMount {
+    name: String,
+    mount_path: PathBuf,
+}
+
+/// The pods by namespace and cluster, sorted by StatefulSet and ordinal. Names that Kubernetes does not allow are
+/// ignored, because they would become part of suggested commands.
+pub fn pods_by_cluster(mut pods: Vec<ClusterPod>) -> BTreeMap<(String, String), Vec<ClusterPod>> {
+    pods.sort_by_cached_key(|pod| pod.name().parse::<PodName>().ok());
+    let mut clusters: BTreeMap<_, Vec<ClusterPod>> = BTreeMap::new();
+    for pod in pods {
+        let namespace = &pod.metadata.namespace;
+        let Some(cluster) = &pod.metadata.labels.cluster else { continue };
+        if [namespace, cluster, &pod.metadata.name].into_iter().all(|name| is_plain(name)) {
+            clusters.entry((namespace.clone(), cluster.clone())).or_default().push(pod);
+        }
+    }
+    clusters
+}
+
+/// Selects the cluster `wanted`, or the only one, from the pods of a namespace. Returns its name and its pods.
+pub fn choose_cluster(
+    pods: Vec<ClusterPod>,
+    wanted: Option<&str>,
+    namespace: &str,
+) -> Result<(String, Vec<ClusterPod>), String> {
+    let mut clusters: BTreeMap<_, _> =
+        pods_by_cluster(pods).into_iter().map(|((_, name), pods)| (name, pods)).collect();
+    let existing = Vec::from_iter(clusters.keys().cloned()).join(", ");
+    let chosen = match wanted {
+        Some(wanted) => clusters.remove_entry(wanted),
+        None if clusters.len() > 1 => None,
+        None => clusters.pop_first(),
+    };
+    chosen.ok_or_else(|| match wanted {
+        _ if existing.is_empty() => {
+            let label = CLUSTER_ANNOTATION;
+            format!(
+                "namespace {namespace} has no pod with the label {label}; select another one with -n. kubectl kraftlet \
+                 status -A lists all clusters"
+            )
+        }
+        Some(wanted) => format!("namespace {namespace} has no pod of cluster {wanted}; it has pods of {existing}"),
+        None => format!("namespace {namespace} has the clusters {existing}; want one of them with --cluster"),
+    })
+}
+
+/// Whether a text has only characters of names and label values.
+fn is_plain(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+}
+
+impl ClusterPod {
+    pub fn name(&self) -> &str {
+        &self.metadata.name
+    }
+
+    /// The name of the volume with this path of Kafka's container, if that volume is deleted with the pod.
+    pub fn temporary_volume(&self, path: &Path) -> Option<&str> {
+        let kafka = self.details.containers.iter().find(|one| Some(one.name.as_str()) == self.kafka_container())?;
+        let mounts = kafka.volume_mounts.iter().filter(|mount| path.starts_with(&mount.mount_path));
+        let innermost = mounts.max_by_key(|mount| mount.mount_path.components().count())?;
+        let volume = self.details.volumes.iter().find(|volume| volume.name == innermost.name)?;
+        (volume.empty_dir.is_some() || volume.ephemeral.is_some()).then_some(volume.name.as_str())
+    }
+
+    /// The environment of `kraftlet init` in this pod, and the variables whose values the manifest does not have.
+    pub fn environment(&self, namespace: &str) -> (BTreeMap<String, String>, Vec<String>) {
+        let (mut known, mut unknown) = (BTreeMap::new(), Vec::new());
+        let init = self.details.init_containers.iter().find(|one| one.name == INIT_CONTAINER);
+        for EnvironmentVariable { name, value, value_from } in init.into_iter().flat_map(|init| &init.env) {
+            match value_from {
+                None => drop(known.insert(name.clone(), value.clone())),
+                Some(_) if name.starts_with("KAFKA_") => unknown.push(format!("variable {name}")),
+                Some(_) => {}
+            }
+        }
+        let facts = [
+            ("POD_NAME", self.metadata.name.clone()),
+            ("POD_NAMESPACE", namespace.to_owned()),
+            ("POD_IP", self.status.pod_ip.clone()),
+            ("NODE_NAME", self.spec.node_name.clone()),
+            ("POD_ZONE", self.zone().unwrap_or_default().to_owned()),
+        ];
+        known.extend(facts.map(|(name, value)| (name.to_owned(), value)));
+        (known, unknown)
+    }
+}
+
+impl TryFrom<Value> for ClusterPod {
+    type Error = serde_json::Error;
+
+    fn try_from(pod: Value) -> Result<Self, Self::Error> {
+        let details = pod.get("spec").map(PodDetails::deserialize).transpose()?.unwrap_or_default();
+        Ok(Self { pod: Pod::deserialize(pod)?, details })
+    }
+}
+
+impl Deref for ClusterPod {
+    type Target = Pod;
+
+    fn deref(&self) -> &Pod {
+        &self.pod
+    }
+}
+
+impl DerefMut for ClusterPod {
+    fn deref_mut(&mut self) -> &mut Pod {
+        &mut self.pod
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value as Json, json};
+
+    use super::*;
+    use crate::workloads::testing::{pod, ready};
+
+    fn of(cluster: &str, name: &str) -> ClusterPod {
+        let mut pod = pod(name, ready());
+        pod.metadata.labels.cluster = Some(cluster.to_owned());
+        pod
+    }
+
+    #[test]
+    fn cluster_name_is_needed_only_if_there_are_several() {
+        let check = |pods: &[(&str, &str)], wanted: Option<&str>, want: Result<&str, &str>| {
+            let pods = pods.iter().map(|(cluster, name)| of(cluster, name)).collect();
+            let got = choose_cluster(pods, wanted, "prod").map(|(name, pods)| {
+                let pods: Vec<_> = pods.iter().map(ClusterPod::name).collect();
+                format!("{name}: {}", pods.join(" "))
+            });
+            assert_eq!(got, want.map(str::to_owned).map_err(str::to_owned));
+        };
+        let one = [("events", "events-10"), ("events", "events-2"), ("events", "broker-0")];
+        let two = [("events", "events-0"), ("logs", "logs-0")];
+        check(&one, None, Ok("events: broker-0 events-2 events-10"));
+        check(&two, Some("logs"), Ok("logs: logs-0"));
+        check(&two, None, Err("namespace prod has the clusters events, logs; want one of them with --cluster"));
+        check(&two, Some("x"), Err("namespace prod has no pod of cluster x; it has pods of events, logs"));
+        let none = "namespace prod has no pod with the label kraftlet.dev/cluster; select another one with -n. kubectl kraftlet \
+             status -A lists all clusters";
+        check(&[], None, Err(none));
+        check(&[], Some("events"), Err(none));
+        let hostile = [("x; rm -r .", "x-0"), ("events", "events-0"), ("events", "events-1\u{1b}[2J")];
+        check(&hostile, None, Ok("events: events-0"));
+    }
+
+    #[test]
+    fn reason_of_a_pod_that_does_not_run_has_its_last_message() {
+        let check = |status: Json, port: Result<u16, &str>, not_ready: Option<&str>| {
+            let pod = pod("events-0", status);
+            assert_eq!(pod.read_port(), port.map_err(str::to_owned));
+            assert_eq!(pod.not_ready_reason().as_deref(), not_ready);
+        };
+        check(ready(), Ok(9740), None);
+        let mut starting = ready();
+        starting["conditions"][0]["status"] = json!("False");
+        check(starting, Ok(9740), Some("it is running but not ready"));
+        let why = "the pod is not scheduled: 0/3 nodes are available";
+        let unscheduled = json!({
+            "phase": "Pending",
+            "conditions": [{"type": "PodScheduled", "status": "False", "message": "0/3 nodes are available"}],
+        });
+        check(unscheduled, Err(why), Some(why));
+        let refused = "container kraftlet-init is waiting (CrashLoopBackOff): error: /data is full [DiskFull]";
+        let init = json!({
+            "phase": "Pending",
+            "conditions": [{"type": "Ready", "status": "False"}],
+            "initContainerStatuses": [{
+                "name": "kraftlet-init",
+                "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 5m0s"}},
+                "lastState": {"terminated": {
+                    "exitCode": 2, "reason": "Error", "message": "error: /data is full [DiskFull]\n",
+                }},
+            }, {"name": "kraftlet", "state": {"waiting": {"reason": "PodInitializing"}}}],
+        });
+        check(init, Err(refused), Some(refused));
+        let hostile = json!({
+            "phase": "Running",
+            "conditions": [{"type": "Ready", "status": "False"}],
+            "containerStatuses": [{"name": "kafka\u{1b}[2J", "state": {"terminated": {
+                "exitCode": 1, "message": "no space\u{1b}[2J\nleft",
+            }}}],
+        });
+        let why = "container kafka [2J terminated with exit code 1: no space [2J left";
+        assert_eq!(pod("events-0", hostile).not_ready_reason().as_deref(), Some(why));
+        let mut crashed = ready();
+        crashed["conditions"][0]["status"] = json!("False");
+        crashed["containerStatuses"][0]["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+        check(crashed, Ok(9740), Some("container kafka is waiting (CrashLoopBackOff)"));
+        let mut leaving = pod("events-0", ready());
+        leaving.metadata.deletion_timestamp = Some("2026-11-23T18:08:54Z".parse::<jiff::Timestamp>().unwrap().into());
+        assert_eq!(leaving.not_ready_reason().as_deref(), Some("it is being deleted"));
+        let bare: ClusterPod = serde_json::from_value(json!({"metadata": {"name": "x-0"}})).unwrap();
+        assert_eq!(bare.read_port(), Err("the pod has no container kraftlet; kraftlet was not injected".to_owned()));
+    }
+}

@@ -1,0 +1,126 @@
+//! A StatefulSet with the fields that webhook and plugin use. KubeDB's PetSet has the same ones.
+
+use serde::Deserialize;
+
+use crate::kubernetes::PodName;
+use crate::workloads::bounded;
+use crate::workloads::metadata::KnownMetadata;
+use crate::workloads::pod::Pod;
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct StatefulSet {
+    pub metadata: KnownMetadata,
+    pub spec: StatefulSetSpec,
+    status: StatefulSetStatus,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct StatefulSetSpec {
+    pub replicas: u32,
+    #[serde(deserialize_with = "bounded::name")]
+    pub service_name: String,
+    ordinals: Ordinals,
+    update_strategy: UpdateStrategy,
+    template: ObjectTemplate,
+    #[serde(deserialize_with = "bounded::list")]
+    volume_claim_templates: Vec<ObjectTemplate>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Ordinals {
+    start: u32,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct UpdateStrategy {
+    r#type: String,
+    rolling_update: Option<RollingUpdate>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct RollingUpdate {
+    partition: u32,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ObjectTemplate {
+    metadata: KnownMetadata,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct StatefulSetStatus {
+    observed_generation: i64,
+    update_revision: String,
+}
+
+impl StatefulSet {
+    pub fn first_ordinal(&self) -> u32 {
+        self.spec.ordinals.start
+    }
+
+    /// Whether it has a pod with this ordinal among its replicas.
+    pub fn includes(&self, ordinal: u32) -> bool {
+        ordinal.checked_sub(self.first_ordinal()).is_some_and(|index| index < self.spec.replicas)
+    }
+
+    /// The names of the claims that it creates for a pod.
+    pub fn claim_names(&self, pod: &str) -> Vec<String> {
+        self.spec.volume_claim_templates.iter().map(|claim| format!("{}-{pod}", claim.metadata.name)).collect()
+    }
+
+    /// The ConfigMap with the settings of its next pods.
+    pub fn config_map(&self) -> Option<&str> {
+        self.spec.template.metadata.annotations.config_map()
+    }
+
+    /// Whether its pods get a changed template only when a person deletes them.
+    pub fn is_updated_on_delete(&self) -> bool {
+        self.spec.update_strategy.r#type == "OnDelete"
+    }
+
+    /// Whether its controller has not processed its last change yet.
+    pub fn is_status_outdated(&self) -> bool {
+        self.status.observed_generation < self.metadata.generation
+    }
+
+    /// Whether the pod was created from the template that the status names.
+    pub fn has_revision_of(&self, pod: &Pod) -> bool {
+        pod.metadata.labels.revision.as_deref().unwrap_or_default() == self.status.update_revision
+    }
+
+    /// Whether its controller deletes the pod to update it, and not because of a scale-down or its own removal.
+    pub fn updates(&self, pod: &Pod) -> bool {
+        self.replaces(pod) && self.has_new_template(pod) && !self.is_updated_on_delete()
+    }
+
+    /// Whether its controller creates the pod again after it has ended.
+    pub fn replaces(&self, pod: &Pod) -> bool {
+        let is_owner = pod.stateful_set().is_some_and(|owner| owner.uid == self.metadata.uid);
+        let is_kept = self.index(pod).is_some_and(|index| index < self.spec.replicas);
+        is_owner && is_kept && self.metadata.deletion_timestamp.is_none()
+    }
+
+    pub fn has_new_template(&self, pod: &Pod) -> bool {
+        // The controller deletes the first pod before it writes the new revision to the status (`performUpdate`).
+        self.is_status_outdated() || !self.has_revision_of(pod)
+    }
+
+    /// Whether a pod that is deleted before its turn in a rolling update gets the new template. Without
+    /// `rollingUpdate`, it may get the old one (`newVersionedStatefulSetPod`).
+    pub fn updates_when_deleted(&self, pod: &Pod) -> bool {
+        let rolling_update = self.spec.update_strategy.rolling_update.as_ref();
+        rolling_update.zip(self.index(pod)).is_some_and(|(update, index)| index >= update.partition)
+    }
+
+    /// The position of a pod, from the first ordinal on.
+    fn index(&self, pod: &Pod) -> Option<u32> {
+        pod.metadata.name.parse::<PodName>().ok()?.ordinal().checked_sub(self.spec.ordinals.start)
+    }
+}
