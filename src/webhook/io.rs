@@ -1,9 +1,7 @@
-//! The HTTP handler of the webhook: it reads the settings for a review from the API server, and answers the review.
+//! The HTTP handler of the webhook: it passes each review to its checks, and answers it.
 
-use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::header::HeaderValue;
@@ -12,13 +10,11 @@ use serde_json::Value;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter, TokenBucketRate};
+use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter};
 use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
-use crate::cluster::Cluster;
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{
-    AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, ManagedStatefulSet,
-    PlanResult, ScaleDown, SettingsResult,
+    AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, PlanResult, ScaleDown,
 };
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
 use crate::program::{response, text_response};
@@ -31,13 +27,14 @@ use crate::webhook::review_paths::{
     BINDING_PATH, CHECKED_ANNOTATION, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH,
 };
 use crate::webhook::settings_changes::SettingsChange;
+use crate::webhook::settings_reader::{SettingsReader, caller_limit};
 use crate::webhook::zones::{ZoneCopier, is_binding};
 use crate::webhook::{memory_estimate, refused_scale_down, state_keeper};
 use crate::{cluster, inject, pki};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
 ///
-/// API servers keep a few connections each, and probes open short ones. With these bounds and the next three the
+/// API servers keep a few connections each, and probes open short ones. With these bounds and the others named here the
 /// webhook stays below the 128Mi of manifests/chart/objects/webhook.yaml: 10 MiB for itself, 12 for the connections
 /// (48 KiB each), 32 for their buffers in the kernel (128 KiB each), 24 for the reviews while their buffers grow, 24
 /// for the parsed reviews, 23 for the responses of the API server (see `src/kubernetes/response.rs`), 2 for the
@@ -51,37 +48,15 @@ const MAX_REVIEW_MEMORY: usize = 12 * 1024 * 1024;
 /// The memory of all parsed reviews together. That of a pod takes about 100 KiB.
 const MAX_ALL_REVIEWS_MEMORY: usize = 2 * MAX_REVIEW_MEMORY;
 
-/// How many ConfigMaps are read at a time. Each takes milliseconds.
-const MAX_CONCURRENT_READS: usize = 4;
-
-/// How long settings are cached. The pods of a StatefulSet are created within this time.
-const CACHED_FOR: Duration = Duration::from_secs(1);
-
-/// The memory of all cached settings.
-const MAX_CACHED_BYTES: usize = 2 * 1024 * 1024;
-
-/// The least size that cached settings count with, because a refusal is cached with its message.
-const MIN_CACHED_BYTES: usize = 16 * 1024;
-
-/// A ConfigMap that is so much larger, or settings that take so much more memory, count as one more read: it takes
-/// about a millisecond to parse them. Otherwise the reads of a few pods could use all the time of the webhook, and the
-/// reviews of other namespaces would wait.
-const BYTES_PER_READ: usize = 128 * 1024;
-
 #[derive(Debug)]
 pub struct Webhook {
     api: ApiClient,
     injection_config: Mutex<InjectionConfig>,
-    settings: Mutex<HashMap<(String, String), WebhookCachedSettings>>,
     /// A permit for each byte of the parsed reviews. A review takes all its permits at once, so there is no deadlock.
     review_memory: Semaphore,
-    /// A permit for each ConfigMap that is being read.
-    settings_reads: Semaphore,
     /// Whether a review without a verified client certificate is refused.
     pub requires_certificate: bool,
-    /// How often one caller may have settings read: of all namespaces together, and of one. Both limits are per caller,
-    /// so that a pod that floods the webhook with reviews of a namespace does not block that namespace's pods.
-    read_limits: Mutex<[RateLimiter; 2]>,
+    reader: SettingsReader,
     /// Per caller. A message has up to 4 KiB, and without `--client-ca` any pod can cause them.
     refusal_logs: Mutex<RateLimiter>,
     removal_checks: RemovalChecks,
@@ -91,29 +66,17 @@ pub struct Webhook {
     pub metrics: WebhookMetrics,
 }
 
-#[derive(Debug, Clone)]
-struct WebhookCachedSettings {
-    at: Instant,
-    bytes: usize,
-    cluster: SettingsResult,
-}
-
 impl Webhook {
     pub fn new(api: ApiClient, config: InjectionConfig) -> Self {
-        // Each keeps count of 4096 callers or namespaces.
-        let limiter =
-            |burst, every_ms| RateLimiter::new(TokenBucketRate { burst, every: Duration::from_millis(every_ms) }, 4096);
         Self {
             disruption_checks: DisruptionChecks::new(api.clone()),
             zone_copier: ZoneCopier::new(api.clone()),
+            reader: SettingsReader::new(api.clone()),
             api,
             injection_config: Mutex::new(config),
-            settings: Mutex::default(),
             review_memory: Semaphore::new(MAX_ALL_REVIEWS_MEMORY),
-            settings_reads: Semaphore::new(MAX_CONCURRENT_READS),
             requires_certificate: false,
-            read_limits: Mutex::new([limiter(512, 20), limiter(64, 250)]),
-            refusal_logs: Mutex::new(limiter(256, 100)),
+            refusal_logs: Mutex::new(caller_limit(256, 100)),
             removal_checks: RemovalChecks::default(),
             forming_clusters: FormingClusters::default(),
             metrics: WebhookMetrics::default(),
@@ -144,7 +107,7 @@ impl Webhook {
     /// CA the review is refused. The read counts as one of settings, because a flood of reviews would otherwise cause as
     /// many reads.
     async fn ensure_signer_ca(&self, namespace: &str, from: IpAddr) {
-        if self.injection_config().signer_ca.is_none() && self.count_read(namespace, from).is_ok() {
+        if self.injection_config().signer_ca.is_none() && self.reader.count_read(namespace, from).is_ok() {
             let _ = self.refresh_signer_ca().await;
         }
     }
@@ -154,7 +117,7 @@ impl Webhook {
     }
 
     async fn injection_inputs(&self, namespace: &str, config_map: &str, from: IpAddr) -> InjectionInputs {
-        let cluster = self.settings(namespace, config_map, from).await;
+        let cluster = self.reader.settings(namespace, config_map, from).await;
         if cluster.as_deref().is_ok_and(inject::needs_signer) {
             self.ensure_signer_ca(namespace, from).await;
         }
@@ -219,7 +182,7 @@ impl Webhook {
             Ok(InjectionRequest::Manage { cluster: name }) => self.review_managed(&question, &name, from).await,
         };
         if let Ok(plan) = outcome {
-            let count_read = || self.count_read(&question.namespace, from);
+            let count_read = || self.reader.count_read(&question.namespace, from);
             outcome = SettingsChange { api: &self.api, request: &question, count_read }.check().await.map(|()| plan);
         }
         if let Some(change) = ScaleDown::of(&question)
@@ -249,7 +212,7 @@ impl Webhook {
         let is_pod = request.resource.resource == "pods";
         if !is_pod {
             // A deployment tool changes the settings milliseconds before their StatefulSet.
-            lock(&self.settings).remove(&(namespace.clone(), config_map.to_owned()));
+            self.reader.forget(namespace, config_map);
         }
         let (settings, config) = self.injection_inputs(namespace, config_map, from).await;
         let plan = inject::plan_managed(request, settings.clone(), &config)?;
@@ -258,7 +221,7 @@ impl Webhook {
             && is_pod
             && !request.dry_run
         {
-            self.count_read(namespace, from)?;
+            self.reader.count_read(namespace, from)?;
             self.forming_clusters.prepare(&self.api.with_namespace(namespace), &cluster).await?;
         }
         Ok(plan)
@@ -297,7 +260,7 @@ impl Webhook {
         from: IpAddr,
         mut plan: InjectionPlan,
     ) -> PlanResult {
-        match self.settings_of_stateful_set(namespace, &change.stateful_set, from).await {
+        match self.reader.settings_of_stateful_set(namespace, &change.stateful_set, from).await {
             Ok(Some((_, cluster))) if change.keeps_pool(&cluster) => {}
             Ok(Some((set, cluster))) => {
                 change.check_settings(&cluster)?;
@@ -336,31 +299,6 @@ impl Webhook {
         });
     }
 
-    /// `None` if its replicas need no check.
-    async fn settings_of_stateful_set(
-        &self,
-        namespace: &str,
-        name: &str,
-        from: IpAddr,
-    ) -> Result<Option<(ManagedStatefulSet, Arc<Cluster>)>, InjectionRefusal> {
-        let set = {
-            let _permit = self.settings_reads.acquire().await;
-            // One read for any size: nearly all of its bytes are skipped.
-            self.count_read(namespace, from)?;
-            let set = async { self.api.get(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await };
-            // One message for all lasting errors, so that a caller does not learn which names exist.
-            let unreadable = |error: ApiError| {
-                let is_retryable = error.is_retryable() && !error.is_forbidden() && !error.is_not_found();
-                let reason = if is_retryable { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
-                InjectionRefusal::new(reason, "the StatefulSet cannot be read".to_owned())
-            };
-            set.await.map(|set| ManagedStatefulSet::of(&set)).map_err(unreadable)?
-        };
-        let Some(set) = set else { return Ok(None) };
-        let cluster = self.settings(namespace, &set.config_map, from).await?;
-        Ok(Some((set, cluster)))
-    }
-
     /// Parses the body of a review. The permit stands for its memory.
     async fn parse_review(&self, body: Bytes) -> Result<(AdmissionRequest, SemaphorePermit<'_>), String> {
         let memory = memory_estimate::estimate_json(&body);
@@ -373,91 +311,8 @@ impl Webhook {
         Ok((inject::parse_review(&body)?, permit))
     }
 
-    /// The settings of a ConfigMap, from the cache or from the API server.
-    async fn settings(&self, namespace: &str, name: &str, from: IpAddr) -> SettingsResult {
-        let key = (namespace.to_owned(), name.to_owned());
-        if let Some(cached) = self.cached_settings(&key) {
-            return cached;
-        }
-        // The semaphore is never closed. During the wait another review may have read the same settings.
-        let _permit = self.settings_reads.acquire().await;
-        if let Some(cached) = self.cached_settings(&key) {
-            return cached;
-        }
-        self.count_read(namespace, from)?;
-        let at = Instant::now();
-        // An error of the API server is not cached.
-        let (cluster, bytes) = self.fetch_settings(namespace, name, from).await?;
-        let bytes = bytes.max(MIN_CACHED_BYTES);
-        let mut settings = lock(&self.settings);
-        settings.retain(|_, read| read.at.elapsed() < CACHED_FOR);
-        let used: usize = settings.values().map(|read| read.bytes).sum();
-        if used + bytes <= MAX_CACHED_BYTES {
-            settings.insert(key, WebhookCachedSettings { at, bytes, cluster: cluster.clone() });
-        }
-        cluster
-    }
-
-    fn count_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
-        let [per_caller, per_namespace] = &mut *lock(&self.read_limits);
-        let from = from.to_string();
-        let now = steady_now();
-        let key = format!("{from} {namespace}");
-        // An API server calls for all namespaces: one that has reached its limit must not use up that of the caller.
-        let counted = per_namespace.check(&key, now).and_then(|_| per_caller.acquire(&from, now));
-        counted.and_then(|()| per_namespace.acquire(&key, now)).map_err(|wait| {
-            let message =
-                format!("settings of namespace {namespace} are read too often; try again in {} s", wait.as_secs() + 1);
-            InjectionRefusal::new(Reason::SettingsReadLimitExceeded, message)
-        })
-    }
-
-    /// Counts the size of a ConfigMap or of settings that have been read, up to the limit.
-    fn count_bytes(&self, namespace: &str, from: IpAddr, bytes: usize) {
-        let [_, per_namespace] = &mut *lock(&self.read_limits);
-        let key = format!("{from} {namespace}");
-        let now = steady_now();
-        let _ = (0..bytes / BYTES_PER_READ).try_for_each(|_| per_namespace.acquire(&key, now));
-    }
-
     fn count_refusal_log(&self, from: IpAddr) -> bool {
         lock(&self.refusal_logs).acquire(&from.to_string(), steady_now()).is_ok()
-    }
-
-    fn cached_settings(&self, key: &(String, String)) -> Option<SettingsResult> {
-        let cached = lock(&self.settings).get(key).cloned();
-        cached.filter(|read| read.at.elapsed() < CACHED_FOR).map(|read| read.cluster)
-    }
-
-    /// The settings, and how much memory they take. Fails only if the API server does.
-    async fn fetch_settings(
-        &self,
-        namespace: &str,
-        name: &str,
-        from: IpAddr,
-    ) -> Result<(SettingsResult, usize), InjectionRefusal> {
-        let unreadable = |error: ApiError| {
-            let message = format!("ConfigMap {name} with the settings cannot be read: {}", error_chain(&error));
-            InjectionRefusal::new(Reason::SettingsUnreadable, message)
-        };
-        let path = ApiResource::CONFIG_MAPS.named(namespace, name).map_err(unreadable)?;
-        let config_map: Value = match self.api.get(&path).await {
-            // One message for both, so that a caller does not learn which names exist. The log has the difference.
-            Err(error) if error.is_not_found() || error.is_forbidden() => {
-                let (reason, causes) = (error.reason(), error_chain(&error));
-                tracing::info!(namespace, name, reason = reason.name(), "no settings: {causes}");
-                Value::Null
-            }
-            found => found.map_err(unreadable)?,
-        };
-        let yaml = inject::settings_text(&config_map);
-        let bytes = yaml.map_or(0, cluster::max_memory_bytes);
-        // Everything else in the ConfigMap was parsed too.
-        self.count_bytes(namespace, from, bytes.max(config_map.to_string().len()));
-        if yaml.is_none() {
-            return Ok((Err(inject::settings_missing(namespace, name)), bytes));
-        }
-        Ok((inject::parse_settings(&config_map), bytes))
     }
 }
 
@@ -497,7 +352,7 @@ mod tests {
         });
         let api = ApiClient::from_client(kube::Client::new(service, "kraftlet-system"), "kraftlet-system");
         let webhook = Webhook::new(api, InjectionConfig::default());
-        lock(&webhook.read_limits).iter_mut().for_each(RateLimiter::stop_refilling);
+        lock(&webhook.reader.read_limits).iter_mut().for_each(RateLimiter::stop_refilling);
         lock(&webhook.refusal_logs).stop_refilling();
         (Arc::new(webhook), reads)
     }
@@ -507,9 +362,9 @@ mod tests {
         let (webhook, _) = start("");
         let api_server = IpAddr::V4(Ipv4Addr::LOCALHOST);
         for _ in 0..10_000 {
-            let _ = webhook.count_read("one", api_server);
+            let _ = webhook.reader.count_read("one", api_server);
         }
-        assert_eq!(webhook.count_read("other", api_server), Ok(()));
+        assert_eq!(webhook.reader.count_read("other", api_server), Ok(()));
     }
 
     #[tokio::test]
@@ -521,7 +376,7 @@ mod tests {
         ] {
             let (webhook, reads) = start_with_data(json!({key: text}));
             for number in 0..100 {
-                let _ = webhook.settings("prod", &number.to_string(), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
+                let _ = webhook.reader.settings("prod", &number.to_string(), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
             }
             let reads = reads.load(Ordering::Relaxed);
             assert!(want.contains(&reads), "{reads} reads with {} bytes in {key}", text.len());
@@ -579,7 +434,7 @@ mod tests {
     async fn missing_and_forbidden_settings_have_one_refusal() {
         for code in [403, 404] {
             let (webhook, _) = start_with_response(code, json!({"kind": "Status", "code": code}));
-            let refusal = webhook.settings("prod", "events", IpAddr::V4(Ipv4Addr::LOCALHOST)).await.unwrap_err();
+            let refusal = webhook.reader.settings("prod", "events", IpAddr::V4(Ipv4Addr::LOCALHOST)).await.unwrap_err();
             assert_eq!(refusal, inject::settings_missing("prod", "events"));
         }
     }

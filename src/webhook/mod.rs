@@ -12,6 +12,7 @@ mod refused_scale_down;
 mod identities;
 mod state_keeper;
 mod settings_changes;
+mod settings_reader;
 mod io;
 mod serving_issuer;
 

@@ -1,0 +1,181 @@
+//! Reads the settings that reviews need from the API server, with a short cache and with limits for each caller.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use crate::base::network::{RateLimiter, TokenBucketRate};
+use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
+use crate::cluster::Cluster;
+use crate::inject::{InjectionRefusal, ManagedStatefulSet, SettingsResult};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource};
+use crate::{cluster, inject};
+
+#[derive(Debug)]
+pub(crate) struct SettingsReader {
+    api: ApiClient,
+    settings: Mutex<HashMap<(String, String), WebhookCachedSettings>>,
+    /// A permit for each ConfigMap that is being read.
+    settings_reads: Semaphore,
+    /// How often one caller may have settings read: of all namespaces together, and of one. Both limits are per caller,
+    /// so that a pod that floods the webhook with reviews of a namespace does not block that namespace's pods.
+    pub read_limits: Mutex<[RateLimiter; 2]>,
+}
+
+#[derive(Debug, Clone)]
+struct WebhookCachedSettings {
+    at: Instant,
+    bytes: usize,
+    cluster: SettingsResult,
+}
+
+/// How many ConfigMaps are read at a time. Each takes milliseconds.
+const MAX_CONCURRENT_READS: usize = 4;
+
+/// How long settings are cached. The pods of a StatefulSet are created within this time.
+const CACHED_FOR: Duration = Duration::from_secs(1);
+
+/// The memory of all cached settings.
+const MAX_CACHED_BYTES: usize = 2 * 1024 * 1024;
+
+/// The least size that cached settings count with, because a refusal is cached with its message.
+const MIN_CACHED_BYTES: usize = 16 * 1024;
+
+/// A ConfigMap that is so much larger, or settings that take so much more memory, count as one more read: it takes
+/// about a millisecond to parse them. Otherwise the reads of a few pods could use all the time of the webhook, and the
+/// reviews of other namespaces would wait.
+const BYTES_PER_READ: usize = 128 * 1024;
+
+/// A limit that keeps count of 4096 callers or namespaces.
+pub(crate) fn caller_limit(burst: u32, every_ms: u64) -> RateLimiter {
+    RateLimiter::new(TokenBucketRate { burst, every: Duration::from_millis(every_ms) }, 4096)
+}
+
+impl SettingsReader {
+    pub(crate) fn new(api: ApiClient) -> Self {
+        Self {
+            api,
+            settings: Mutex::default(),
+            settings_reads: Semaphore::new(MAX_CONCURRENT_READS),
+            read_limits: Mutex::new([caller_limit(512, 20), caller_limit(64, 250)]),
+        }
+    }
+
+    /// Makes the next review read these settings again.
+    pub(crate) fn forget(&self, namespace: &str, name: &str) {
+        lock(&self.settings).remove(&(namespace.to_owned(), name.to_owned()));
+    }
+
+    /// `None` if its replicas need no check.
+    pub(crate) async fn settings_of_stateful_set(
+        &self,
+        namespace: &str,
+        name: &str,
+        from: IpAddr,
+    ) -> Result<Option<(ManagedStatefulSet, Arc<Cluster>)>, InjectionRefusal> {
+        let set = {
+            let _permit = self.settings_reads.acquire().await;
+            // One read for any size: nearly all of its bytes are skipped.
+            self.count_read(namespace, from)?;
+            let set = async { self.api.get(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await };
+            // One message for all lasting errors, so that a caller does not learn which names exist.
+            let unreadable = |error: ApiError| {
+                let is_retryable = error.is_retryable() && !error.is_forbidden() && !error.is_not_found();
+                let reason = if is_retryable { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
+                InjectionRefusal::new(reason, "the StatefulSet cannot be read".to_owned())
+            };
+            set.await.map(|set| ManagedStatefulSet::of(&set)).map_err(unreadable)?
+        };
+        let Some(set) = set else { return Ok(None) };
+        let cluster = self.settings(namespace, &set.config_map, from).await?;
+        Ok(Some((set, cluster)))
+    }
+
+    /// The settings of a ConfigMap, from the cache or from the API server.
+    pub(crate) async fn settings(&self, namespace: &str, name: &str, from: IpAddr) -> SettingsResult {
+        let key = (namespace.to_owned(), name.to_owned());
+        if let Some(cached) = self.cached_settings(&key) {
+            return cached;
+        }
+        // The semaphore is never closed. During the wait another review may have read the same settings.
+        let _permit = self.settings_reads.acquire().await;
+        if let Some(cached) = self.cached_settings(&key) {
+            return cached;
+        }
+        self.count_read(namespace, from)?;
+        let at = Instant::now();
+        // An error of the API server is not cached.
+        let (cluster, bytes) = self.fetch_settings(namespace, name, from).await?;
+        let bytes = bytes.max(MIN_CACHED_BYTES);
+        let mut settings = lock(&self.settings);
+        settings.retain(|_, read| read.at.elapsed() < CACHED_FOR);
+        let used: usize = settings.values().map(|read| read.bytes).sum();
+        if used + bytes <= MAX_CACHED_BYTES {
+            settings.insert(key, WebhookCachedSettings { at, bytes, cluster: cluster.clone() });
+        }
+        cluster
+    }
+
+    pub(crate) fn count_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
+        let [per_caller, per_namespace] = &mut *lock(&self.read_limits);
+        let from = from.to_string();
+        let now = steady_now();
+        let key = format!("{from} {namespace}");
+        // An API server calls for all namespaces: one that has reached its limit must not use up that of the caller.
+        let counted = per_namespace.check(&key, now).and_then(|_| per_caller.acquire(&from, now));
+        counted.and_then(|()| per_namespace.acquire(&key, now)).map_err(|wait| {
+            let message =
+                format!("settings of namespace {namespace} are read too often; try again in {} s", wait.as_secs() + 1);
+            InjectionRefusal::new(Reason::SettingsReadLimitExceeded, message)
+        })
+    }
+
+    /// Counts the size of a ConfigMap or of settings that have been read, up to the limit.
+    fn count_bytes(&self, namespace: &str, from: IpAddr, bytes: usize) {
+        let [_, per_namespace] = &mut *lock(&self.read_limits);
+        let key = format!("{from} {namespace}");
+        let now = steady_now();
+        let _ = (0..bytes / BYTES_PER_READ).try_for_each(|_| per_namespace.acquire(&key, now));
+    }
+
+    fn cached_settings(&self, key: &(String, String)) -> Option<SettingsResult> {
+        let cached = lock(&self.settings).get(key).cloned();
+        cached.filter(|read| read.at.elapsed() < CACHED_FOR).map(|read| read.cluster)
+    }
+
+    /// The settings, and how much memory they take. Fails only if the API server does.
+    async fn fetch_settings(
+        &self,
+        namespace: &str,
+        name: &str,
+        from: IpAddr,
+    ) -> Result<(SettingsResult, usize), InjectionRefusal> {
+        let unreadable = |error: ApiError| {
+            let message = format!("ConfigMap {name} with the settings cannot be read: {}", error_chain(&error));
+            InjectionRefusal::new(Reason::SettingsUnreadable, message)
+        };
+        let path = ApiResource::CONFIG_MAPS.named(namespace, name).map_err(unreadable)?;
+        let config_map: Value = match self.api.get(&path).await {
+            // One message for both, so that a caller does not learn which names exist. The log has the difference.
+            Err(error) if error.is_not_found() || error.is_forbidden() => {
+                let (reason, causes) = (error.reason(), error_chain(&error));
+                tracing::info!(namespace, name, reason = reason.name(), "no settings: {causes}");
+                Value::Null
+            }
+            found => found.map_err(unreadable)?,
+        };
+        let yaml = inject::settings_text(&config_map);
+        let bytes = yaml.map_or(0, cluster::max_memory_bytes);
+        // Everything else in the ConfigMap was parsed too.
+        self.count_bytes(namespace, from, bytes.max(config_map.to_string().len()));
+        if yaml.is_none() {
+            return Ok((Err(inject::settings_missing(namespace, name)), bytes));
+        }
+        Ok((inject::parse_settings(&config_map), bytes))
+    }
+}
