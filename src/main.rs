@@ -1,4 +1,6 @@
 //! The program: passes its arguments to the command and its result to the shell.
+//!
+//! This file does I/O.
 
 use std::process::ExitCode;
 

@@ -10,43 +10,8 @@ use kraftlet::base::{NamedEnum, Reason};
 use syn::visit::{self, Visit};
 use syn::{ItemMod, ItemUse, UseTree};
 
-/// What may use the clock, the disk and the network, beside the files named `io.rs`.
-const DOES_IO: &[&str] = &[
-    "src/agent_api/client.rs",
-    "src/agent_api/recovery.rs",
-    "src/agent_api/server.rs",
-    "src/base/clock.rs",
-    "src/base/network/http_client.rs",
-    "src/certificates/sources/",
-    "src/cli/",
-    "src/client_sidecar/mod.rs",
-    "src/client_sidecar/server.rs",
-    "src/init/",
-    "src/kubernetes/response.rs",
-    "src/main.rs",
-    "src/node/",
-    "src/on_call/",
-    "src/plugin/",
-    "src/program/",
-    "src/sidecar/",
-    "src/signer/ca_maintenance.rs",
-    "src/signer/ca_store.rs",
-    "src/signer/client_signing.rs",
-    "src/signer/injected_client_signing.rs",
-    "src/signer/lease_client.rs",
-    "src/signer/mod.rs",
-    "src/signer/pod_certificates.rs",
-    "src/signer/server.rs",
-    "src/webhook/state_keeper.rs",
-    "src/signer/trust_publisher.rs",
-    "src/webhook/identities.rs",
-    "src/webhook/refused_scale_down.rs",
-    "src/webhook/settings_changes.rs",
-    "src/webhook/mod.rs",
-    "src/webhook/removal_checks.rs",
-    "src/webhook/serving_issuer.rs",
-    "src/webhook/zones.rs",
-];
+/// The last line in the header of each file that uses the clock, the disk, the network or random numbers.
+const IO_MARK: &str = "//! This file does I/O.\n";
 
 /// A source file and its text.
 struct Source {
@@ -77,10 +42,7 @@ impl Source {
     }
 
     fn may_do_io(&self) -> bool {
-        let name = self.name();
-        name.ends_with("/io.rs")
-            || DOES_IO.iter().any(|path| name.starts_with(path)) && !name.starts_with("src/plugin/decisions/")
-            || name.starts_with("src/doctor/") && !name.starts_with("src/doctor/checks/")
+        self.text.contains(IO_MARK)
     }
 }
 
@@ -236,7 +198,7 @@ fn modules_of_e2e_use_only_modules_listed_above() {
 
 #[test]
 fn files_of_a_module_are_private() {
-    // The folders of `base` have faces of their own, and serde needs the other two as modules.
+    // The folders of `base` and the operations have their own exports, and serde needs the other two as modules.
     let public = ["base/yaml", "base/reporting", "base/disk", "base/network"];
     let for_serde = ["base/reporting/json_format", "base/reporting/open_enum"];
     let mut found = Vec::new();
@@ -248,6 +210,8 @@ fn files_of_a_module_are_private() {
             }
         }
     }
+    let operations = listed_modules(&root().join("src/operations/mod.rs"));
+    found.retain(|module| operations.iter().all(|name| *module != format!("operations/{name}")));
     assert_eq!(found, [public.as_slice(), &for_serde].concat(), "export the items in the `pub use` block instead");
 }
 
@@ -291,7 +255,7 @@ fn imports_are_absolute_and_grouped_by_module() {
 }
 
 #[test]
-fn only_io_files_and_programs_do_io() {
+fn only_marked_files_do_io() {
     const IO_NAMES: &[&str] = &[
         "std::fs",
         "std::net::Tcp",
@@ -305,6 +269,12 @@ fn only_io_files_and_programs_do_io() {
         "println!",
         "print!(",
         "eprintln!",
+        "steady_now(",
+        "print_note(",
+        "tracing::",
+        "disk::read(",
+        "disk::apply(",
+        "read_file(",
     ];
     let mut violations = Vec::new();
     for source in sources().iter().filter(|source| !source.may_do_io()) {
@@ -314,7 +284,7 @@ fn only_io_files_and_programs_do_io() {
             }
         }
     }
-    assert_none(&violations, "only io.rs may use the clock, the disk, the network, the environment and random numbers");
+    assert_none(&violations, "a pure file does I/O; pass the value as an argument, or mark the file in its header");
 }
 
 #[test]
@@ -345,6 +315,16 @@ fn no_open_tasks_ignored_tests_or_sleeps() {
         }
     }
     assert_none(&violations, "finish the task, or wait for a condition");
+}
+
+#[test]
+fn severity_is_not_written_as_text() {
+    let mut violations = Vec::new();
+    for source in sources().iter().filter(|source| source.name() != "src/base/finding.rs") {
+        let lines = source.code().filter(|(_, line)| line.contains("\"warning: ") || line.contains("\"note: "));
+        violations.extend(lines.map(|(number, _)| format!("{}:{number}", source.name())));
+    }
+    assert_none(&violations, "use a Finding, or Severity::label");
 }
 
 #[test]

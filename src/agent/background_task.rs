@@ -1,4 +1,6 @@
 //! A slow task beside a loop that does not wait for it.
+//!
+//! This file does I/O.
 
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant};

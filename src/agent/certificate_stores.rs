@@ -3,6 +3,8 @@
 //!
 //! There are two kinds: [`ManagedStores`], which kraftlet writes itself, and [`AttachedStores`], which it only reads.
 //! The loops treat both alike.
+//!
+//! This file does I/O.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -1,4 +1,6 @@
 //! The node's configuration, with the state that the sidecar's loops share beside the snapshot.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

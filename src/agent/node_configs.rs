@@ -1,4 +1,6 @@
 //! Reads the configs that a node uses, and names the command with which a person changes them.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

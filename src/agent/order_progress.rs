@@ -1,4 +1,6 @@
 //! The orders that the loops receive, and their progress.
+//!
+//! This file does I/O.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

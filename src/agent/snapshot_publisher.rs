@@ -1,4 +1,6 @@
 //! Publishes what the sidecar's loops report: the snapshot, and the log.
+//!
+//! This file does I/O.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,6 @@
 //! In-memory stores, source and node for tests of the loops.
+//!
+//! This file does I/O.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

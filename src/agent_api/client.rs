@@ -1,4 +1,6 @@
 //! Requests to agents, each on its own connection. Agents are not trusted: size and time of a response are limited.
+//!
+//! This file does I/O.
 
 use std::{fmt, io};
 

@@ -2,6 +2,8 @@
 //!
 //! That port listens on loopback, so the seed leaves a pod only through a person's port-forward. The server passes each
 //! request to a loop of its program, because the responses need the disks.
+//!
+//! This file does I/O.
 
 use hyper::body::Bytes;
 use hyper::{Request, StatusCode};

@@ -2,6 +2,8 @@
 //!
 //! Responses come from memory: they are made from the latest snapshot, and an order is only queued. The preStop hook
 //! waits, and a verdict on a stop waits for a query of the peers. So do the requests of a recovery, and those about clients, whose lists are too large for the snapshot.
+//!
+//! This file does I/O.
 
 use std::net::IpAddr;
 use std::sync::Arc;

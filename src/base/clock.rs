@@ -2,6 +2,8 @@
 //!
 //! NTP or a person may set the wall clock at any time. The dates of certificates and the timestamps that other programs
 //! read need it nevertheless, so [`ClockStep`] converts a steady time when it is published.
+//!
+//! This file does I/O.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};

@@ -1,4 +1,6 @@
 //! The subcommands of `kraftlet`, their output and their exit codes.
+//!
+//! This file does I/O.
 
 use std::ffi::OsString;
 use std::io;
@@ -240,7 +242,6 @@ fn write_termination_log(failure: &CommandError) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::HasReason;
 
     fn parse_line(line: &str) -> Result<CliCommand, String> {
         parse(line.split(' ').map(OsString::from).collect()).map_err(|error| error.to_string())

@@ -1,4 +1,6 @@
 //! `kraftlet inject`: changes manifests as the webhook changes objects. `kraftlet uninject` reverts it.
+//!
+//! This file does I/O.
 
 use std::fmt::Display;
 use std::io;

@@ -1,4 +1,6 @@
 //! `kraftlet new-cluster`: prints settings or manifests for a new cluster.
+//!
+//! This file does I/O.
 
 use std::fmt::Write;
 use std::path::PathBuf;

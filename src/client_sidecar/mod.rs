@@ -3,10 +3,12 @@
 //! The key is created in the pod. The signer determines everything else from the pod's token and the cluster's settings.
 //! A CA rotation needs no state here: the sidecar installs the anchors that the signer names, and replaces its leaf when
 //! the signer issues with another CA.
+//!
+//! This file does I/O.
 
 mod files;
 mod renewal;
-mod io;
+mod application_folder;
 mod server;
 
 use std::path::PathBuf;
@@ -21,7 +23,7 @@ use tokio::time::{sleep, timeout};
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::base::{HasReason, Reason, ReportedError, error_chain, lock};
 use crate::certificates::SignerClient;
-use crate::client_sidecar::io::{ClientFolder, InstalledClient};
+use crate::client_sidecar::application_folder::{ClientFolder, InstalledClient};
 use crate::client_sidecar::renewal::ClientSchedule;
 use crate::client_sidecar::server::ClientSidecarState;
 use crate::clients::PresentedCertificate;

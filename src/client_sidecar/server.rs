@@ -1,4 +1,6 @@
 //! The sidecar's port. It is at the loopback address, so only the pod itself and a port-forward reach it.
+//!
+//! This file does I/O.
 
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex};
@@ -12,7 +14,7 @@ use tokio::sync::{Notify, watch};
 use crate::base::network::{HttpPort, HttpResponse, RefusalBody};
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, lock, network};
-use crate::client_sidecar::io::{ClientFolder, InstalledClient};
+use crate::client_sidecar::application_folder::{ClientFolder, InstalledClient};
 use crate::client_sidecar::renewal;
 use crate::clients::PresentedCertificate;
 use crate::health::{CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus};

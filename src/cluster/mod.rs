@@ -32,7 +32,7 @@ mod topology_rules;
 mod node_properties;
 mod validate;
 mod parse;
-mod io;
+mod input_files;
 mod image;
 mod pool_size;
 
@@ -50,7 +50,7 @@ pub use image::entry_point::{
     entry_point_environment, properties_from_variables, used_by_init, variables_without_effect,
 };
 pub use image::profile::ImageProfile;
-pub use io::{random_identity, read_file, read_folder, read_no_follow, read_standard_input};
+pub use input_files::{random_identity, read_file, read_folder, read_no_follow, read_standard_input};
 pub use kafka_rules::{ignored_properties, rejected_properties};
 pub use listener::Listener;
 pub use listener_settings::{ClientAuth, SecurityProtocol};

@@ -1,4 +1,6 @@
 //! Queries every agent for the status of its node and for its own liveness.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

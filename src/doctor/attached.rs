@@ -1,6 +1,8 @@
 //! `kraftlet doctor` in an attached sidecar, which has the node's properties and no settings.
 //!
 //! It checks the stores and the node's own listeners. The state of the quorum is the one that the agent reports.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

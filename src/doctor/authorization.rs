@@ -1,4 +1,6 @@
 //! Checks whether the authorizer of each controller accepts the principal of the checked nodes.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

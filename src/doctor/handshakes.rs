@@ -1,5 +1,7 @@
 //! Makes handshakes with every listener that a node has or connects to: its own listeners at their bind address,
 //! those of its peers at the advertised name.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -2,6 +2,8 @@
 //!
 //! It reads the files and disks of a node, makes handshakes with all listeners, and queries the controllers and the
 //! agents. Then [`crate::doctor::checks`] evaluates the observations. It writes nothing and orders nothing.
+//!
+//! This file does I/O.
 
 mod checks;
 mod next_start;

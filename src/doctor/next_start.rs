@@ -1,4 +1,6 @@
 //! Reads the inputs of a checked node, and finds what `init` would refuse in its next pod.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,6 @@
 //! The checked nodes and their files: properties, stores, log directories, and the engine's jar.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;

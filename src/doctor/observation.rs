@@ -1,5 +1,7 @@
 //! One observation of the cluster: first the files, then all listeners, controllers and agents concurrently, then
 //! the engines' reports.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,4 +1,6 @@
 //! Observes the controllers until the observations suffice for an evaluation.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,6 @@
 //! The queries of `init` for a broker with an empty disk: its registration, its partitions and their leaders.
+//!
+//! This file does I/O.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -1,4 +1,6 @@
 //! `kraftlet explain`: shows what `init` would do, and why. It changes nothing.
+//!
+//! This file does I/O.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -8,7 +10,7 @@ use clap::Args;
 use serde_json::{Value as Json, json};
 
 use crate::base::reporting::rfc3339;
-use crate::base::{Finding, HasReason, Severity, error_chain};
+use crate::base::{Finding, Severity, error_chain};
 use crate::cluster::{CertificateConfig, PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::init::storage;
 use crate::kafka::KafkaVersion;

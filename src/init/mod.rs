@@ -1,4 +1,6 @@
 //! `kraftlet init`: writes everything that Kafka needs on the disk before it starts.
+//!
+//! This file does I/O.
 
 mod peers;
 mod broker_queries;
@@ -15,7 +17,7 @@ use clap::Args;
 use crate::base::disk::DiskStep;
 use crate::base::reporting::rfc3339;
 use crate::base::yaml::YamlNode;
-use crate::base::{Finding, HasReason, Reason, Severity, disk};
+use crate::base::{Finding, Reason, Severity, disk};
 use crate::cluster::{PropertyLine, SECRETS_FILE};
 use crate::node::{
     ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs, lock,

@@ -1,4 +1,6 @@
 //! The queries of `init` to the other nodes: about the quorum, and whether the cluster has formed.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

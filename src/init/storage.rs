@@ -1,4 +1,6 @@
 //! The storage part of `init`: observes the log directories, queries other nodes, and plans the formatting.
+//!
+//! This file does I/O.
 
 use std::path::PathBuf;
 use std::time::SystemTime;

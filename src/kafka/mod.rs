@@ -32,12 +32,14 @@ pub use protocol::config_requests::{ConfigResource, ConfigSource, ConfigSynonym,
 pub use protocol::configs::{
     MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs, parse_min_insync_replicas,
 };
+pub use protocol::connection::{
+    KafkaConnection, describe_log_dirs, describe_quorum, random_cluster_id, random_directory_id,
+};
 pub use protocol::connection_error::ConnectionError;
 pub use protocol::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster};
 pub use protocol::describe_log_dirs::{BrokerLogDirs, LogDirSpace, PartitionSet, decode_describe_log_dirs};
 pub use protocol::describe_quorum::{QuorumInfo, ReplicaState, decode_describe_quorum};
 pub use protocol::endpoint::{Endpoint, EndpointTls};
-pub use protocol::io::{KafkaConnection, describe_log_dirs, describe_quorum, random_cluster_id, random_directory_id};
 pub use protocol::metadata_changes::{MetadataChange, PartitionChange, decode_fetch};
 pub use protocol::node_configs::NodeConfig;
 pub use protocol::raft_voters::decode_voter_change;

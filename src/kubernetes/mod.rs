@@ -12,7 +12,7 @@ mod resource;
 mod fair_share;
 mod list_items;
 mod response;
-mod io;
+mod api_client;
 mod fields;
 mod container_exit;
 mod machine;
@@ -27,6 +27,7 @@ pub use annotations::{
     SIDECAR_CONTAINER, SIGNER_LEASE, TRUST_CONFIG_MAP, USER_ANNOTATION, ZONE_ANNOTATION, ZONE_LABEL, policy_key,
     roots_key, trust_bundle_name,
 };
+pub use api_client::{ApiClient, SERVICE_ACCOUNT_DIR, TENANT_PAGE_SIZE};
 pub use client_pod::{
     CLIENT_ANNOTATION, CLIENT_CONTAINERS_ANNOTATION, CLIENT_FOLDER, CLIENT_INIT_CONTAINER, CLIENT_REPORT_FOLDER,
     CLIENT_SIDECAR_CONTAINER, CLIENT_SIDECAR_PORT, SettingsReference,
@@ -35,10 +36,9 @@ pub use container_exit::{ContainerExit, ExitSequel};
 pub use error::{ApiError, ApiResult};
 pub use fair_share::namespace_to_reduce;
 pub use fields::{annotation, annotation_lists, has_named, list, lists, object_name, text};
-pub use io::{ApiClient, SERVICE_ACCOUNT_DIR, TENANT_PAGE_SIZE};
 pub use machine::MachineZone;
 pub use object_meta::{ObjectMeta, OwnerReference};
-pub use pod::io::{read_downward_api, read_environment};
+pub use pod::downward_api::{read_downward_api, read_environment};
 pub use pod::metadata::{PodMetadata, parse_pod_metadata};
 pub use pod::name::{MAX_ORDINAL, PodName, is_dns_name};
 pub use quantity::{positive_number, quantity_bytes};

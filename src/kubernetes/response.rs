@@ -3,6 +3,8 @@
 //! Tenants decide how large their objects are, and cause many requests at the same time. So a request waits for a
 //! permit before it is sent, and a response that turns out to be large waits for one of a few further permits before
 //! the rest is read. The holder of such a permit waits for nothing else, so there is no deadlock.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

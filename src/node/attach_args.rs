@@ -1,4 +1,6 @@
 //! The arguments of a sidecar that is attached to a Kafka which kraftlet did not configure.
+//!
+//! This file does I/O.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

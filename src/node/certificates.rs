@@ -1,11 +1,13 @@
 //! The certificate part of `init`: fetches certificates, checks them, and plans the steps that install them.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crate::base::disk::{DiskStep, FileContent};
-use crate::base::{Finding, HasReason, ReportedError, error_chain};
+use crate::base::{Finding, HasReason, ReportedError};
 use crate::certificates::{
     BundleSource, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores, LeafAudience,
     LeafSpec, ListenerTls, LocalCa, MountedFolder, PrincipalAuthorization, RenewalSchedule, SignerClient, SourceError,
@@ -304,7 +306,6 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::base::HasReason;
     use crate::base::disk;
     use crate::pki::{KeyAlgorithm, RenewPoint, testing};
 

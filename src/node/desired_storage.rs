@@ -1,4 +1,6 @@
 //! The storage that this node must have, by its inputs.
+//!
+//! This file does I/O.
 
 use std::path::PathBuf;
 

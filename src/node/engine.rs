@@ -1,4 +1,6 @@
 //! The engine's part of `init`: installs its jar, and names the environment variable that Kafka needs to load it.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::path::Path;

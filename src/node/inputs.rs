@@ -1,4 +1,6 @@
 //! The inputs of all commands that concern one node: the settings, the pod, and the resulting properties.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -2,6 +2,8 @@
 //!
 //! Such a command has the sidecar's environment variables and files. It must not depend on the mounted settings: an
 //! attached pod has none, and they may be invalid just when the command is needed.
+//!
+//! This file does I/O.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};

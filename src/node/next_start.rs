@@ -2,6 +2,8 @@
 //!
 //! These are the checks of `init` that write nothing and contact no other program. The next pod may have other mounts
 //! than this one. So a file that this pod cannot have is never a refusal: a restart would be blocked for ever.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,6 @@
 //! Notes of `init` for its next attempts in the same pod.
+//!
+//! This file does I/O.
 
 use std::path::Path;
 

@@ -2,6 +2,8 @@
 //!
 //! Such characters are kept. A cluster may have stored a SCRAM credential with them, and every other program that
 //! reads the same Secret gets them too. Only the encodings that Kafka cannot use are converted.
+//!
+//! This file does I/O.
 
 use std::path::Path;
 

@@ -1,4 +1,6 @@
 //! The lock on the run folder, which `init` and the sidecar take.
+//!
+//! This file does I/O.
 
 use std::fs::File;
 use std::path::Path;

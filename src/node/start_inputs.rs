@@ -2,6 +2,8 @@
 //!
 //! They are in the run folder, whose path is itself a setting. The mounted settings may have become invalid, so there
 //! are several ways to find the folder.
+//!
+//! This file does I/O.
 
 use std::path::{Path, PathBuf};
 

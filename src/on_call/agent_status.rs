@@ -1,4 +1,6 @@
 //! Reads the status of an agent for a person, who must not be misled by a compromised agent.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! Selects the agents that a command connects to: the one of this pod, or those of all nodes in the settings.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -2,6 +2,8 @@
 //!
 //! If a renewal fails, only one node should be affected. So the other agents get the order when the first one has
 //! reported success. They get it at once, so that the time does not grow with the number of nodes.
+//!
+//! This file does I/O.
 
 use std::io::Write;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! `kraftlet status`: shows the status that the agents report for their nodes.
+//!
+//! This file does I/O.
 
 use std::fmt::Write;
 use std::time::{Duration, SystemTime};

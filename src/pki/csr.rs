@@ -133,7 +133,7 @@ mod tests {
 
     use super::*;
     use crate::base::HasReason;
-    use crate::pki::io::generate_key;
+    use crate::pki::crypto::generate_key;
     use crate::pki::key_kind::KeyAlgorithm;
 
     fn refused(pem: &str) -> &'static str {

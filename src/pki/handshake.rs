@@ -220,7 +220,7 @@ mod tests {
     use rustls::server::WebPkiClientVerifier;
 
     use super::*;
-    use crate::pki::io::{crypto_provider, tls_client};
+    use crate::pki::crypto::{crypto_provider, tls_client};
     use crate::pki::testing;
 
     #[test]

@@ -27,7 +27,7 @@ mod sign;
 mod csr;
 mod peer_verifier;
 mod handshake;
-mod io;
+mod crypto;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -35,10 +35,10 @@ pub use ca_directory::{hashed_names, with_roots};
 pub use certificate::{Certificate, ExtendedKeyUsage, Fingerprint};
 pub use chain::{MAX_PEM_BYTES, check_chain_order, parse_optional_pem, parse_pem, parse_public_pem, sort_chain};
 pub use crl::{CrlBundle, CrlSigner, find_crl_signer};
+pub use crypto::{PkiError, crypto_provider, generate_key, random_hex, random_serial, tls_client, tls_server};
 pub use csr::{KeyOnlyRequest, MAX_CSR_BYTES, create_csr_with_names, create_key_only_csr, malformed_csr};
 pub use handshake::{PresentedCertificates, TlsClient};
 pub use hostname::Host;
-pub use io::{PkiError, crypto_provider, generate_key, random_hex, random_serial, tls_client, tls_server};
 pub use java_rules::{check_java_rules, java_parse_defect};
 pub use jks::JksStore;
 pub use key_kind::{KeyAlgorithm, KeyKind};

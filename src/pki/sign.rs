@@ -239,7 +239,7 @@ mod tests {
     use crate::pki::testing;
 
     fn key(algorithm: KeyAlgorithm) -> PrivateKey {
-        crate::pki::io::generate_key(algorithm).unwrap()
+        crate::pki::crypto::generate_key(algorithm).unwrap()
     }
 
     fn ca(lifetime: Duration) -> CertificateAuthority {

@@ -1,11 +1,13 @@
 //! `kubectl kraftlet status --all-namespaces`: one row for each cluster.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 
 use serde_json::{Value as Json, json};
 
 use crate::agent_api::health_label;
-use crate::base::{HasReason, Reason};
+use crate::base::Reason;
 use crate::health::NodeHealth;
 use crate::on_call::{Cell, StatusView, span};
 use crate::program::{CommandError, CommandOutput, OutputFormat, RED};

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet check`: checks Kubernetes before the installation, and webhook and signer after it.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 
@@ -6,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::base::{HasReason, Reason};
+use crate::base::Reason;
 use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity};
 use crate::doctor;
 use crate::doctor::{DoctorView, SIGNER, WEBHOOK};

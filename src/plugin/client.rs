@@ -2,6 +2,8 @@
 //!
 //! The key is created here, and [`super::client_signing`] gets its certificate. For a cluster with cert-manager, the
 //! command prints a Certificate instead.
+//!
+//! This file does I/O.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, SystemTime};

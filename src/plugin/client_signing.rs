@@ -1,4 +1,6 @@
 //! The two ways in which `kubectl kraftlet client` gets a certificate: from the signer, or with the key of a named CA.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Shell completion. kubectl runs `kubectl_complete-kraftlet` with the words after `kubectl kraftlet`; the last word is
 //! incomplete (kubectl's `pluginCompletion`). It expects one candidate in each line, and then a directive of Cobra.
+//!
+//! This file does I/O.
 
 use clap::{Arg, Command, FromArgMatches};
 

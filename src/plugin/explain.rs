@@ -2,6 +2,8 @@
 //!
 //! The settings come from their ConfigMap, and the pod's environment from the API server. Files in the pod
 //! (additional properties, passwords) are not read. The output names them.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 

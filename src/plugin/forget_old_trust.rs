@@ -1,4 +1,6 @@
 //! `kubectl kraftlet forget-old-trust`: orders the agents of a cluster to remove the old CA from a truststore.
+//!
+//! This file does I/O.
 
 use clap::Args;
 

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet log-level`: changes the log level of running agents.
+//!
+//! This file does I/O.
 
 use clap::Args;
 

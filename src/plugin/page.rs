@@ -6,6 +6,8 @@
 //!
 //! Browsers share cookies between all ports of a host, and another user can listen on one. So the cookie is only valid
 //! for a random path, which no other port can have.
+//!
+//! This file does I/O.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet renew`: orders the agents of a cluster to renew their certificates.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

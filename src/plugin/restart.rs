@@ -4,6 +4,8 @@
 //! of the same name is not evicted. The progress is not stored anywhere, so no permission to write objects is
 //! needed. To continue an interrupted restart, `--created-until` has the time when it began: restarted pods are
 //! younger. `--only-pending` finds the remaining pods without that time.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -18,7 +20,7 @@ use crate::base::{Reason, Severity, error_chain};
 use crate::deprecated::PodsFlag;
 use crate::diagnosis::NextCommand;
 use crate::health::{AgentMode, Snapshot};
-use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, CLUSTER_ANNOTATION, ResourcePath};
+use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, ResourcePath};
 use crate::on_call::{parse_timeout, span};
 use crate::operations::membership::elect_leaders;
 use crate::plugin::decisions::restart_order;

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet rotate-ca`: replaces the CA of a cluster, and ends each stage as soon as that locks out no client.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

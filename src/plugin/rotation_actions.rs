@@ -1,4 +1,6 @@
 //! Performs the actions of a CA rotation: the orders to the signer, to the nodes, and to the sidecars of applications.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +8,7 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 
 use crate::agent_api::OrderKind;
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::{Reason, error_chain};
 use crate::kubernetes::ResourcePath;
 use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
 use crate::operations::access;

@@ -1,4 +1,6 @@
 //! Observes a CA rotation: the CA's Secret, what the signer has published, the nodes, and the clients.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,7 +9,7 @@ use crate::base::{Reason, error_chain};
 use crate::certificates::AnchorFingerprints;
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
-use crate::kubernetes::{ApiResource, MODE_ANNOTATION, ResourcePath, TRUST_CONFIG_MAP};
+use crate::kubernetes::{ApiResource, ResourcePath, TRUST_CONFIG_MAP};
 use crate::on_call::AgentResponse;
 use crate::operations::access;
 use crate::operations::access::RotationHold;

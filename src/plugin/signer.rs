@@ -1,4 +1,6 @@
 //! `kubectl kraftlet signer policy`: prints the published policy by which the signer issues certificates to a cluster.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet status`: selects pods, and prints the status that their agents report.
+//!
+//! This file does I/O.
 
 use clap::{Args, ValueEnum};
 

@@ -1,4 +1,6 @@
 //! The HTTPS server of the webhook and of the signer, and the serving certificates that they issue themselves.
+//!
+//! This file does I/O.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,6 @@
 //! The log of the long-running commands, on standard error.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::error::Error;

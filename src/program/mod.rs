@@ -1,4 +1,6 @@
 //! What the commands share: errors with exit codes, the inputs of a node, the log, and an HTTPS server.
+//!
+//! This file does I/O.
 
 mod command_error;
 mod log;
@@ -10,7 +12,7 @@ mod events;
 pub use command_error::{CommandError, CommandOutput, Exit};
 pub use crash::print_backtraces;
 pub use events::event::{EventReporter, InvolvedObject, NewEvent, whole_time};
-pub use events::io::{MAX_QUEUED_EVENTS, write_event, write_events};
+pub use events::writer::{MAX_QUEUED_EVENTS, write_event, write_events};
 pub use https_server::{
     ServingCertificate, listen_https, response, serve_https, service_names, termination_signal, text_response,
 };

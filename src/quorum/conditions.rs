@@ -2,11 +2,13 @@
 //!
 //! Each condition has a deadline: the time from which it does harm. A lost majority does harm at once. After the
 //! failure of a voter there is a day if another one may still fail, and the time of a restart if not.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 
+use crate::base::Reason;
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{HasReason, Reason};
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::partitions::BrokerPartitions;

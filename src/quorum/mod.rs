@@ -23,7 +23,7 @@ mod removal;
 mod stop;
 mod conditions;
 mod replication;
-mod io;
+mod pollers;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -34,16 +34,16 @@ mod scenarios;
 pub use conditions::{REMEDIES, STATUS, condition_with_remedy, quorum_conditions};
 pub use evaluator::{QuorumEvaluator, describe_disagreement};
 pub use history::{QuorumHistory, RejectingController};
-pub use io::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controllers};
 pub use node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
 pub use observation::{BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation};
 pub use own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
 pub use partitions::BrokerPartitions;
 pub use peer_links::{PeerLink, PeerLinks};
+pub use pollers::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controllers};
 pub use quorum_state::describe_voter;
 pub use replication::{IncomingReplicas, ReplicationHistory, ReplicationObservation};
 pub use shutdown::{ShutdownPhase, ShutdownTimeouts};
-pub use startup::io::{RecoveryScanner, observe_log_dirs};
+pub use startup::log_dirs::{RecoveryScanner, observe_log_dirs};
 pub use startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};
 pub use status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, ListenerPort, LogRecovery,

@@ -17,7 +17,7 @@ mod allowed_change;
 mod config_provider;
 mod attached_certificate;
 mod attached_node;
-mod io;
+mod listener_queries;
 
 pub use allowed_change::change_refusals;
 pub use attached_certificate::AttachedCertificate;
@@ -25,11 +25,11 @@ pub use attached_node::AttachedNode;
 pub use channel::{ChannelName, NodeChannels, NodeClient, NotReloadableCondition, ReloadMethod, TlsChannel};
 pub use channel_status::{LeafStatus, TlsChannelStatus, all_use_leaf, all_use_trust, channel_statuses};
 pub use engine::{EngineState, EngineUsage, parse_engine_report};
-pub use io::{
+pub use listener::{ListenerPurpose, NodeListener, host_and_port, is_wildcard, listener_uris};
+pub use listener_queries::{
     ListenerCheck, PeerProbe, handshake, probe, read_engine_report, read_node, reload_broker, reload_controller,
     reload_error, verify_listeners, verify_once,
 };
-pub use listener::{ListenerPurpose, NodeListener, host_and_port, is_wildcard, listener_uris};
 pub use node_properties::{ListenerName, NodeProperties};
 pub use observations::ChannelObservations;
 pub use start_note::{InstalledFingerprints, KafkaStart, StartNote, StoreFingerprint};

@@ -1,4 +1,6 @@
 //! The connection of a command to one Kafka cluster: the API server through kubectl, and the cluster's pods.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;

@@ -1,4 +1,6 @@
 //! Reads the end of the log of a container.
+//!
+//! This file does I/O.
 
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult};
 

@@ -2,6 +2,8 @@
 //!
 //! The API server records who has changed a field last. A tool that applies on the server without force, as Helm 4
 //! does, fails with a conflict if it changes a field of another manager.
+//!
+//! This file does I/O.
 
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -4,6 +4,8 @@
 //! processes, and other signals that this process can handle also end kubectl. But SIGKILL cannot be handled, and
 //! macOS has no signal for the end of a parent. So a shell reads from a pipe of this process, and ends kubectl when the
 //! kernel closes that pipe.
+//!
+//! This file does I/O.
 
 use std::ffi::OsString;
 use std::io;

@@ -2,6 +2,8 @@
 //!
 //! The API server runs a dry run through all its admission checks, also those of other webhooks. What the user has no
 //! permission for is not checked. The webhook checks settings and signer again when it reviews the eviction.
+//!
+//! This file does I/O.
 
 use serde::de::IgnoredAny;
 use serde_json::{Value as Json, json};

@@ -1,4 +1,6 @@
 //! The arguments that select some pods of a cluster, as in kubectl: by name, or by label.
+//!
+//! This file does I/O.
 
 use clap::Args;
 

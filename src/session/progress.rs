@@ -1,4 +1,6 @@
 //! Waits for the steps of a long command, and shows what each one waits for.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -11,6 +11,8 @@
 //! - Credential plugins: kube runs them three times for one client, so a plugin without a cache prompts three times.
 //!   It does not renew their client certificates, which may expire during a restart or a drain.
 //! - A `proxy-url` with https: kube verifies the proxy with the CA of the cluster.
+//!
+//! This file does I/O.
 
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;

@@ -1,4 +1,6 @@
 //! Reads what the signer has published in the namespace of a cluster.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 

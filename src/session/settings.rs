@@ -1,4 +1,6 @@
 //! Reads and changes the settings of a cluster in their ConfigMap.
+//!
+//! This file does I/O.
 
 use serde_json::json;
 

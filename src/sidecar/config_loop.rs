@@ -1,5 +1,7 @@
 //! The loop that compares what Kafka really uses with the settings: dynamic configs that override the file, trust
 //! anchors under which other CAs can issue super users, and clients of plug-ins that do not reload their stores.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

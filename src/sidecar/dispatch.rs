@@ -1,4 +1,6 @@
 //! Dispatches orders to the loops or to Kafka.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -2,6 +2,8 @@
 //!
 //! The Events are for people who inspect the pod without querying the agent. The loop has no heartbeat: an
 //! unreachable API server or a missing permission is no fault of the agent.
+//!
+//! This file does I/O.
 
 use std::future::pending;
 use std::rc::Rc;

@@ -3,6 +3,8 @@
 //! One thread runs all loops. They share the snapshot, where each loop writes its own part, and the
 //! [`NodeState`](crate::agent::NodeState). The loops wait neither for Kafka nor for peers, so the agent never delays the
 //! pod.
+//!
+//! This file does I/O.
 
 mod config_loop;
 mod settings_loop;

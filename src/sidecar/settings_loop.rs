@@ -5,6 +5,8 @@
 //! certificates that `init` would refuse are a condition at once: the pod runs, but cannot start again.
 //!
 //! The agent uses changed brokers without a restart, and in a dynamic quorum also changed controllers.
+//!
+//! This file does I/O.
 
 use std::future::pending;
 use std::path::Path;

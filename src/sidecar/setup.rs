@@ -1,4 +1,6 @@
 //! Sets up the sidecar: for a node that `kraftlet init` has configured, or attached to any other Kafka.
+//!
+//! This file does I/O.
 
 use std::fs::File;
 use std::path::Path;

@@ -1,4 +1,6 @@
 //! What the agent reports once at its start about the Kafka beside it, whether managed or attached.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,6 @@
 //! The leader's loop that maintains the CAs: all of them at an interval, and each one when its Secret changes.
+//!
+//! This file does I/O.
 
 use std::convert::Infallible;
 use std::time::Duration;

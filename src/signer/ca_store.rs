@@ -2,6 +2,8 @@
 //!
 //! Each write names the version of the Secret that was read, so a concurrent change is noticed and the Secret is
 //! read again. A CA is cached for a minute only, because users may replace the Secret with a CA of their own.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};

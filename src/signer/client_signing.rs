@@ -1,6 +1,8 @@
 //! The leader's loop that signs the approved CertificateSigningRequests of Kafka clients, one at a time.
 //!
 //! A person waits for each request. So a refusal is final, also after a transient error: the person sees it at once.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,10 +17,10 @@ use crate::pki::{LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::{LoggedReasons, whole_time};
 use crate::signer::RETRY_INTERVAL;
 use crate::signer::client_certificates::ClientRequest;
-use crate::signer::io::{SigningService, invalid_csr};
 use crate::signer::lease_client::Leadership;
 use crate::signer::objects::CaOwner;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::signer::signing_service::{SigningService, invalid_csr};
 
 const REQUESTS: ApiResource = ApiResource::CERTIFICATE_SIGNING_REQUESTS;
 

@@ -1,4 +1,6 @@
 //! Responds to the sidecars of applications.
+//!
+//! This file does I/O.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -11,9 +13,9 @@ use crate::program::whole_time;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::injected_client;
 use crate::signer::injected_client::{PermittedClient, SettingsWitnesses};
-use crate::signer::io::{SigningService, invalid_csr};
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::signer::signing_service::{SigningService, invalid_csr};
 use crate::workloads::Pod;
 
 /// Issues a certificate for the key in `csr` to the pod that the token identifies. Without `csr`, the response has

@@ -1,4 +1,6 @@
 //! Reads the Lease, and writes it as [`LeaseElection`] decides.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, Instant};
 

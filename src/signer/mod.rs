@@ -8,6 +8,8 @@
 //! [`ca_replacement`] plans the replacement of a CA, [`ca_recovery`] decides about a CA that is not in its Secret, and
 //! [`election`] elects the leader. [`client_certificates`] signs the requests for Kafka clients that a person has
 //! approved, and [`injected_client`] decides about the pods of applications.
+//!
+//! This file does I/O.
 
 mod refusal;
 mod objects;
@@ -29,7 +31,7 @@ mod metrics;
 mod trust_publisher;
 mod ca_store;
 mod lease_client;
-mod io;
+mod signing_service;
 mod injected_client_signing;
 mod server;
 mod pod_certificates;
@@ -42,7 +44,6 @@ pub use ca_rotation_order::{CaGenerations, CaRotationOrder};
 pub use ca_secret::{COMPONENT, COMPONENT_CA, LEAVES_UNTIL, new_ca_secret, parse_ca_secret};
 pub use ca_store::CaStore;
 pub use client_certificates::{ClientRequest, new_client_request, parse_client_name};
-pub use io::{SignerRateLimits, SigningService};
 pub use lease_client::Leadership;
 pub use lost_cas::LostCas;
 pub use metrics::SignerMetrics;
@@ -52,6 +53,7 @@ pub use pod_claim::check_claims;
 pub use policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
 pub use refusal::SignerRefusal;
 pub use server::handle_request;
+pub use signing_service::{SignerRateLimits, SigningService};
 
 use std::path::PathBuf;
 use std::sync::Arc;

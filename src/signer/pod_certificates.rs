@@ -2,6 +2,8 @@
 //!
 //! A request that cannot be answered yet is tried again: the pod and its kubelet wait for it. At most
 //! `MAX_OPEN_REQUESTS` are kept. If there are more, all are listed again as soon as there is room.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,9 +20,9 @@ use crate::kubernetes;
 use crate::kubernetes::{ApiError, ApiResource, TENANT_PAGE_SIZE};
 use crate::program::LoggedReasons;
 use crate::signer::RETRY_INTERVAL;
-use crate::signer::io::SigningService;
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::refusal::RefusalKind;
+use crate::signer::signing_service::SigningService;
 
 /// About 2 KiB each, and at most 6.
 const MAX_OPEN_REQUESTS: usize = 1024;

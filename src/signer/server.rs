@@ -1,4 +1,6 @@
 //! The HTTP endpoints of the signer: certificates, trust anchors, health and metrics.
+//!
+//! This file does I/O.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -14,8 +16,8 @@ use crate::certificates::{CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, SIGN_PATH, Signer
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::program::{response, text_response};
 use crate::signer::injected_client_signing;
-use crate::signer::io::SigningService;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::signer::signing_service::SigningService;
 
 pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes>) -> HttpResponse {
     let (head, body) = request.into_parts();

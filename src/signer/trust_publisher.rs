@@ -1,4 +1,6 @@
 //! Writes the published trust anchors, and reads them back.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

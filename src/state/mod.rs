@@ -17,11 +17,11 @@
 mod recovery_record;
 mod revocation_list;
 mod records;
-mod io;
+mod config_maps;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub use io::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
+pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use records::{
     ConfigMapData, STATE_CONFIG_MAP, StateRecord, identity_file, identity_key, lost_records, volume_source,
 };

@@ -14,18 +14,18 @@ mod layout;
 mod metadata_dir;
 mod plan;
 mod topic_sizes;
-mod io;
+mod disk_reader;
 
 pub use broker_disk::{
     BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown, empty_log_dirs, evaluate_broker_disk,
 };
 pub use desired::{ClusterFormation, DesiredStorage, InitialVoters};
+pub use disk_reader::{has_metadata_records, observe};
 pub use empty_disk::{FormationEvidence, evaluate_controller_disk};
 pub use file_names::{META_PROPERTIES, is_partition};
 pub use finalized_level::{finalized_levels, indexed_position};
 pub use holders::Holders;
 pub use inspect::{LogDirStatus, StorageCheck};
-pub use io::{has_metadata_records, observe};
 pub use metadata_dir::needs_quorum_query;
 pub use observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,

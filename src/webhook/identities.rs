@@ -3,6 +3,8 @@
 //! The record is written before the first pod is admitted. It is marked as formed when an agent reports a leader: within
 //! seconds after the election, and at the latest before the next pod is admitted. So the pod with a replaced disk never
 //! gets the directory id of the former one. If the record is lost, the running agents restore it.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

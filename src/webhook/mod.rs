@@ -1,4 +1,6 @@
 //! `kraftlet webhook`: the admission webhook for pods, their evictions, StatefulSets and settings.
+//!
+//! This file does I/O.
 
 mod review_paths;
 mod serving_certificate;
@@ -13,12 +15,12 @@ mod identities;
 mod state_keeper;
 mod settings_changes;
 mod settings_reader;
-mod io;
+mod handler;
 mod serving_issuer;
 
 pub use disruptions::request::CONTROLLER_USERS;
 pub use disruptions::verdict::outage_warnings;
-pub use io::{BOUNDS, Webhook};
+pub use handler::{BOUNDS, Webhook};
 pub use metrics::WebhookMetrics;
 pub use review_paths::{EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH};
 pub use serving_issuer::client_verifier;

@@ -2,6 +2,8 @@
 //!
 //! The StatefulSet itself is unchanged, and would look as if nobody had tried. Its controller removes the condition
 //! at the next change of the status (`updateStatefulSetStatus`).
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

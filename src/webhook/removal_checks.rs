@@ -1,4 +1,6 @@
 //! Queries the agents of the pods that a StatefulSet would lose whether their nodes can be removed.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! Issues the webhook's serving certificate, and adds its CA to the webhook configurations.
+//!
+//! This file does I/O.
 
 use std::error::Error;
 use std::path::Path;
@@ -82,7 +84,7 @@ impl WebhookCertificate {
 }
 
 /// A verifier for client certificates issued by the CAs in a PEM file. Kubelet probes have no client certificate, so
-/// a handshake without one succeeds; reviews are refused then ([`crate::webhook::io::Webhook`]).
+/// a handshake without one succeeds; reviews are refused then ([`crate::webhook::handler::Webhook`]).
 pub fn client_verifier(file: &Path) -> Result<WebhookClientVerifier, String> {
     let mut roots = RootCertStore::empty();
     for anchor in read_pem(file, pki::parse_public_pem)? {

@@ -1,4 +1,6 @@
 //! The checks of a change that need other ConfigMaps than the one in the review.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,6 @@
 //! Reads the settings that reviews need from the API server, with a short cache and with limits for each caller.
+//!
+//! This file does I/O.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -3,6 +3,8 @@
 //! The plugin of 0.2.0 writes them only beside the settings, and a person may have deleted the state. So the webhook
 //! copies them at an interval. It copies only from ConfigMaps that pods use, and never from a review, which any pod can
 //! send.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! The scheduler creates a `Binding`, and the API server copies its annotations to the pod before any container
 //! starts. So the pod needs no permission to read its machine. From 1.35 on, Kubernetes does the same with a label.
+//!
+//! This file does I/O.
 
 use std::net::IpAddr;
 use std::sync::Mutex;

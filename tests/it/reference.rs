@@ -262,7 +262,7 @@ fn annotations_are_in_the_reference() {
 #[test]
 fn http_paths_are_in_the_reference() {
     let page = fs::read_to_string("docs/reference/http.md").unwrap().replace("<number>", "");
-    let servers = ["src/health", "src/agent_api", "src/base/network", "src/webhook/io.rs", "src/signer/server.rs"];
+    let servers = ["src/health", "src/agent_api", "src/base/network", "src/webhook/handler.rs", "src/signer/server.rs"];
     let paths =
         &literals(&servers, "/") | &literals(&["src/certificates/signer_api.rs", "src/webhook/review_paths.rs"], "/");
     let listed = page.split('`').filter_map(|part| part.strip_prefix("GET ").or(part.strip_prefix("POST ")));

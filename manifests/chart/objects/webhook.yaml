@@ -51,7 +51,7 @@ spec:
           preStop: {sleep: {seconds: 5}}
         resources:
           requests: {cpu: 10m, memory: 16Mi}
-          # The memory calculated in src/webhook/io.rs, with a margin.
+          # The memory calculated in src/webhook/handler.rs, with a margin.
           limits: {memory: 128Mi}
         securityContext:
           # No runAsUser: the image has the user 65532, and OpenShift accepts only the one that it assigns.

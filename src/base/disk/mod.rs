@@ -1,9 +1,9 @@
 //! Plans changes to files as a list of steps, and applies them so that a crash leaves no partial file.
 
 mod step;
-mod io;
+mod files;
 
-pub use io::{
+pub use files::{
     DiskError, SymlinkHandling, apply, create_dir_steps, device_name, is_retryable, lock_dir, open_regular, read,
 };
 pub use step::{DiskStep, FileContent, parent_dir};

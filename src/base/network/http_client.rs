@@ -1,8 +1,10 @@
 //! The HTTP client for agents and the signer.
 //!
-//! `src/kubernetes/io.rs` has its own connections, because it needs a pool, watches and upgrades to WebSocket.
+//! `src/kubernetes/api_client.rs` has its own connections, because it needs a pool, watches and upgrades to WebSocket.
 //!
 //! Sends one request on a connection, and reads a response of limited size. The caller sets the deadline.
+//!
+//! This file does I/O.
 
 use std::pin::pin;
 
@@ -13,8 +15,8 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tower::BoxError;
 
-use crate::base::network::http_server::io::{MAX_HEADER_BYTES, MAX_HEADERS};
-use crate::base::network::io::ByteStream;
+use crate::base::network::http_server::server::{MAX_HEADER_BYTES, MAX_HEADERS};
+use crate::base::network::tcp::ByteStream;
 
 /// Returns the status and the body. It is an error if the response is not HTTP, is incomplete, or has a body of more
 /// than `max_bytes`.

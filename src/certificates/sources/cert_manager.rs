@@ -12,6 +12,8 @@
 //! A person, an approver or an ACME order may need minutes, but a fetch has only seconds. So an undecided request
 //! is stored with its key, and the next fetch continues to wait for it. With a new request at each fetch, a slow
 //! issuer would never finish one.
+//!
+//! This file does I/O.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

@@ -4,6 +4,8 @@
 //! other. `ca.crt` is a copy of the certificate for people and clients, and is created again if it is missing. An
 //! existing CA (`ca.crt`, and a `ca.key` that contains only the key) is used unchanged. An incomplete CA is never
 //! replaced: a new CA would cut off every node that trusts the old one.
+//!
+//! This file does I/O.
 
 use std::fs;
 use std::path::{Path, PathBuf};

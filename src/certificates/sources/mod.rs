@@ -1,4 +1,6 @@
 //! The sources of certificates, one file for each.
+//!
+//! This file does I/O.
 
 pub(super) mod small_file;
 pub(super) mod mounted;

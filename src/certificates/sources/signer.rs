@@ -6,6 +6,8 @@
 //! current trust anchors: for the cluster, and for the next connection to the signer. They are cached beside the
 //! stores, and queried again when they are older than [`MAX_ANCHORS_AGE`], because a new CA must be trusted long
 //! before it issues certificates.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::error::Error;

@@ -1,4 +1,6 @@
 //! Reads small files that may contain keys. Their size is limited, and the buffers are wiped on drop.
+//!
+//! This file does I/O.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

@@ -23,4 +23,4 @@ pub(super) mod sasl;
 pub(super) mod endpoint;
 pub(super) mod access;
 pub(super) mod connection_error;
-pub(super) mod io;
+pub(super) mod connection;

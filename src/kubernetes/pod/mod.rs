@@ -2,4 +2,4 @@
 
 pub(super) mod name;
 pub(super) mod metadata;
-pub(super) mod io;
+pub(super) mod downward_api;

@@ -1,4 +1,6 @@
 //! Collects the clients and the revocations that the agents of a cluster report.
+//!
+//! This file does I/O.
 
 use tokio::time::Instant;
 

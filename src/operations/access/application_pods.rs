@@ -1,4 +1,6 @@
 //! Finds the pods of applications that have the sidecar, and queries them through a port-forward.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,6 @@
 //! Checks the clients that the nodes have seen, and the applications that wait for their first certificate.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;

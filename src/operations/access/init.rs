@@ -1,4 +1,6 @@
 //! Gives the mounted revocations to the engine before Kafka starts.
+//!
+//! This file does I/O.
 
 use std::path::Path;
 use std::time::SystemTime;

@@ -1,4 +1,6 @@
 //! The files with the revocations of this node: the mounted sources, and what `init` and the sidecar write for Kafka.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet adopt`: reads a running cluster, and prints its settings and what kraftlet would change.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

@@ -1,6 +1,8 @@
 //! Reads objects, and the files in a pod, with calls of `kubectl`. `kubectl proxy` rejects `exec`.
 //!
 //! The scripts use only bash, which Kafka's own scripts need too.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::io::Read;

@@ -1,4 +1,6 @@
 //! Responds to the requests of `kubectl kraftlet recover-quorum` and `replace`, one at a time. It writes no file.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet recover-quorum`: plans the recovery of a lost quorum, and executes it if it is confirmed.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

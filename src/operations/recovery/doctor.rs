@@ -1,4 +1,6 @@
 //! Reads what `doctor` needs to find out whether the quorum needs a recovery.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
 //! The part of `init` in a recovery of the quorum: waits while the record requires it, and moves an old copy aside.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::io::Write;

@@ -2,6 +2,8 @@
 //!
 //! A segment may have 1 GiB. Only the batches after the last entry of its index are read for a position, and only the
 //! newest snapshot and the batches after it for a check. Kafka needs no more than that, so that is all that a seed has.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

@@ -1,4 +1,6 @@
 //! The part of a node in a recovery that `init` and the sidecar share: its record, its report, and the reads of the seed.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::io;

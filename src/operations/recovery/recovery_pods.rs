@@ -1,4 +1,6 @@
 //! The pods of a cluster as the nodes of a recovery, and the ConfigMaps that store the record.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +13,7 @@ use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, ReportedError, Severity, error_chain};
 use crate::cluster::{Cluster, ProcessRoles};
 use crate::kafka::{ClusterId, NodeId};
-use crate::kubernetes::{ApiClient, ApiResource, CLUSTER_ANNOTATION, ContainerExit, INIT_CONTAINER, PodName};
+use crate::kubernetes::{ApiClient, ApiResource, ContainerExit, INIT_CONTAINER, PodName};
 use crate::on_call::MAX_CONCURRENT;
 use crate::operations::recovery::driver::RecoveryCluster;
 use crate::operations::recovery::messages::{NodeReport, RecoveryRequest, RecoveryResponse};

@@ -2,6 +2,8 @@
 //!
 //! A seed is written to a folder beside the copy, checked, and put in place by renames. All such folders are named like
 //! stray replicas of the metadata partition: a broker ignores those (`LogManager.loadLogs`), and stops at other names.
+//!
+//! This file does I/O.
 
 use std::fs::File;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};

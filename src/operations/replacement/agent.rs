@@ -1,4 +1,6 @@
 //! Queries Kafka for `kubectl kraftlet replace`: which nodes have the data of one node now.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! `kubectl kraftlet replace`: plans the replacement of a node's lost machine or disk, and executes it if it is confirmed.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! Observes the pod of a replacement, its disks and machines, and the copies of its data. Deletes claims and pods.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,4 +1,6 @@
 //! Queries the agents, and compares their clocks and their connections to each other.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

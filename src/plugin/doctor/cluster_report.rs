@@ -1,4 +1,6 @@
 //! Runs all checks of one cluster. Later checks depend on the findings of earlier ones.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

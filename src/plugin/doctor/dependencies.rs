@@ -1,6 +1,8 @@
 //! Checks what a cluster needs to create its pods and to renew their certificates: settings, webhook and signer.
 //!
 //! A person on call may lack the permissions for them. What cannot be read is noted, and is no finding.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +11,7 @@ use crate::cluster::{CertificateConfig, Cluster};
 use crate::diagnosis::{DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
 use crate::doctor;
 use crate::health::Snapshot;
-use crate::kubernetes::{CLUSTER_ANNOTATION, MODE_ANNOTATION, SETTINGS_KEY};
+use crate::kubernetes::SETTINGS_KEY;
 use crate::plugin::check;
 use crate::session::ClusterSession;
 use crate::workloads::ClusterPod;

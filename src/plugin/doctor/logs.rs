@@ -1,4 +1,6 @@
 //! Reads the ends of the logs of containers.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

@@ -1,4 +1,6 @@
 //! Reads the machines of the pods, which Kubernetes calls nodes.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;

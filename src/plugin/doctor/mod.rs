@@ -2,6 +2,8 @@
 //!
 //! It queries the API server and all agents, and reads the logs of containers that have failed. The files, disks and
 //! handshakes of a node can be checked only by `kraftlet doctor` in its pod.
+//!
+//! This file does I/O.
 
 mod logs;
 mod machines;

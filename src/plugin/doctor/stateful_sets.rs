@@ -1,4 +1,6 @@
 //! Reads the StatefulSets of a cluster, and why they have too few pods.
+//!
+//! This file does I/O.
 
 use kube::core::params::ListParams;
 use serde_json::Value;
@@ -6,7 +8,7 @@ use serde_json::Value;
 use crate::base::error_chain;
 use crate::diagnosis::DoctorReport;
 use crate::doctor;
-use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION};
+use crate::kubernetes::{ApiResource, ApiResult};
 use crate::session::{ClusterSession, PodOwner};
 use crate::workloads::ClusterPod;
 

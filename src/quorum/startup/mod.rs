@@ -5,4 +5,4 @@
 //! time at which the lock was free, and every file that was modified after that time was modified by this start.
 
 pub(super) mod tracker;
-pub(super) mod io;
+pub(super) mod log_dirs;

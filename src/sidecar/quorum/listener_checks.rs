@@ -1,4 +1,6 @@
 //! Checks that the Kafka of other nodes responds at its advertised names.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

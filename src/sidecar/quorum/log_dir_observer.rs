@@ -1,4 +1,6 @@
 //! Observes the disks of the log directories: their free space, and whether they can be written and read.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;

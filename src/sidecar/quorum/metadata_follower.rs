@@ -1,6 +1,8 @@
 //! Follows the metadata log at the leader of the quorum, to find out which topics have changed.
 //!
 //! Brokers offer no request for that. An idle cluster writes about 150 bytes to this log each second, whatever its size.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

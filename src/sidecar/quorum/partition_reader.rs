@@ -6,6 +6,8 @@
 //!
 //! A broker that is cut off from the controllers reports outdated partitions. So a broker is read from only after it has
 //! applied the metadata up to the leader's high watermark.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,6 @@
 //! Watches the partitions of this node's broker beside the quorum loop, and publishes their conditions.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

@@ -3,6 +3,8 @@
 //! All of them are queried when a stop depends on it: for each request for a verdict, and every second after a stop was
 //! announced. So a verdict notices a crash long before Kafka does. Otherwise a few are queried in turn, for `doctor`, at a
 //! cost that does not depend on the size of the cluster.
+//!
+//! This file does I/O.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,5 +1,7 @@
 //! Queries other nodes: whether their Kafka responds, and from their agents whether they are about to stop and what they
 //! observe.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,6 @@
 //! What an agent can observe without a certificate or a login: which ports accept connections.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

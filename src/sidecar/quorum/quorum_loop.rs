@@ -1,5 +1,7 @@
 //! The loop that observes the cluster: the state of the quorum, this node's part in it, and whether the node may
 //! shut down. It publishes the results in the snapshot, and logs each change once.
+//!
+//! This file does I/O.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -12,7 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::agent::{BackgroundTask, ClusterEndpoints, ConditionLog, SidecarContext, SnapshotPublisher};
-use crate::base::{HasReason, Reason, steady_now};
+use crate::base::{Reason, steady_now};
 use crate::kafka::{MetaProperties, Uuid};
 use crate::node::QuorumClientConfig;
 use crate::operations::membership;

@@ -1,5 +1,7 @@
 //! The loop that observes the log directories: their locks and the recovery of the logs, which show how far Kafka has
 //! started, and their disks.
+//!
+//! This file does I/O.
 
 use std::path::PathBuf;
 use std::rc::Rc;

@@ -1,5 +1,7 @@
 //! The stop check of this node, which the quorum loop and the peer loop share. Each publishes it after its own
 //! observation, so that a slow response in one loop does not delay what the other has found.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;

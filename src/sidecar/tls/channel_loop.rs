@@ -1,5 +1,7 @@
 //! The loop that observes the node's TLS channels and publishes them: which leaf each channel uses, and by when Kafka
 //! has to be restarted.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::future::pending;

@@ -3,6 +3,8 @@
 //! The watch is on the folders, not on the files: a mounted Secret changes by replacing a symbolic link in its
 //! folder, and a watch on a file would follow the deleted one. An event is only a hint, and may not come at all
 //! (network file systems, no inotify instance left). So the contents are also compared every [`POLL_INTERVAL`].
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

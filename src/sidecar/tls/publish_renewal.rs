@@ -1,4 +1,6 @@
 //! Publishes the state of a renewal in the snapshot and in the log.
+//!
+//! This file does I/O.
 
 use std::iter::once;
 use std::time::SystemTime;

@@ -5,13 +5,15 @@
 //! the active controller. After its leaf has expired, it cannot connect to the controller any more. The agent can, with
 //! the new leaf, and sends the request to the controller itself. The listeners still present the expired leaf then, so
 //! this node's former leaves are accepted by their fingerprints.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
 use crate::agent::{CertificateProfile, SidecarContext};
-use crate::base::{HasReason, Reason};
+use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError, TaskResult};
 use crate::cluster::ReloadSetting;
 use crate::kafka::Endpoint;

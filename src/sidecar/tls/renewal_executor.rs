@@ -1,4 +1,6 @@
 //! Executes the tasks that the state machine in `src/certificates/renewal/mod.rs` returns for one certificate.
+//!
+//! This file does I/O.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -1,6 +1,8 @@
 //! The renewal loop of one certificate. It executes the actions of the state machine in
 //! `src/certificates/renewal/mod.rs`, feeds the
 //! results back, and publishes the state.
+//!
+//! This file does I/O.
 
 use std::future::pending;
 use std::pin::Pin;

@@ -1,4 +1,6 @@
 //! Tells a renewal loop that its leaf is revoked. Other nodes refuse that leaf, so the quorum may depend on a new one.
+//!
+//! This file does I/O.
 
 use std::future::pending;
 

@@ -1,5 +1,7 @@
 //! A CA rotation for one certificate of one node: observes the installed trust anchors, the source and the peers,
 //! and plans the next step.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

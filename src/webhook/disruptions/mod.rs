@@ -6,4 +6,4 @@ pub(super) mod event_times;
 pub(super) mod admitted_stops;
 pub(super) mod verdict;
 pub(super) mod decision;
-pub(super) mod io;
+pub(super) mod checks;

@@ -2,4 +2,4 @@
 
 pub(super) mod table;
 pub(super) mod rate_limiter;
-pub(super) mod io;
+pub(super) mod server;

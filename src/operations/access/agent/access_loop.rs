@@ -1,4 +1,6 @@
 //! Follows the mounted revocations, answers the requests about clients, and publishes their numbers.
+//!
+//! This file does I/O.
 
 use std::path::PathBuf;
 use std::rc::Rc;

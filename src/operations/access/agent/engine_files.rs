@@ -1,4 +1,6 @@
 //! Reads the engine's reports of its clients and of its revocations. Kafka can write anything into these files.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::path::Path;

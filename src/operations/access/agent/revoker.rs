@@ -1,4 +1,6 @@
 //! Keeps the engine's list of revoked certificates up to date with the mounted files and with orders.
+//!
+//! This file does I/O.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

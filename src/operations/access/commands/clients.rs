@@ -1,4 +1,6 @@
 //! `kubectl kraftlet clients`: prints the clients of a cluster, and the handshakes that have failed.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

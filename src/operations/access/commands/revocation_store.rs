@@ -1,4 +1,6 @@
 //! Reads and changes the stored copies of the list of revoked certificates, and records changes as Events.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +9,7 @@ use serde_json::{Value, json};
 use crate::base::reporting::BoundedText;
 use crate::base::{Severity, error_chain};
 use crate::health::EventType;
-use crate::kubernetes::{ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
+use crate::kubernetes::{ApiResource, SETTINGS_KEY};
 use crate::program::{CommandError, EventReporter, InvolvedObject, NewEvent, print_note};
 use crate::session::ClusterSession;
 use crate::state::{RecordPlace, Revocation, RevocationList, STATE_CONFIG_MAP, StateRecord};

@@ -1,4 +1,6 @@
 //! How `kubectl kraftlet revoke` prints entries: those that it changes, and the table of `--list`.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

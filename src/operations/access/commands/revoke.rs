@@ -1,4 +1,6 @@
 //! `kubectl kraftlet revoke`: stores a revocation, sends it to all agents, and waits until each has confirmed it.
+//!
+//! This file does I/O.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

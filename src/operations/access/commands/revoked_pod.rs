@@ -1,4 +1,6 @@
 //! What `kubectl kraftlet revoke --pod` can know about the pod of an application.
+//!
+//! This file does I/O.
 
 use std::net::IpAddr;
 use std::time::SystemTime;

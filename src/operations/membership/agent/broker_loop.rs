@@ -3,6 +3,8 @@
 //!
 //! The agent beside that broker moves its replicas to the others, so there is one actor for each broker. After the stop
 //! of the broker, the agent of the first broker in the settings removes its registration, which would block an upgrade.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::future::pending;

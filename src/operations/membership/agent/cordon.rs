@@ -2,6 +2,8 @@
 //!
 //! The cordon is a dynamic configuration, which outlives the agent and even the registration of the broker. So every
 //! agent checks once for a cordon that an earlier drain has left.
+//!
+//! This file does I/O.
 
 use crate::kafka::{ConfigResource, ConnectionError, KafkaConnection, NodeId};
 

@@ -3,6 +3,8 @@
 //! Kafka never lowers `metadata.version` and `kraft.version` again, and releases that do not know a level cannot start.
 //! So all nodes must run the new release before. The agent of any node can do this, because it sends the request to the
 //! leader of the quorum.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,6 +3,8 @@
 //! If the cluster has no dynamic value, the active controller stores that of its own file. It also removes the dynamic
 //! values of single brokers (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`). From then on, the files of
 //! the brokers have no effect.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! Gives an optional broker its share of the replicas without an order, because an autoscaler only starts its pod.
+//!
+//! This file does I/O.
 
 use std::time::{Duration, Instant, SystemTime};
 

@@ -3,6 +3,8 @@
 //! Kafka removes the registration of a controller only with `metadata.version` 4.4-IV2 (KIP-1312), and the registration
 //! of an older release blocks the upgrade to that level. So below it, the registration is replaced by one without
 //! limits.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! Starts the moves of replicas from or to this node's broker, with the throttle and the cordon that they need.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

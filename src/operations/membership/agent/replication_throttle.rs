@@ -2,6 +2,8 @@
 //!
 //! Kafka throttles a replica if its topic lists it and its broker has a rate. Both are dynamic configurations, which
 //! remain until they are deleted. Replicas that are in sync are never throttled.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! If the agents change the voters, the registration of a removed controller is released as soon as it has stopped.
 //! Otherwise `doctor` reports it, and so it does for features that are not finalized.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

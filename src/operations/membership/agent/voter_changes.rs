@@ -2,6 +2,8 @@
 //!
 //! Only the agent beside the leader acts, through the leader's own listener, because only the leader accepts these
 //! requests. So there is no second actor, and nothing to store: each change follows from the leader's last response.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::once;

@@ -1,5 +1,7 @@
 //! `kubectl kraftlet drain`: the first half of `scale`. It empties the last pods of a StatefulSet and leaves them running,
 //! so that a person or a GitOps tool can remove them.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

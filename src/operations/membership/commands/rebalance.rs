@@ -2,6 +2,8 @@
 //!
 //! The agent of a broker plans and starts a few moves for each order. So the command needs no state, and no new move
 //! starts after it has ended.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -2,6 +2,8 @@
 //!
 //! The agents move the replicas and change the voters; this command waits for them. Each step is skipped if it is done,
 //! so the same command continues after an interruption.
+//!
+//! This file does I/O.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! `kubectl kraftlet upgrade`: finalizes Kafka's features after all nodes run a new release, and makes a static quorum
 //! dynamic.
+//!
+//! This file does I/O.
 
 use std::io::Write;
 use std::time::Duration;

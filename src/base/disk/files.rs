@@ -3,6 +3,8 @@
 //! The run folder and the log directories are shared with other containers, and any of them can create a pipe or a
 //! link where a file is expected. Opening a pipe without `O_NONBLOCK` blocks until another process opens its other
 //! end, so every file in these places is opened by this module.
+//!
+//! This file does I/O.
 
 use std::io::{Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};

@@ -1,4 +1,6 @@
 //! Issues certificates: identifies the pod, reads its settings, and signs.
+//!
+//! This file does I/O.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -13,7 +15,7 @@ use crate::certificates::{SignerApiResponse, TOKEN_AUDIENCE};
 use crate::cluster::Cluster;
 use crate::health::EventType;
 use crate::kafka::ClusterId;
-use crate::kubernetes::{ApiError, ApiResource, ObjectMeta, SETTINGS_KEY};
+use crate::kubernetes::{ApiError, ApiResource, SETTINGS_KEY};
 use crate::pki::{
     Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, MAX_LIFETIME, random_serial,
 };

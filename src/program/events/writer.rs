@@ -1,5 +1,7 @@
 //! Writes Events one after the other, without delaying the certificate requests of the signer. If the queue is full,
 //! an Event is dropped; the log contains them all.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

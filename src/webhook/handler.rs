@@ -1,4 +1,6 @@
 //! The HTTP handler of the webhook: it passes each review to its checks, and answers it.
+//!
+//! This file does I/O.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
@@ -18,7 +20,7 @@ use crate::inject::{
 };
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
 use crate::program::{response, text_response};
-use crate::webhook::disruptions::io::{DisruptionChecks, InjectionInputs};
+use crate::webhook::disruptions::checks::{DisruptionChecks, InjectionInputs};
 use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::identities::FormingClusters;
 use crate::webhook::metrics::WebhookMetrics;
@@ -30,7 +32,7 @@ use crate::webhook::settings_changes::SettingsChange;
 use crate::webhook::settings_reader::{SettingsReader, caller_limit};
 use crate::webhook::zones::{ZoneCopier, is_binding};
 use crate::webhook::{memory_estimate, refused_scale_down, state_keeper};
-use crate::{cluster, inject, pki};
+use crate::{inject, pki};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
 ///

@@ -1,4 +1,6 @@
 //! Reads and writes the folder of an application, and queries the signer for its content.
+//!
+//! This file does I/O.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;

@@ -1,4 +1,6 @@
 //! Reads and changes a record at the API server.
+//!
+//! This file does I/O.
 
 use std::time::SystemTime;
 

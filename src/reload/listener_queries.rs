@@ -1,4 +1,6 @@
 //! Handshakes with listeners, reload requests to Kafka, the engine's report, and the files of an attached node.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::io::Read;

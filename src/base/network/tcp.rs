@@ -1,4 +1,6 @@
 //! Opens TCP connections. The DNS lookup and the connection share one deadline.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -2,6 +2,8 @@
 //!
 //! All steps of a connection share one deadline, and every length has a limit. After an I/O error the connection cannot
 //! be used again.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

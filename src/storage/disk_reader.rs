@@ -1,4 +1,6 @@
 //! Observes the log directories. Each fact for the plan is read once, and the size of each file is limited.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek, SeekFrom};

@@ -1,4 +1,6 @@
 //! Reads what the decision about a disruption needs, from the API server and from the pod's agent.
+//!
+//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,4 +1,6 @@
 //! Reads the environment and the folder of the downward API.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,6 @@
 //! Reads the settings file and the files it names, and makes the random ids of a new cluster.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,6 @@
 //! Reads the log directories. Every function may block on a disk, so none may run on the agent's own thread.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::fs;

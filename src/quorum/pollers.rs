@@ -2,6 +2,8 @@
 //!
 //! Nodes are queried at the same time, so that an unresponsive one does not delay the others. Connections are kept: a
 //! TLS handshake every second would cost both sides more than everything else that the agent does.
+//!
+//! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

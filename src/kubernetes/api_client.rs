@@ -6,6 +6,8 @@
 //!
 //! Every response has a timeout, and all share a memory budget: see [`crate::kubernetes::response`].
 //! `kube::Api` reads a response of any size, so this module uses only kube's `Client` and its parameter types.
+//!
+//! This file does I/O.
 
 use std::io;
 use std::net::Ipv6Addr;

@@ -2,6 +2,8 @@
 //!
 //! Clients are not trusted. The size of headers and bodies, the number of connections and their duration are limited,
 //! and a request is processed only after it has arrived completely: see [`crate::base::network::http_server::table`].
+//!
+//! This file does I/O.
 
 use std::convert::Infallible;
 use std::io;
@@ -27,7 +29,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::base::network::http_server::rate_limiter::HandshakeLimiter;
 use crate::base::network::http_server::table::{ConnectionLimits, ConnectionTable};
-use crate::base::network::io::ByteStream;
+use crate::base::network::tcp::ByteStream;
 use crate::base::{Reason, lock, steady_now};
 
 pub type HttpResponse = Response<Full<Bytes>>;

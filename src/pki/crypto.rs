@@ -1,4 +1,6 @@
 //! Generates keys and random numbers, and builds TLS configurations.
+//!
+//! This file does I/O.
 
 use std::sync::{Arc, LazyLock};
 
