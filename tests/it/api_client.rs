@@ -14,9 +14,9 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::fake_api_server;
-use crate::fake_api_server::FakeApiObjects;
-use crate::fake_kafka::LONG_TIMEOUT;
+use crate::support::fake_api_server;
+use crate::support::fake_api_server::FakeApiObjects;
+use crate::support::fake_kafka::LONG_TIMEOUT;
 
 /// The bytes of all responses that are being read, and their maximum so far.
 #[derive(Default)]

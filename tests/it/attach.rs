@@ -4,7 +4,7 @@ use std::fs;
 
 use kraftlet::reload::{AttachedNode, NodeListener, NotReloadableCondition, ReloadMethod, read_node};
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
 
 fn read_attached(cluster: &LocalCluster) -> AttachedNode {
     let version = "4.4.0".parse().unwrap();

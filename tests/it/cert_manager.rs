@@ -14,9 +14,9 @@ use rustls_pki_types::CertificateSigningRequestDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};
 
-use crate::fake_api_server;
-use crate::fake_api_server::{FakeApiObjects, FakeApiServer};
-use crate::signer::{request, wait_for};
+use crate::support::fake_api_server;
+use crate::support::fake_api_server::{FakeApiObjects, FakeApiServer};
+use crate::support::signer_bench::{request, wait_for};
 
 const REQUESTS: &str = "/apis/cert-manager.io/v1/namespaces/prod/certificaterequests";
 const HOUR: Duration = Duration::from_secs(3600);

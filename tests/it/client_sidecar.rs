@@ -15,10 +15,10 @@ use kraftlet::cluster::{BUILT_IN_JAR, parse_settings};
 use kraftlet::health::{ClientEngineState, ClientSidecarStatus};
 use kraftlet::pki;
 use kraftlet::pki::{Certificate, ExtendedKeyUsage, StorePassword};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::json;
 
-use crate::signer::{CONFIG_MAP, SECRET, SETTINGS, SignerTestBench, TRUST, port_in, token, wait_for};
+use crate::support::client_cas::root_and_issuer;
+use crate::support::signer_bench::{CONFIG_MAP, SECRET, SETTINGS, SignerTestBench, TRUST, port_in, token, wait_for};
 
 const POD: &str = "/api/v1/namespaces/shop/pods/web-5d9c7";
 
@@ -157,18 +157,6 @@ fn request(port: u16, method_and_path: &str) -> ClientSidecarStatus {
 fn refresh_until(port: u16, what: &str, holds: impl Fn(&ClientSidecarStatus) -> bool) -> ClientSidecarStatus {
     request(port, "POST /v1/client/refresh");
     wait_for(what, || Some(request(port, "GET /v1/client/status")).filter(&holds))
-}
-
-pub(crate) fn root_and_issuer() -> (CertifiedIssuer<'static, KeyPair>, CertifiedIssuer<'static, KeyPair>) {
-    let params = |name: &str| {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params
-    };
-    let root = CertifiedIssuer::self_signed(params("root"), KeyPair::generate().unwrap()).unwrap();
-    let issuer = CertifiedIssuer::signed_by(params("issuer"), KeyPair::generate().unwrap(), &root).unwrap();
-    (root, issuer)
 }
 
 #[test]

@@ -9,8 +9,8 @@ use rcgen::{
     Issuer, KeyPair,
 };
 
-use crate::certificates::{host, use_mounted};
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::mounted_certificates::{host, use_mounted};
 
 /// A node with a mounted Secret.
 struct MountedNode(LocalCluster);

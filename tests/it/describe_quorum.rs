@@ -16,7 +16,7 @@ use kraftlet::kafka::{
     random_cluster_id, random_directory_id,
 };
 
-use crate::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, run, serve};
+use crate::support::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, run, serve};
 
 /// Queries an address without TLS.
 async fn query_address(address: &str, time_limit: Duration) -> ConnectionError {

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use kraftlet::diagnosis::{DoctorLocation, NextCommand};
 use serde_json::Value as Json;
 
-use crate::program::{LocalCluster, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, assert_exit, text};
 
 const DOCTOR: &[&str] = &["doctor", "--all", "--output", "json"];
 

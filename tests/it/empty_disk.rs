@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
 
 #[test]
 fn own_metadata_log_shows_that_the_cluster_has_formed() {

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use kraftlet::pki::Fingerprint;
 use serde_json::Value;
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 const SOURCE_FOLDER: &str = "images/ssl-engine";
 

@@ -12,9 +12,9 @@ use kraftlet::sidecar::publish_events;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::fake_api_server;
-use crate::fake_api_server::{FakeApiObjects, FakeApiServer};
-use crate::signer::wait_for;
+use crate::support::fake_api_server;
+use crate::support::fake_api_server::{FakeApiObjects, FakeApiServer};
+use crate::support::signer_bench::wait_for;
 
 const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/prod/events";
 

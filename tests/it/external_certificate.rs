@@ -14,10 +14,10 @@ use rustls_pki_types::CertificateSigningRequestDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};
 
-use crate::fake_api_server;
-use crate::fake_api_server::FakeApiObjects;
-use crate::platforms::fixture;
-use crate::reinjection::replaced;
+use crate::support::fake_api_server;
+use crate::support::fake_api_server::FakeApiObjects;
+use crate::support::injected_manifests::replaced;
+use crate::support::platform_fixtures::fixture;
 
 const REQUESTS: &str = "/apis/cert-manager.io/v1/namespaces/prod/certificaterequests";
 const HOST: &str = "{pod}.kafka.example.com";

@@ -9,7 +9,7 @@ use kraftlet::cluster::{bootstrap_address, parse_settings};
 use kraftlet::inject::{InjectionRefusal, admit_dry_run};
 use serde_json::json;
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 const CLUSTER_ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
 const DIRECTORY_ID: &str = "JEXY6aqzQY-32P5TStzaFg";

@@ -2,10 +2,11 @@
 #![allow(clippy::disallowed_methods, reason = "tests make and break files as they like")]
 
 #[cfg(test)]
-mod from_git;
-mod golden;
+mod support;
 #[cfg(test)]
-mod fake_kafka;
+mod from_git;
+#[cfg(test)]
+mod golden;
 #[cfg(test)]
 mod check;
 #[cfg(test)]
@@ -90,8 +91,6 @@ mod page;
 #[cfg(test)]
 mod monitoring;
 #[cfg(test)]
-mod fake_api_server;
-#[cfg(test)]
 mod api_client;
 #[cfg(test)]
 mod signer;
@@ -103,8 +102,6 @@ mod client_sidecar;
 mod client_injection;
 #[cfg(test)]
 mod rotate_ca;
-#[cfg(test)]
-mod fake_kubectl_proxy;
 #[cfg(test)]
 mod cert_manager;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use kraftlet::inject;
 use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, ManifestInputs};
 use serde_json::{Value, json};
 
-use crate::manifest_forms::changed;
+use crate::support::changed_manifests::changed;
 
 const POD_SPEC: &str = "      containers:\n";
 const CONTAINER: &str = "        env:\n";

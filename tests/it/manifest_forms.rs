@@ -5,7 +5,8 @@ use assert_cmd::Command;
 use kraftlet::base::yaml;
 use serde_json::{Value, json};
 
-const MANIFEST: &str = include_str!("../fixtures/inject/combined.yaml");
+use crate::support::changed_manifests::{MANIFEST, changed};
+
 const INJECTED: &str = include_str!("../fixtures/inject/combined.injected.yaml");
 
 const INJECT: [&str; 3] = ["inject", "--image", "kraftlet:test"];
@@ -31,14 +32,6 @@ fn injected(input: impl AsRef<[u8]>) -> String {
 
 fn values(file: &str) -> Vec<Value> {
     yaml::read_manifests(file).into_iter().map(|document| document.content.unwrap().value).collect()
-}
-
-/// The fixture, with the first occurrence of each text replaced.
-pub(crate) fn changed(replacements: &[(&str, &str)]) -> String {
-    replacements.iter().fold(MANIFEST.to_owned(), |text, (old, new)| {
-        assert!(text.contains(old), "{old}");
-        text.replacen(old, new, 1)
-    })
 }
 
 #[test]

@@ -9,10 +9,10 @@ use std::process::Output;
 
 use serde_json::json;
 
-use crate::disruptions::{replica, review};
-use crate::fake_api_server::FakeApiObjects;
-use crate::program::{LocalCluster, POD_VARIABLE, text};
-use crate::sidecar::{initialized, single_node, start_sidecar, status_with};
+use crate::support::disruption_reviews::{replica, review};
+use crate::support::fake_api_server::FakeApiObjects;
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, text};
+use crate::support::running_sidecar::{initialized, single_node, start_sidecar, status_with};
 
 const MARK: &str = "m4rked-s3cret";
 

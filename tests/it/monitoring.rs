@@ -10,12 +10,8 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 
-use kraftlet::base::Reason;
-use kraftlet::health;
-use kraftlet::signer::{CaOwner, LostCas, SignerMetrics};
-use kraftlet::webhook::WebhookMetrics;
-
-use crate::program::text;
+use crate::support::local_cluster::text;
+use crate::support::metrics::all_metrics;
 
 fn manifest(name: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests/monitoring").join(name)).unwrap()
@@ -48,19 +44,6 @@ fn values<'a>(document: &'a Json, keys: &[&str]) -> Vec<&'a str> {
 fn metrics_of(query: &str) -> impl Iterator<Item = &str> {
     let words = query.split(|char: char| !(char.is_ascii_alphanumeric() || char == '_'));
     words.filter(|word| word.starts_with("kraftlet_") || word.starts_with("process_"))
-}
-
-/// The metrics of agent, webhook and signer, with a sample for each.
-pub(crate) fn all_metrics() -> String {
-    let snapshot = health::parse_status(include_bytes!("../fixtures/status.json")).unwrap();
-    let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
-    webhook.count_unreadable_review();
-    webhook.set_refused("prod", "events-0", true, snapshot.taken_at, snapshot.taken_at);
-    signer.count_response(Reason::CertificateIssued);
-    let mut lost_cas = LostCas::default();
-    lost_cas.insert(&CaOwner::Signer, Reason::CaLost);
-    let agent = health::render_metrics(&snapshot, snapshot.taken_at, Some(1), health::probe_durations());
-    agent + &webhook.render() + &signer.render(true, &lost_cas)
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::fs;
 
 use kraftlet::kafka::{MetadataVersion, encode_first_snapshot, feature_levels};
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 const WARNING: &str = "is newer than kraftlet knows";
 

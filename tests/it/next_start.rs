@@ -2,16 +2,14 @@
 //! mounted settings are invalid or missing. No Kafka is running.
 
 use std::fs;
-use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::Value as Json;
 
-use crate::certificates::{BOTH_USAGES, host, mount, use_mounted};
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
-use crate::sidecar::RunningSidecar;
-use crate::signer::wait_for;
+use crate::support::changed_settings::{start_sidecar, status_with};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::mounted_certificates::{BOTH_USAGES, host, mount, use_mounted};
 
 fn with_mounted_certificate() -> LocalCluster {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
@@ -19,10 +17,6 @@ fn with_mounted_certificate() -> LocalCluster {
     mount(&cluster, "demo-node", &BOTH_USAGES, true);
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     cluster
-}
-
-pub(crate) fn start_sidecar(cluster: &LocalCluster, variables: &[(&str, &str)]) -> RunningSidecar {
-    RunningSidecar(cluster.command(&["sidecar"], variables).stderr(Stdio::null()).spawn().unwrap())
 }
 
 fn findings(cluster: &LocalCluster, variables: &[(&str, &str)]) -> Vec<Json> {
@@ -38,11 +32,6 @@ fn check_first(cluster: &LocalCluster, reason: &str, cause: &str, next: &str) {
         all[0]["reason"] == reason && all[0]["cause"].as_str().unwrap().contains(cause) && starts_with_next,
         "{all:#?}"
     );
-}
-
-pub(crate) fn status_with(cluster: &LocalCluster, variables: &[(&str, &str)], want: &str) -> String {
-    let status = || text(&cluster.run(&["status", "--output", "json"], variables).stdout);
-    wait_for(&format!("a status with {want}"), || Some(status()).filter(|status| status.contains(want)))
 }
 
 #[test]

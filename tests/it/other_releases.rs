@@ -14,7 +14,7 @@ use kraftlet::quorum::{BrokerStatus, ControllerStatus, QuorumState, VoterStatus}
 use kraftlet::reload::LeafStatus;
 use kraftlet::{cluster, health};
 
-use crate::health::healthy_snapshot;
+use crate::support::agent_server::healthy_snapshot;
 
 const OLD_STATUS: &[u8] = include_bytes!("../releases/3f19185/running-status.json");
 

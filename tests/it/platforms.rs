@@ -6,15 +6,12 @@ use kraftlet::inject;
 use kraftlet::inject::ManifestInputs;
 use serde_json::{Value, json};
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
-use crate::reinjection::{injected, replaced, run, template};
+use crate::support::injected_manifests::{injected, replaced, run, template};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::platform_fixtures::fixture;
 
 const ANNOTATIONS: &str = "annotations: {";
 const MOUNTS: &str = "        volumeMounts: [";
-
-pub(crate) fn fixture(name: &str) -> String {
-    fs::read_to_string(format!("tests/fixtures/platforms/{name}.yaml")).unwrap()
-}
 
 /// Standard error of `kraftlet inject`.
 fn warnings(manifest: &str) -> String {

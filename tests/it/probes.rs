@@ -20,9 +20,9 @@ use kraftlet::quorum::{
 };
 use kraftlet::{agent_api, inject};
 
-use crate::fake_kafka::{LONG_TIMEOUT, TestCa};
-use crate::health::{ORDER_HEADER, SHORT_TIMEOUT, healthy_snapshot, request, run, send_raw, serving};
-use crate::program::assert_exit;
+use crate::support::agent_server::{ORDER_HEADER, SHORT_TIMEOUT, healthy_snapshot, request, run, send_raw, serving};
+use crate::support::fake_kafka::{LONG_TIMEOUT, TestCa};
+use crate::support::local_cluster::assert_exit;
 
 /// Serves the read port and the orders port while `test` runs.
 async fn with_agent(serving: AgentServerContext, test: impl AsyncFnOnce(SocketAddr, SocketAddr)) {

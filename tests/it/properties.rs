@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 /// Four keys that Kafka 4.4 ignores, two values that it rejects, and two keys that plugins may read.
 const LINES: &str = "log.retention.hour=5\nnum.recovery.thread.per.data.dir=2\nlog.message.format.version=2.8\n\

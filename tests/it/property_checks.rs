@@ -5,8 +5,8 @@ use std::fs;
 use kraftlet::inject;
 use serde_json::{Value, json};
 
-use crate::next_start::{start_sidecar, status_with};
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::changed_settings::{start_sidecar, status_with};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";

@@ -6,8 +6,8 @@ use http_body_util::BodyExt;
 use hyper::body::Bytes;
 use serde_json::{Value, json};
 
-use crate::disruptions::replica;
-use crate::fake_api_server::FakeApiObjects;
+use crate::support::disruption_reviews::replica;
+use crate::support::fake_api_server::FakeApiObjects;
 
 const SETTINGS: &str = "apiVersion: kraftlet.dev/v1
 kind: KafkaCluster

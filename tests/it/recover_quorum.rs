@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl::{PROXY_SCRIPT, cluster, run_plugin};
-use crate::replace::{CONFIG_MAP, SETTINGS};
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::plugin::{PROXY_SCRIPT, cluster, run_plugin};
+use crate::support::replaced_cluster::{CONFIG_MAP, SETTINGS};
 
 /// A recovery whose controllers are being stopped.
 fn record(revision: u64) -> Value {

@@ -16,7 +16,7 @@ use kraftlet::deprecated::{
 use kraftlet::kubernetes::POD_ANNOTATIONS;
 use serde_json::{Value, json};
 
-use crate::monitoring::all_metrics;
+use crate::support::metrics::all_metrics;
 
 const UPDATE: &str = "KRAFTLET_UPDATE_REFERENCE";
 

@@ -3,14 +3,11 @@
 use std::fs;
 use std::sync::Arc;
 
-use kraftlet::base::yaml;
 use kraftlet::inject;
 use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, ManifestInputs};
 use serde_json::{Value, json};
 
-use crate::program::{LocalCluster, assert_exit, text};
-
-const IMAGE: &str = "kraftlet:new";
+use crate::support::injected_manifests::{IMAGE, injected, replaced, run, template};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -23,30 +20,6 @@ fn fixture(name: &str) -> String {
 fn released_injections() -> Vec<(String, String)> {
     let of_release = |release| ["managed", "attach"].map(|name| (fixture(name), fixture(&format!("{name}.{release}"))));
     ["3f19185", "5609f74", "0.2.0"].into_iter().flat_map(of_release).collect()
-}
-
-/// The standard output and the standard error of the command for this manifest.
-pub(crate) fn run(command: &[&str], manifest: &str) -> (String, String) {
-    let cluster = LocalCluster::new(&[]);
-    fs::write(cluster.path("in.yaml"), manifest).unwrap();
-    let output = cluster.run(&[command, &["-f", "in.yaml"]].concat(), &[]);
-    assert_exit(&output, 0, &[]);
-    (text(&output.stdout), text(&output.stderr))
-}
-
-pub(crate) fn injected(manifest: &str) -> String {
-    run(&["inject", "--image", IMAGE], manifest).0
-}
-
-/// The pod template of the StatefulSet, which is the last document.
-pub(crate) fn template(manifest: &str) -> Value {
-    let set = yaml::parse(yaml::split_documents(manifest).last().unwrap()).unwrap().unwrap();
-    set.value()["spec"]["template"].take()
-}
-
-pub(crate) fn replaced(manifest: &str, from: &str, to: &str) -> String {
-    assert!(manifest.contains(from), "want {from:?} in\n{manifest}");
-    manifest.replace(from, to)
 }
 
 /// The template after the webhook has admitted a pod of it, and the warnings. `manifest` has the settings.

@@ -17,7 +17,7 @@ use kraftlet::reload::{
     ExpectedLeaf, ListenerCheck, ListenerName, probe, reload_broker, reload_controller, verify_listeners, verify_once,
 };
 
-use crate::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, TestCredential, run, serve};
+use crate::support::fake_kafka::{FakeListener, LONG_TIMEOUT, SHORT_TIMEOUT, TestCa, TestCredential, run, serve};
 
 /// Serves each connection with the next of these behaviors, and all further connections with the last one.
 async fn listen(behaviors: Vec<(FakeListener, Arc<ServerConfig>)>) -> String {

@@ -2,19 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl::{PROXY_SCRIPT, cluster, run_plugin};
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::plugin::{PROXY_SCRIPT, cluster, run_plugin};
+use crate::support::replaced_cluster::{CONFIG_MAP, SETTINGS};
 
 const POD: &str = "/api/v1/namespaces/prod/pods/events-1";
 const CLAIM: &str = "/api/v1/namespaces/prod/persistentvolumeclaims/data-events-1";
 const MACHINE: &str = "/api/v1/nodes/worker-1";
-
-pub(crate) const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events";
-
-pub(crate) const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nformed: true\n\
-    clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
-    pools:\n- {statefulSet: events, roles: [broker, controller], replicas: 3}\n\
-    certificates:\n  node:\n    source: {secret: {name: events-node-tls}}\n";
 
 /// The machine of events-1, which has its volume, is not ready. The other nodes have all its data.
 fn with_silent_machine() -> FakeCluster {

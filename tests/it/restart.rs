@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::disruptions::example;
-use crate::fake_api_server::FakeApiObjects;
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl;
-use crate::kubectl::{PROXY_SCRIPT, run_plugin};
+use crate::support::disruption_reviews::example;
+use crate::support::fake_api_server::FakeApiObjects;
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::plugin;
+use crate::support::plugin::{PROXY_SCRIPT, run_plugin};
 
 const POD: &str = "/api/v1/namespaces/prod/pods/events-1";
 const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulsets/events";
@@ -15,7 +15,7 @@ const SECRET: &str = "/api/v1/namespaces/prod/secrets/events-tls";
 
 /// The fake API server injects nothing, so the template has the agent already.
 fn cluster() -> FakeCluster {
-    let proxied = kubectl::cluster();
+    let proxied = plugin::cluster();
     let mut set = example("StatefulSet");
     set["spec"]["replicas"] = json!(2);
     let pod = &mut set["spec"]["template"]["spec"];

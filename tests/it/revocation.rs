@@ -3,38 +3,24 @@
 //! `kafka/revocation` runs the same commands with real agents.
 
 use std::fs;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use kraftlet::agent_api::{CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH};
 use kraftlet::base::Reason;
 use kraftlet::base::reporting::BoundedText;
-use kraftlet::clients::{ClientAddress, CoverageGap, NodeClients, ObservedClient, PresentedCertificate};
+use kraftlet::clients::{ClientAddress, CoverageGap, NodeClients, ObservedClient};
 use kraftlet::operations::access::{NodeCertificate, ReportedRevocation, RevocationReport};
 use kraftlet::pki::Fingerprint;
 use kraftlet::state::{REVOCATIONS_KEY, Revocation, RevocationList};
 use serde_json::{Value, json};
 
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl::{PROXY_SCRIPT, cluster, run_plugin};
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
+use crate::support::plugin::{PROXY_SCRIPT, cluster, run_plugin};
+use crate::support::revocations::{certificate, shop_revocation};
 
 const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events";
 const STATE: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-state";
-
-fn certificate(subject: &str, serial: &str) -> PresentedCertificate {
-    PresentedCertificate {
-        subject: BoundedText::new(subject),
-        issuer: BoundedText::new("CN=ca"),
-        issuer_id: Fingerprint::of(b"ca"),
-        serial: serial.parse().unwrap(),
-        not_before: SystemTime::UNIX_EPOCH,
-        not_after: SystemTime::now() + Duration::from_hours(24),
-    }
-}
-
-pub(crate) fn shop_revocation() -> Revocation {
-    Revocation::of(&certificate("CN=shop", "1a"), SystemTime::now(), &BoundedText::new("ann"))
-}
 
 fn set_response(proxied: &FakeCluster, pod: &str, paths: &[&'static str], response: (u16, Value)) {
     let mut agents = proxied.agents.lock().unwrap();

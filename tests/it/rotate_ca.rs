@@ -8,9 +8,9 @@ use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, certificate_pem, generat
 use kraftlet::signer::new_ca_secret;
 use serde_json::{Value, json};
 
-use crate::client_sidecar::root_and_issuer;
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl::{PROXY_SCRIPT, cluster, run_plugin, set_agent_status, snapshot_of};
+use crate::support::client_cas::root_and_issuer;
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::plugin::{PROXY_SCRIPT, cluster, run_plugin, set_agent_status, snapshot_of};
 
 const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events";
 const TRUST: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-trust";

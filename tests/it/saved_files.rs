@@ -4,7 +4,7 @@ use std::fs;
 
 use kraftlet::node;
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 /// The same text with other line ends, marks and encodings.
 fn saved_forms(clean: &str) -> [Vec<u8>; 5] {

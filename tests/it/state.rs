@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::disruptions::{example, replica, review};
-use crate::fake_api_server::FakeApiObjects;
-use crate::revocation::shop_revocation;
+use crate::support::disruption_reviews::{example, replica, review};
+use crate::support::fake_api_server::FakeApiObjects;
+use crate::support::revocations::shop_revocation;
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/prod/configmaps";
 

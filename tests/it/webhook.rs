@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_rustls::TlsConnector;
 
-use crate::fake_kafka::TestCa;
+use crate::support::fake_kafka::TestCa;
 
 /// The response to a request with this body, and with this content length if it differs from that of the body.
 async fn send_review(port: u16, body: &[u8], length: Option<usize>) -> (u16, String) {

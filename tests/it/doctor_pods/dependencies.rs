@@ -9,13 +9,13 @@ use kraftlet::base::reporting::{BoundedText, HealthCondition};
 use kraftlet::health::AnchorSnapshot;
 use kraftlet::pki::Fingerprint;
 
-use crate::check::{CONFIG_MAPS, LEASE, MUTATING, SIGNER, WEBHOOK, install};
 use crate::doctor_pods::{
     POD, STATEFUL_SET, STATUS, check_first, cluster, cluster_with_unready_pod, edit_pod, edit_status, findings,
     minutes_ago, warnings,
 };
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl::{PROXY_SCRIPT, run_plugin};
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::installation::{CONFIG_MAPS, LEASE, MUTATING, SIGNER, WEBHOOK, install};
+use crate::support::plugin::{PROXY_SCRIPT, run_plugin};
 
 const MACHINE: &str = "/api/v1/nodes/worker-1";
 const SETTINGS: &str = "/api/v1/namespaces/prod/configmaps/events";

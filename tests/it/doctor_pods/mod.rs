@@ -16,9 +16,9 @@ use kraftlet::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use kraftlet::health::Snapshot;
 use kraftlet::quorum::{BrokerStatus, ControllerStatus, LogRecovery, StopFinding};
 
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl;
-use crate::kubectl::{PROXY_SCRIPT, run_plugin, set_agent_status, snapshot_of};
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::plugin;
+use crate::support::plugin::{PROXY_SCRIPT, run_plugin, set_agent_status, snapshot_of};
 
 const POD: &str = "/api/v1/namespaces/prod/pods/events-1";
 const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulsets/events";
@@ -76,7 +76,7 @@ fn edit_status(proxied: &FakeCluster, pod: &str, change: impl FnOnce(&mut Snapsh
 
 /// A healthy cluster whose agents have this release.
 fn cluster() -> FakeCluster {
-    let proxied = kubectl::cluster();
+    let proxied = plugin::cluster();
     for pod in ["events-0", "events-1"] {
         edit_status(&proxied, pod, |snapshot| snapshot.agent.version = BoundedText::new(env!("CARGO_PKG_VERSION")));
     }

@@ -12,8 +12,8 @@ use kraftlet::quorum::{BrokerStatus, PeerLink, StopFinding};
 use crate::doctor_pods::{
     POD, STATEFUL_SET, change_template, cluster, edit_pod, edit_status, findings, minutes_ago, warnings,
 };
-use crate::fake_kubectl_proxy::FakeCluster;
-use crate::kubectl::{set_agent_status, snapshot_of};
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::plugin::{set_agent_status, snapshot_of};
 
 const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 

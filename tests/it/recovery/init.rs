@@ -7,7 +7,7 @@ use kraftlet::state::RECOVERY_KEY;
 use serde_json::json;
 
 use super::{batches, write_segment};
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
 
 const DATA: &str = "pods/demo-0/data";
 const EPOCH: i32 = 1_000_003;

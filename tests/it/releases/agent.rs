@@ -5,11 +5,11 @@ use std::process::{Child, Stdio};
 
 use serde_json::Value as Json;
 
-use crate::health::{ORDER_HEADER, request, send_raw};
-use crate::program::{LocalCluster, POD_VARIABLE};
 use crate::releases::facts::Facts;
 use crate::releases::{facts, node};
-use crate::signer::wait_for;
+use crate::support::agent_server::{ORDER_HEADER, request, send_raw};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE};
+use crate::support::signer_bench::wait_for;
 
 #[derive(Default)]
 pub(crate) struct AgentFacts {

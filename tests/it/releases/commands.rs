@@ -2,8 +2,8 @@
 
 use std::process::{Command, Output};
 
-use crate::program::text;
 use crate::releases::facts::Facts;
+use crate::support::local_cluster::text;
 
 /// Their defaults follow the releases of kraftlet and Kafka.
 const FLAGS_WITH_CHANGING_DEFAULT: [&str; 2] = ["--image", "--kafka-version"];

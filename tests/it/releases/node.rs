@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit, text};
 use crate::releases::facts::{Facts, WORK, write_file};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 pub(crate) const DATA_FOLDER: &str = "pods/demo-0/data";
 pub(crate) const RUN_FOLDER: &str = "pods/demo-0/run";

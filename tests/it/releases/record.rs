@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 
-use crate::program::{assert_exit, text};
 use crate::releases::facts::{WORK, file_name, files_in, write_file};
 use crate::releases::node::DATA_FOLDER;
 use crate::releases::surface::Surface;
 use crate::releases::{node, samples};
+use crate::support::local_cluster::{assert_exit, text};
 
 /// The arguments of `new-cluster` and the manifests to inject are those of the record `inputs`.
 pub(crate) fn write(record: &Path, surface: &Surface, inputs: &Path) {

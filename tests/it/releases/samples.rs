@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-use crate::program::{LocalCluster, POD_VARIABLE, text};
 use crate::releases::facts::{Facts, WORK, file_name, files_in, write_file};
 use crate::releases::node;
 use crate::releases::node::{DATA_FOLDER, RUN_FOLDER};
 use crate::releases::surface::Surface;
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, text};
 
 const NAMESPACE_VARIABLE: (&str, &str) = ("POD_NAMESPACE", "prod");
 

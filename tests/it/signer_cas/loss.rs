@@ -7,11 +7,11 @@ use kraftlet::pki::{Fingerprint, KeyAlgorithm, generate_key};
 use kraftlet::signer::new_client_request;
 use serde_json::{Value, json};
 
-use crate::signer::{BUNDLE, CONFIG_MAP, SETTINGS, SignerTestBench, TRUST, wait_for};
 use crate::signer_cas::{
     ARGUMENTS, FORMER_SECRET, SECRET, SERVING_SECRET, assert_refused, certificates, published, running_cluster, secret,
     wait_until_lost, wait_until_none_is_lost,
 };
+use crate::support::signer_bench::{BUNDLE, CONFIG_MAP, SETTINGS, SignerTestBench, TRUST, wait_for};
 
 /// The order for the CA with these published trust anchors, as docs/how-to/back-up-ca.md creates it.
 fn order(path: &str, anchors: &str) -> Value {

@@ -3,11 +3,11 @@
 use kraftlet::program::whole_time;
 use serde_json::json;
 
-use crate::signer::{BUNDLE, SignerTestBench, TRUST, wait_for};
 use crate::signer_cas::{
     ARGUMENTS, FORMER_SECRET, FORMER_SERVING_SECRET, SECRET, SERVING_SECRET, TestCa, assert_refused, certificates,
     first_release, publish, published, secret, wait_until_lost, wait_until_none_is_lost,
 };
+use crate::support::signer_bench::{BUNDLE, SignerTestBench, TRUST, wait_for};
 
 #[test]
 fn the_cas_of_the_first_release_are_kept() {

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::signer::{CONFIG_MAP, SETTINGS, SignerTestBench, TRUST};
 use crate::signer_cas::{ARGUMENTS, SECRET, certificates, published};
+use crate::support::signer_bench::{CONFIG_MAP, SETTINGS, SignerTestBench, TRUST};
 
 const FIRST_ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
 const OTHER_ID: &str = "q0vKzSbHQm6oXGrJv8mYmA";

@@ -17,9 +17,9 @@ use kraftlet::quorum::{
 use kraftlet::sidecar::PeerReports;
 use tokio::net::TcpListener;
 
-use crate::fake_kafka;
-use crate::fake_kafka::{FakeListener, LONG_TIMEOUT};
-use crate::health::healthy_snapshot;
+use crate::support::agent_server::healthy_snapshot;
+use crate::support::fake_kafka;
+use crate::support::fake_kafka::{FakeListener, LONG_TIMEOUT};
 use crate::unknown::{Gap, Verdict, safe_to_stop, verdict_of};
 
 /// The voters are 1, 2 and 3, and 3 leads.

@@ -11,10 +11,10 @@ use rustls::server::WebPkiClientVerifier;
 use tempfile::TempDir;
 use tokio_rustls::TlsAcceptor;
 
-use crate::fake_kafka;
-use crate::fake_kafka::FakeListener;
-use crate::health::{ORDER_HEADER, request, send_raw};
-use crate::signer::wait_for;
+use crate::support::agent_server::{ORDER_HEADER, request, send_raw};
+use crate::support::fake_kafka;
+use crate::support::fake_kafka::FakeListener;
+use crate::support::signer_bench::wait_for;
 
 /// Killed when it is dropped.
 struct AttachedAgent {

@@ -12,7 +12,7 @@ use kraftlet::quorum::BrokerPartitions;
 use kraftlet::sidecar::{ObservedLeader, PartitionQuery, PartitionReadError, PartitionReader, PartitionReport};
 use tokio::time::Instant;
 
-use crate::fake_kafka::{LONG_TIMEOUT, run};
+use crate::support::fake_kafka::{LONG_TIMEOUT, run};
 use crate::watching::model::{ModelCluster, ModelTraffic, name};
 
 /// The time between two reads in the agent, if it follows the metadata log.

@@ -20,10 +20,10 @@ use tokio_rustls::server::TlsStream;
 use kraftlet::health;
 use kraftlet::kafka::WireWriter;
 
-use crate::health::{healthy_snapshot, request, send_raw};
-use crate::program::{LocalCluster, POD_VARIABLE, assert_exit};
-use crate::sidecar::RunningSidecar;
-use crate::signer::wait_for;
+use crate::support::agent_server::{healthy_snapshot, request, send_raw};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
+use crate::support::running_sidecar::RunningSidecar;
+use crate::support::signer_bench::wait_for;
 
 const AGENT_PORT: u16 = 9640;
 

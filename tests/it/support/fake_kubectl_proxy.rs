@@ -24,8 +24,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UnixListener;
 use tokio::sync::oneshot;
 
-use crate::fake_api_server;
-use crate::fake_api_server::FakeApiObjects;
+use crate::support::fake_api_server;
+use crate::support::fake_api_server::FakeApiObjects;
 
 /// The responses of the agent of a pod, by path: a status and a body.
 pub(crate) type FakeAgentResponses = BTreeMap<&'static str, (u16, Value)>;

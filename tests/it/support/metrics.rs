@@ -1,0 +1,19 @@
+//! All metrics of the programs.
+
+use kraftlet::base::Reason;
+use kraftlet::health;
+use kraftlet::signer::{CaOwner, LostCas, SignerMetrics};
+use kraftlet::webhook::WebhookMetrics;
+
+/// The metrics of agent, webhook and signer, with a sample for each.
+pub(crate) fn all_metrics() -> String {
+    let snapshot = health::parse_status(include_bytes!("../../fixtures/status.json")).unwrap();
+    let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
+    webhook.count_unreadable_review();
+    webhook.set_refused("prod", "events-0", true, snapshot.taken_at, snapshot.taken_at);
+    signer.count_response(Reason::CertificateIssued);
+    let mut lost_cas = LostCas::default();
+    lost_cas.insert(&CaOwner::Signer, Reason::CaLost);
+    let agent = health::render_metrics(&snapshot, snapshot.taken_at, Some(1), health::probe_durations());
+    agent + &webhook.render() + &signer.render(true, &lost_cas)
+}
