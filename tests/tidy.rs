@@ -289,23 +289,31 @@ fn only_marked_files_do_io() {
 
 #[test]
 fn no_open_tasks_ignored_tests_or_sleeps() {
-    let forbidden = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("#[ig", "nore"), concat!("thread::", "sleep")];
+    let forbidden = [
+        concat!("TO", "DO"),
+        concat!("FIX", "ME"),
+        concat!("#[ig", "nore"),
+        concat!("thread::", "sleep"),
+        concat!("park_", "timeout"),
+    ];
     let mut files = sources();
-    // All waits of e2e use the one sleep in this file.
-    let wait_file = root().join("e2e/src/wait.rs");
+    // Each of these files has one loop that polls for a condition.
+    let wait_files = ["e2e/src/wait.rs", "tests/it/support/wait.rs"].map(|file| root().join(file));
     let mut folders = ["tests", "e2e/src", "e2e/tests"].map(|folder| root().join(folder)).to_vec();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
                 folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") && path != wait_file {
+            } else if path.extension().is_some_and(|extension| extension == "rs") && !wait_files.contains(&path) {
                 files.push(Source { text: fs::read_to_string(&path).unwrap(), path });
             }
         }
     }
-    let sleeps = fs::read_to_string(wait_file).unwrap().matches(forbidden[3]).count();
-    assert_eq!(sleeps, 1, "e2e/src/wait.rs sleeps in one place");
+    for file in wait_files {
+        let sleeps = fs::read_to_string(&file).unwrap().matches(forbidden[3]).count();
+        assert_eq!(sleeps, 1, "{} sleeps in one place", file.display());
+    }
     let mut violations = Vec::new();
     for source in files {
         for (index, line) in source.text.lines().enumerate() {

@@ -30,6 +30,10 @@ jobs:
       - run: cargo doc --locked --no-deps
         env:
           RUSTDOCFLAGS: -D warnings
+      # This needs the database of advisories, which e2e/test.sh cannot reach on every machine.
+      - uses: EmbarkStudios/cargo-deny-action@v2
+        with:
+          command: check advisories
       # The default run makes no release build.
       - run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh --only release-binary
 

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 
 use crate::support::fake_api_server;
 use crate::support::fake_api_server::{FakeApiObjects, FakeApiServer};
-use crate::support::signer_bench::{request, wait_for};
+use crate::support::signer_bench::request;
+use crate::support::wait::wait_for;
 
 const REQUESTS: &str = "/apis/cert-manager.io/v1/namespaces/prod/certificaterequests";
 const HOUR: Duration = Duration::from_secs(3600);

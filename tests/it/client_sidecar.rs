@@ -18,7 +18,8 @@ use kraftlet::pki::{Certificate, ExtendedKeyUsage, StorePassword};
 use serde_json::json;
 
 use crate::support::client_cas::root_and_issuer;
-use crate::support::signer_bench::{CONFIG_MAP, SECRET, SETTINGS, SignerTestBench, TRUST, port_in, token, wait_for};
+use crate::support::signer_bench::{CONFIG_MAP, SECRET, SETTINGS, SignerTestBench, TRUST, port_in, token};
+use crate::support::wait::wait_for;
 
 const POD: &str = "/api/v1/namespaces/shop/pods/web-5d9c7";
 

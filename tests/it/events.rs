@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use crate::support::fake_api_server;
 use crate::support::fake_api_server::{FakeApiObjects, FakeApiServer};
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/prod/events";
 

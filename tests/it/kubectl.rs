@@ -30,7 +30,7 @@ use crate::support::plugin::{
     CONFIG_MAP, KUBECTL, PODS, PROXY_SCRIPT, SETTINGS, STATEFUL_SET, cluster, order, plugin_command, run_plugin,
     set_agent_status, snapshot_of,
 };
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 fn check(arguments: &[&str], script: &str, code: i32, want: &str) {
     let folder = tempfile::tempdir().unwrap();

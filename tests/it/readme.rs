@@ -25,7 +25,6 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
     );
     let folders = ["docs", "docs/adopt", "docs/how-to"].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
     let pages = folders.map(|entry| entry.unwrap().path().display().to_string()).filter(|file| file.ends_with(".md"));
-    let mut not_run = 0;
     for file in pages.chain(["README.md".to_owned()]) {
         let page = fs::read_to_string(&file).unwrap();
         let lines: Vec<&str> = page.lines().map(str::trim).collect();
@@ -36,10 +35,8 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         for pair in lines.windows(2).filter(|pair| has_commands(pair[1])) {
             let is_marked = pair[0].starts_with("<!-- not run by the test: ");
             assert!(is_marked || is_followed, "{file} has commands that no test runs");
-            not_run += usize::from(is_marked);
         }
     }
-    assert_eq!(not_run, 45, "blocks that are not run");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
 use crate::support::running_sidecar::{RunningSidecar, initialized, single_node, start_sidecar, status_with};
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 #[test]
 fn quorum_is_forming_only_if_the_metadata_log_is_empty() {

@@ -1,6 +1,5 @@
 //! Runs `kraftlet signer` with a fake API server, and fetches certificates from it.
 
-use std::io::{Read, Write};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
@@ -14,8 +13,9 @@ use kraftlet::signer::{LEAVES_UNTIL, new_client_request};
 use serde_json::{Value, json};
 
 use crate::support::signer_bench::{
-    BUNDLE, CONFIG_MAP, POD, SECRET, SETTINGS, SignerTestBench, TRUST, create_user_ca, request, token, wait_for,
+    BUNDLE, CONFIG_MAP, POD, SECRET, SETTINGS, SignerTestBench, TRUST, create_user_ca, request, token,
 };
+use crate::support::wait::wait_for;
 
 #[test]
 fn pod_gets_the_leaf_of_its_settings_and_published_trust() {

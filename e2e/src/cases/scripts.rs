@@ -42,7 +42,7 @@ pub fn long_cases() -> Vec<TestCase> {
             context.run_in_background(&mut script(context, "build-fleet.sh"))
         }),
         TestCase::background(CaseTag::Source, "source/simulations", simulations),
-        TestCase::background(CaseTag::Source, "source/bans-licences-advisories", deny),
+        TestCase::background(CaseTag::Source, "source/bans-licences", deny),
         TestCase::background(CaseTag::Source, "source/arm64", arm64).needs_programs(&[apt::GCC_ARM64]),
         TestCase::background(CaseTag::Source, "source/macos", macos).needs([ZIG]),
         // libFuzzer has a timeout for each input, so only its build can run in the background.
@@ -102,7 +102,7 @@ fn release_binary(context: &CaseContext<'_>) -> Result<()> {
     context.verify_that("its image is reproducible and within the limit of images/build.sh", context.run(&mut build))
 }
 
-/// Checks dependencies with cargo-deny. Security advisories are only checked if their database can be reached.
+/// Checks dependencies with cargo-deny.
 fn deny(context: &CaseContext<'_>) -> Result<()> {
     const VERSION: &str = "0.20.2";
     let entry = context.testbed.cache.entry(&format!("cargo-deny-{VERSION}"), |folder| {
@@ -112,16 +112,8 @@ fn deny(context: &CaseContext<'_>) -> Result<()> {
         install.arg(format!("cargo-deny@{VERSION}"));
         retried(|| context.run_in_background(&mut install))
     })?;
-    let deny = |arguments: &[&str]| {
-        let mut command = Command::new(entry.join("bin/cargo-deny"));
-        context.run(command.current_dir(repository()).arg("--all-features").args(arguments))
-    };
-    deny(&["check", "bans", "licenses", "sources"])?;
-    if deny(&["fetch", "db"]).is_err() {
-        context.note("the database of security advisories cannot be reached; advisories are not checked");
-        return Ok(());
-    }
-    deny(&["check", "advisories"])
+    let mut deny = Command::new(entry.join("bin/cargo-deny"));
+    context.run(deny.current_dir(repository()).args(["--all-features", "check", "bans", "licenses", "sources"]))
 }
 
 /// Checks that kraftlet and the C code of its dependencies compile for arm64.

@@ -9,7 +9,7 @@ use crate::releases::facts::Facts;
 use crate::releases::{facts, node};
 use crate::support::agent_server::{ORDER_HEADER, request, send_raw};
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE};
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 #[derive(Default)]
 pub(crate) struct AgentFacts {

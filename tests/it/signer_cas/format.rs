@@ -5,7 +5,8 @@ use serde_json::json;
 use crate::signer_cas::{
     ARGUMENTS, FORMER_SECRET, SECRET, TestCa, assert_refused, certificates, first_release, published,
 };
-use crate::support::signer_bench::{SignerTestBench, wait_for};
+use crate::support::signer_bench::SignerTestBench;
+use crate::support::wait::wait_for;
 
 #[test]
 fn a_rotation_keeps_all_that_others_have_added() {

@@ -11,7 +11,8 @@ use crate::signer_cas::{
     ARGUMENTS, FORMER_SECRET, SECRET, SERVING_SECRET, assert_refused, certificates, published, running_cluster, secret,
     wait_until_lost, wait_until_none_is_lost,
 };
-use crate::support::signer_bench::{BUNDLE, CONFIG_MAP, SETTINGS, SignerTestBench, TRUST, wait_for};
+use crate::support::signer_bench::{BUNDLE, CONFIG_MAP, SETTINGS, SignerTestBench, TRUST};
+use crate::support::wait::wait_for;
 
 /// The order for the CA with these published trust anchors, as docs/how-to/back-up-ca.md creates it.
 fn order(path: &str, anchors: &str) -> Value {

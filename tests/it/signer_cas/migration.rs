@@ -7,7 +7,8 @@ use crate::signer_cas::{
     ARGUMENTS, FORMER_SECRET, FORMER_SERVING_SECRET, SECRET, SERVING_SECRET, TestCa, assert_refused, certificates,
     first_release, publish, published, secret, wait_until_lost, wait_until_none_is_lost,
 };
-use crate::support::signer_bench::{BUNDLE, SignerTestBench, TRUST, wait_for};
+use crate::support::signer_bench::{BUNDLE, SignerTestBench, TRUST};
+use crate::support::wait::wait_for;
 
 #[test]
 fn the_cas_of_the_first_release_are_kept() {

@@ -14,7 +14,8 @@ use kraftlet::pki;
 use kraftlet::pki::Certificate;
 use serde_json::{Value, json};
 
-use crate::support::signer_bench::{SERVING, SignerTestBench, TRUST, create_user_ca, wait_for};
+use crate::support::signer_bench::{SERVING, SignerTestBench, TRUST, create_user_ca};
+use crate::support::wait::wait_for;
 
 const SECRET: &str = "/api/v1/namespaces/cas/secrets/prod.events";
 const SERVING_SECRET: &str = "/api/v1/namespaces/cas/secrets/kraftlet-serving";

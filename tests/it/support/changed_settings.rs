@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use crate::support::local_cluster::{LocalCluster, text};
 use crate::support::running_sidecar::RunningSidecar;
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 pub(crate) fn start_sidecar(cluster: &LocalCluster, variables: &[(&str, &str)]) -> RunningSidecar {
     RunningSidecar(cluster.command(&["sidecar"], variables).stderr(Stdio::null()).spawn().unwrap())

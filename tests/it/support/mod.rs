@@ -19,3 +19,4 @@ pub(crate) mod replaced_cluster;
 pub(crate) mod revocations;
 pub(crate) mod running_sidecar;
 pub(crate) mod signer_bench;
+pub(crate) mod wait;

@@ -3,10 +3,10 @@
 use std::fs;
 use std::process::Child;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 /// Killed when it is dropped.
 pub(crate) struct RunningSidecar(pub(crate) Child);

@@ -4,11 +4,10 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use kraftlet::base::HasReason;
 use kraftlet::certificates::{BundleSource, CertificateBundle, FETCH_RETRY_TIMEOUT, LeafSpec, SignerClient};
 use kraftlet::pki;
 use kraftlet::pki::{KeyAlgorithm, generate_key};
@@ -20,6 +19,7 @@ use serde_json::{Value, json};
 use crate::support::fake_api_server;
 use crate::support::fake_api_server::{FakeApiObjects, FakeApiServer};
 use crate::support::fake_kafka::LONG_TIMEOUT;
+use crate::support::wait::wait_for;
 
 pub(crate) const POD: &str = "/api/v1/namespaces/prod/pods/kafka-0";
 
@@ -70,17 +70,6 @@ pub(crate) fn port_in(log: &mut impl BufRead) -> u16 {
         }
     }
     panic!("the signer has ended: {text}")
-}
-
-pub(crate) fn wait_for<T>(what: &str, poll: impl Fn() -> Option<T>) -> T {
-    let end = Instant::now() + LONG_TIMEOUT;
-    loop {
-        if let Some(found) = poll() {
-            return found;
-        }
-        assert!(Instant::now() < end, "{what} has not come");
-        std::thread::park_timeout(Duration::from_millis(20));
-    }
 }
 
 impl SignerTestBench {

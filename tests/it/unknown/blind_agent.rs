@@ -14,7 +14,7 @@ use tokio_rustls::TlsAcceptor;
 use crate::support::agent_server::{ORDER_HEADER, request, send_raw};
 use crate::support::fake_kafka;
 use crate::support::fake_kafka::FakeListener;
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 /// Killed when it is dropped.
 struct AttachedAgent {

@@ -23,7 +23,7 @@ use kraftlet::kafka::WireWriter;
 use crate::support::agent_server::{healthy_snapshot, request, send_raw};
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
 use crate::support::running_sidecar::RunningSidecar;
-use crate::support::signer_bench::wait_for;
+use crate::support::wait::wait_for;
 
 const AGENT_PORT: u16 = 9640;
 
