@@ -33,43 +33,59 @@
 //! `tests/tidy.rs` checks both. This is not a library for other programs: `cargo doc --document-private-items`
 //! shows all of it.
 //!
-//! | module | content |
+//! The agent is the foundations, the node, `init` and `sidecar`. A reader who came for it can skip the other modules.
+//!
+//! | foundations | content |
 //! |---|---|
-//! | [`base`] | errors and reasons, safe text, YAML, changes to files that survive a crash, TCP and HTTP |
+//! | [`base`] | errors, findings and reasons, safe text, YAML, changes to files that survive a crash, TCP and HTTP |
 //! | [`deprecated`] | the spellings of earlier releases that still work |
 //! | [`pki`] | keys, certificates, chains, keystores and truststores |
 //! | [`kafka`] | Kafka's versions, file formats and protocol |
 //! | [`kubernetes`] | the client for the API server, the identity of a pod, and kraftlet's annotations |
-//! | [`cluster`] | the settings, the cluster that they describe, its images and pods, and the properties of each node |
+//!
+//! | the node | content |
+//! |---|---|
+//! | [`cluster`] | the settings, the cluster that they describe, its images, and the properties of each node |
+//! | [`workloads`] | pods and StatefulSets, and which container is Kafka |
 //! | [`storage`] | the observed and the desired log directories, and the steps that format them |
 //! | [`certificates`] | certificate sources, preflight checks, installation, renewal and CA rotation |
 //! | [`reload`] | the TLS channels of a node, how they reload their stores, and how a reload is verified |
-//! | [`access`] | the clients that the nodes see, and the certificates that they refuse |
+//! | [`clients`] | the clients that the nodes have seen |
+//! | [`state`] | the stored records of a cluster: its identity, its revocations, and its last recovery |
 //! | [`quorum`] | observations of controllers, brokers and partitions, their evaluation, and whether a node may stop |
-//! | [`membership`] | the changes that make voters and brokers match the settings |
-//! | [`replacement`] | the replacement of a lost machine or disk: the copies of a node's data, the checks and the steps |
-//! | [`recovery`] | the recovery of a lost quorum: its record, plan and steps, and the copies of the metadata log |
-//! | [`state`] | where the revocations and the record of a recovery are stored |
-//! | [`health`] | the snapshot of a node, and its probes, metrics, status and orders |
-//! | [`agent_api`] | the agent's HTTP routes, server, client and page |
+//! | [`health`] | the snapshot of a node, and its probes, metrics and status |
+//! | [`agent_api`] | the agent's HTTP routes, orders, server, client and page |
 //! | [`inject`] | the changes to pods and manifests |
 //! | [`program`] | exit codes, log, Events and the HTTPS server, which the programs share |
 //! | [`node`] | the inputs, certificates and storage of this node, which `init`, sidecar and doctor share |
-//! | [`adoption`] | the settings for a running cluster that kraftlet did not configure, and what they would change |
+//! | [`agent`] | the context that the loops of the sidecar share |
+//!
+//! | operations | content |
+//! |---|---|
+//! | [`diagnosis`] | the findings of `doctor`, and their reduction to causes |
+//! | [`on_call`] | the status table and the orders of both command lines |
+//! | [`session`] | the connection of a command of `kubectl kraftlet` to a cluster |
+//! | [`operations::adoption`] | the settings for a running cluster that kraftlet did not configure |
+//! | [`operations::membership`] | the changes that make voters, brokers and features match the settings |
+//! | [`operations::replacement`] | the replacement of a lost machine or disk |
+//! | [`operations::recovery`] | the recovery of a lost quorum |
+//! | [`operations::access`] | the revocation of certificates, and the commands about clients |
+//!
+//! | programs | content |
+//! |---|---|
 //! | [`init`] | `kraftlet init` and `kraftlet explain` |
-//! | [`sidecar`] | `kraftlet sidecar`, with its loops in `tls`, `membership` and `quorum` |
+//! | [`sidecar`] | `kraftlet sidecar`, with its loops in `tls` and `quorum` |
 //! | [`client_sidecar`] | `kraftlet client-sidecar`, in the pods of applications |
 //! | [`webhook`] | `kraftlet webhook`: injection, scale-downs and disruptions |
 //! | [`signer`] | `kraftlet signer` |
 //! | [`doctor`] | the checks of `kraftlet doctor` and `kubectl kraftlet doctor` |
-//! | [`on_call`] | the status table and the orders of both command lines |
 //! | [`plugin`] | `kubectl kraftlet` |
 //! | [`cli`] | the command line of `kraftlet` |
 //!
 //! # Observe, plan, apply
 //!
-//! Files named `io.rs`, the programs and a few clients and servers (`DOES_IO` in `tests/tidy.rs`) use the clock, the
-//! disk, the network and random numbers. All other files compute values from values, so that tests need no environment.
+//! A file that uses the clock, the disk, the network or random numbers says so at the end of its header. All other files
+//! compute values from values, so that tests need no environment.
 //! `init` has three parts:
 //!
 //! 1. **Observe**: [`storage::observe`] reads the log directories. It decides nothing.
@@ -86,7 +102,7 @@
 //! 1. A refusal has changed no log directory, no store and no property file. After a recovery of the quorum, `init`
 //!    first moves an older metadata log aside (`src/operations/recovery/node_start.rs`).
 //! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data. Only
-//!    `kubectl kraftlet replace` deletes a volume, and only while other nodes have its data (`src/replacement`).
+//!    `kubectl kraftlet replace` deletes a volume, and only while other nodes have its data (`src/operations/replacement`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
 //!    (`src/storage/broker_disk.rs`).
@@ -142,11 +158,14 @@
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests make and break files as they like"))]
 
+// Foundations
 pub mod base;
 pub mod deprecated;
 pub mod pki;
 pub mod kafka;
 pub mod kubernetes;
+
+// The node
 pub mod cluster;
 pub mod workloads;
 pub mod storage;
@@ -161,10 +180,14 @@ pub mod inject;
 pub mod program;
 pub mod node;
 pub mod agent;
+
+// Operations, after what they share with doctor and plugin
 pub mod diagnosis;
 pub mod on_call;
 pub mod session;
 pub mod operations;
+
+// Programs
 pub mod init;
 pub mod sidecar;
 pub mod client_sidecar;

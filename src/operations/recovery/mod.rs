@@ -12,7 +12,7 @@
 //! 6. A seed that is older than the data of a broker is refused (`plan.rs`).
 //! 7. One command executes a recovery at a time: the one that was confirmed last (`driver.rs`).
 //!
-//! The only stored state is the [`RecoveryRecord`], beside the settings. `init` reads it at every start, and waits
+//! The only stored state is the [`RecoveryRecord`](crate::state::RecoveryRecord). `init` reads it at every start, and waits
 //! while it has to. The command derives each step from the record and from the reports of the nodes.
 
 mod messages;
