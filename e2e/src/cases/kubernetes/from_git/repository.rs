@@ -25,7 +25,7 @@ pub(in crate::cases::kubernetes) enum DeliveryTool {
     Flux,
     /// `helm upgrade --install` of Helm 4.
     Helm,
-    /// `helm template`, as Argo CD renders a chart, and `kubectl apply --force --prune`.
+    /// `helm template`, as Argo CD renders a chart, and `kubectl apply --force`.
     Kubectl,
 }
 
@@ -67,13 +67,7 @@ impl GitRepository {
         let finished = match self.tool {
             DeliveryTool::Helm => run_command(&mut self.helm_with_chart(kafka, &["upgrade", "--install"])?)?,
             DeliveryTool::Flux => self.apply_with_flux(kafka)?,
-            DeliveryTool::Kubectl => {
-                let pruned = ["core/v1/ConfigMap", "apps/v1/StatefulSet", "policy/v1/PodDisruptionBudget"];
-                let pruned = pruned.map(|kind| format!("--prune-allowlist={kind}"));
-                let mut arguments = vec!["apply", "--force", "--prune", "-l", "app=events", "-f", "-"];
-                arguments.extend(pruned.iter().map(String::as_str));
-                kafka.kubectl_with(&arguments, &self.render(kafka)?)?
-            }
+            DeliveryTool::Kubectl => self.apply_with_kubectl(kafka)?,
         };
         kafka.context.note(format_args!("{:?} applies the commit\n{}", self.tool, finished.output()));
         Ok(finished)
@@ -96,6 +90,20 @@ impl GitRepository {
 
     fn render(&self, kafka: &KafkaPods<'_>) -> Result<String> {
         output_of(&mut self.helm_with_chart(kafka, &["template"])?)
+    }
+
+    /// kubectl cannot force and prune at once. Like Argo CD, this prunes only after all objects were applied.
+    fn apply_with_kubectl(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
+        let manifests = self.render(kafka)?;
+        let applied = kafka.kubectl_with(&["apply", "--force", "-f", "-"], &manifests)?;
+        if !applied.status.success() {
+            return Ok(applied);
+        }
+        let kinds = ["core/v1/ConfigMap", "apps/v1/StatefulSet", "policy/v1/PodDisruptionBudget"];
+        let kinds = kinds.map(|kind| format!("--prune-allowlist={kind}"));
+        let mut arguments = vec!["apply", "--prune", "-l", "app=events", "-f", "-"];
+        arguments.extend(kinds.iter().map(String::as_str));
+        kafka.kubectl_with(&arguments, &manifests)
     }
 
     fn apply_with_flux(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
