@@ -373,7 +373,7 @@ webhooks:
     resources:
     - pods
     scope: Namespaced
-  sideEffects: None
+  sideEffects: NoneOnDryRun
   timeoutSeconds: 10
 - admissionReviewVersions:
   - v1
@@ -642,6 +642,42 @@ webhooks:
     scope: Namespaced
   sideEffects: NoneOnDryRun
   timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: kraftlet-webhook
+      namespace: kraftlet-system
+      path: /admit
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: oldObject.spec.template.metadata.?annotations[?'kraftlet.dev/inject'].orValue('false')
+      != 'false'
+    name: asks-for-kraftlet
+  - expression: has(request.name) && request.options.?propagationPolicy.orValue('')
+      != 'Orphan'
+    name: deletes-the-pods
+  name: pool-removals.kraftlet.dev
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - kube-node-lease
+      - kraftlet-system
+  rules:
+  - apiGroups:
+    - apps
+    apiVersions:
+    - v1
+    operations:
+    - DELETE
+    resources:
+    - statefulsets
+    scope: Namespaced
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 10
 - admissionReviewVersions:
   - v1
   clientConfig:
