@@ -14,7 +14,7 @@ fn commands_print_what_the_readme_shows() {
         .case("README.md");
 }
 
-/// These cases of e2e run the commands of the pages that they name.
+/// These cases of e2e run the commands of the pages and sections that they name.
 #[test]
 fn every_block_of_commands_is_run_or_has_a_reason() {
     let case = concat!(
@@ -29,12 +29,18 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         let page = fs::read_to_string(&file).unwrap();
         let lines: Vec<&str> = page.lines().map(str::trim).collect();
         assert!(lines.iter().all(|line| !line.starts_with("``` ")), "{file} has a fence that is not closed");
-        let is_followed = file.strip_prefix("docs/").is_some_and(|name| case.contains(&format!("{name}\"")));
+        let is_named =
+            |link: &str| link.strip_prefix("docs/").is_some_and(|link| case.contains(&format!("\"{link}\"")));
         // trycmd runs the console blocks of the README.
         let has_commands = |fence: &str| fence == "```sh" || (fence == "```console" && file != "README.md");
-        for pair in lines.windows(2).filter(|pair| has_commands(pair[1])) {
+        let mut section = file.clone();
+        for pair in lines.windows(2) {
+            if let Some(heading) = pair[0].strip_prefix("## ") {
+                section = format!("{file}#{heading}");
+            }
             let is_marked = pair[0].starts_with("<!-- not run by the test: ");
-            assert!(is_marked || is_followed, "{file} has commands that no test runs");
+            let is_followed = is_named(&file) || is_named(&section);
+            assert!(!has_commands(pair[1]) || is_marked || is_followed, "{section} has commands that no test runs");
         }
     }
 }

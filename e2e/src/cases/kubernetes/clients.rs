@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use crate::cache::hash_of;
-use crate::cases::kubernetes::page_reader::PageReader;
+use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document, with_setting};
 use crate::process::{ChildProcess, append_to, output_of, retried};
@@ -78,10 +78,6 @@ fn with_applications(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, connect_jar
     kafka.context.verify_observed("no sidecar was restarted", counts.trim() == "0 0 0 0", &counts)?;
     kafka.expect_no_restarts(true)?;
     stop_load(kafka)
-}
-
-fn read_page(page: &str) -> Result<String> {
-    read_file(&format!("docs/{page}"))
 }
 
 fn read_file(path: &str) -> Result<String> {

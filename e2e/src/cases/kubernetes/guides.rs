@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
-use crate::cases::kubernetes::page_reader::PageReader;
+use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::KafkaVolumes;
 use crate::kubernetes::network::NODE_IP;
@@ -70,7 +70,7 @@ pub(super) fn other_sources(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// The texts of a page in docs before and after a heading.
 pub(super) fn split_page(page: &str, heading: &str) -> Result<(String, String)> {
-    let text = fs::read_to_string(repository().join("docs").join(page))?;
+    let text = read_page(page)?;
     let (before, after) = text.split_once(heading).with_context(|| format!("{page} has no heading {heading:?}"))?;
     Ok((before.to_owned(), after.to_owned()))
 }

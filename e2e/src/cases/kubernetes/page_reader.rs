@@ -20,7 +20,7 @@ use crate::kubernetes::network::NODE_IP;
 use crate::process::{output_of, run_command};
 use crate::repository;
 
-/// The comment directly before a block that needs the reader's machine. `tests/it/readme.rs` counts them.
+/// The comment directly before a block that no case runs, with the reason.
 const NOT_RUN: &str = "<!-- not run by the test: ";
 
 /// The images of the test cluster, and their names in the pages.
@@ -64,9 +64,9 @@ impl<'a> PageReader<'a> {
         Ok(reader)
     }
 
-    /// `page` is a path below `docs`.
-    pub(super) fn follow(&self, page: &str) -> Result<()> {
-        self.follow_text(&fs::read_to_string(repository().join("docs").join(page))?).context(page.to_owned())
+    /// Follows what [`read_page`] returns for `link`.
+    pub(super) fn follow(&self, link: &str) -> Result<()> {
+        self.follow_text(&read_page(link)?).context(link.to_owned())
     }
 
     pub(super) fn follow_text(&self, text: &str) -> Result<()> {
@@ -120,4 +120,15 @@ impl<'a> PageReader<'a> {
         let patch = json!({"data": {"cluster.yaml": format!("{others}{keys}")}});
         self.kafka.kubectl(&["patch", "configmap", "events", "-p", &patch.to_string()]).map(drop)
     }
+}
+
+/// The text of a page below `docs`. A link such as `install.md#Uninstall` selects one section of the second level.
+pub(super) fn read_page(link: &str) -> Result<String> {
+    let (page, heading) = link.split_once('#').unwrap_or((link, ""));
+    let text = fs::read_to_string(repository().join("docs").join(page)).context(page.to_owned())?;
+    if heading.is_empty() {
+        return Ok(text);
+    }
+    let section = text.split("\n## ").find(|section| section.lines().next() == Some(heading));
+    section.map(str::to_owned).with_context(|| format!("{page} has no section {heading:?}"))
 }
