@@ -38,9 +38,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
     reader.follow("how-to/client-permissions.md")?;
     rotate_ca(&reader)?;
+    reader.follow("how-to/external-access.md#Prepare")?;
     use_load_balancers(kafka, &reader)?;
-    reader.follow("how-to/external-access.md")?;
-    reader.follow("how-to/librdkafka.md")?;
+    use_gateway(kafka, &reader)?;
+    reader.follow("how-to/external-access.md#Node ports")?;
     restore_ca(&reader)?;
     reader.run("kcat -F shop/client.conf -C -t orders -e\n", "first order")?;
     let forget = "kubectl exec events-0 -c kraftlet -- kraftlet forget-old-trust --certificate node\n";
@@ -85,7 +86,7 @@ fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
 
 /// Does the work of the cloud and of DNS after the Services are created. kube-proxy then serves their addresses.
 fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    let (services, listener) = split_page("how-to/load-balancers.md", "## 3. ")?;
+    let (services, listener) = split_page("how-to/external-access.md#Load balancers", "Add the listener")?;
     reader.follow_text(&services)?;
     for ordinal in 0..kafka.pods.len() {
         // The node has a route to these addresses, and Kubernetes assigns them last (KEP-3070).
@@ -101,13 +102,11 @@ fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<
         ])?;
         writeln!(append_to(&reader.folder.join("hosts"))?, "{ip} events-{ordinal}.kafka.example.com")?;
     }
-    let (listener, routes) = listener.split_once("## One gateway").context("the page has no gateway")?;
-    reader.follow_text(listener)?;
-    use_gateway(kafka, reader, routes)
+    reader.follow_text(&listener)
 }
 
 /// Applies the routes, and consumes through a proxy that follows them. Only that proxy listens on the node's address.
-fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, routes: &str) -> Result<()> {
+fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let (node, folder) = (&kafka.cluster.node, repository().join("e2e/kubernetes"));
     // cert-manager depends on this module, so its go.sum has the checksum.
     let mut download = Command::new("go");
@@ -117,7 +116,7 @@ fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, routes: &str) -> 
     let crd = format!("{module}/config/crd/standard/gateway.networking.k8s.io_tlsroutes.yaml");
     kafka.cluster.kubectl(&["apply", "--server-side", "-f", &crd])?;
     kafka.cluster.kubectl(&["wait", "--for=condition=Established", "-f", &crd, "--timeout=60s"])?;
-    reader.follow_text(routes)?;
+    reader.follow("how-to/external-access.md#One gateway")?;
     let mut python = node.in_network("python3".as_ref());
     python.arg(folder.join("gateway.py")).args([NODE_IP, "9094"]).arg(node.programs.path("kubectl"));
     python.env("KUBECONFIG", reader.folder.join("kubeconfig"));
