@@ -36,7 +36,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     reader.follow_text(&start)?;
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
-    reader.follow("how-to/client-permissions.md")?;
+    reader.follow("how-to/other-clients.md#Let others issue client certificates")?;
     rotate_ca(&reader)?;
     reader.follow("how-to/external-access.md#Prepare")?;
     use_load_balancers(kafka, &reader)?;
@@ -47,7 +47,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let forget = "kubectl exec events-0 -c kraftlet -- kraftlet forget-old-trust --certificate node\n";
     reader.run(forget, "TrustAnchorsCurrent: no CA was removed")?;
     reader.follow("how-to/own-ca.md")?;
-    reader.follow("how-to/scram-users.md")?;
+    reader.follow("how-to/other-clients.md#Users with passwords")?;
     reader.edit_settings("formed: true\n")?;
     reader.follow("how-to/resize.md")?;
     reader.follow("how-to/own-statefulset.md")?;
