@@ -62,7 +62,11 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 pub(super) fn other_sources(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let _cert_manager = CertManagerPrograms::install(kafka)?.start_all(kafka)?;
     let reader = PageReader::new(kafka)?;
-    for (page, pod) in [("how-to/cert-manager.md", "payments-0"), ("how-to/pod-certificates.md", "metrics-0")] {
+    let guides = [
+        ("certificates.md#Start a cluster with cert-manager", "payments-0"),
+        ("certificates.md#Pod certificates", "metrics-0"),
+    ];
+    for (page, pod) in guides {
         create_volume(kafka, pod)?;
         reader.follow(page)?;
     }
