@@ -27,7 +27,7 @@ const ORDER_HEADING: &str = "## Order a new CA";
 
 /// The guides use the cluster of [`FIRST_GUIDE`], so they come before its last step.
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let (start, removal) = split_page(FIRST_GUIDE, "## 4. Remove everything")?;
+    let (start, _) = split_page(FIRST_GUIDE, "## 4. Remove everything")?;
     create_volumes(kafka)?;
     create_volume(kafka, "audit-0")?;
     let reader = PageReader::new(kafka)?;
@@ -50,10 +50,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow("how-to/other-clients.md#Users with passwords")?;
     reader.edit_settings("formed: true\n")?;
     reader.follow("how-to/resize.md")?;
-    reader.follow("how-to/own-statefulset.md")?;
+    reader.follow("how-to/without-helm.md#Use your own StatefulSet")?;
     reader.run("kubectl delete -f audit.yaml; kubectl delete pod audit-0 --grace-period=1 --ignore-not-found\n", "")?;
     order_ca(&reader)?;
-    reader.follow_text(&removal)?;
+    reader.follow("how-to/without-helm.md#4. Remove everything")?;
     // The page ends with the removal of webhook and signer, which the next cases need.
     kafka.cluster.install(kafka.context)
 }
