@@ -28,7 +28,7 @@ replicas: 3
 cpu: 500m
 # The request and the limit. Half of it is the heap.
 memory: 4Gi
-# Kubernetes cannot change these two in an existing StatefulSet: docs/how-to/resize.md.
+# Kubernetes cannot change these two in an existing StatefulSet: docs/how-to/restart-nodes.md.
 storage: 10Gi
 storageClassName: ""
 

@@ -106,7 +106,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The kernel has killed Kafka's container for lack of memory.
     ///
-    /// [Raise its memory limit](../how-to/resize.md), or lower the heap.
+    /// [Raise its memory limit](../how-to/restart-nodes.md#change-memory-and-cpu), or lower the heap.
     KafkaOomKilled,
 
     /// Kafka has ended without a free file descriptor.
@@ -116,7 +116,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// Kafka has ended with an `OutOfMemoryError`.
     ///
-    /// For `Java heap space`, [raise the heap and the memory limit](../how-to/resize.md). For `Map failed`, raise
+    /// For `Java heap space`, [raise the heap and the memory limit](../how-to/restart-nodes.md#change-memory-and-cpu). For `Map failed`, raise
     /// `vm.max_map_count` of the machine.
     KafkaOutOfMemory,
 

@@ -49,7 +49,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow("how-to/own-ca.md")?;
     reader.follow("how-to/other-clients.md#Users with passwords")?;
     reader.edit_settings("formed: true\n")?;
-    reader.follow("how-to/resize.md")?;
+    reader.follow("how-to/restart-nodes.md#Change memory and CPU")?;
     reader.follow("how-to/without-helm.md#Use your own StatefulSet")?;
     reader.run("kubectl delete -f audit.yaml; kubectl delete pod audit-0 --grace-period=1 --ignore-not-found\n", "")?;
     order_ca(&reader)?;
