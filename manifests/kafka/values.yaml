@@ -69,7 +69,7 @@ external:
 metrics:
   # The namespace from which Prometheus may connect.
   namespace: monitoring
-  # Whether Kafka serves its own metrics on port 9404. The image needs the JMX agent: docs/how-to/kafka-metrics.md.
+  # Whether Kafka serves its own metrics on port 9404. The image needs the JMX agent: docs/how-to/monitoring.md.
   jmx: false
   # For the Prometheus operator, which selects it by `labels`.
   podMonitor:

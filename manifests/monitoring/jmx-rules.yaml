@@ -1,4 +1,4 @@
-# Rules for the Prometheus JMX agent in Kafka's JVM; see docs/how-to/kafka-metrics.md. There is no series for single partitions.
+# Rules for the Prometheus JMX agent in Kafka's JVM; see docs/how-to/monitoring.md. There is no series for single partitions.
 lowercaseOutputName: true
 includeObjectNames:
 - kafka.server:type=BrokerTopicMetrics,*

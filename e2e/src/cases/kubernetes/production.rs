@@ -18,7 +18,7 @@ use crate::{repository, wait};
 
 pub(super) const PODS: &[&str] = &["events-0"];
 
-const GUIDE: &str = include_str!("../../../../docs/how-to/kafka-metrics.md");
+const GUIDE: &str = include_str!("../../../../docs/how-to/monitoring.md");
 
 /// Names and zones of `Node` objects without a kubelet. Pods are scheduled on them, and never start.
 const MACHINES: [(&str, &str); 4] =
@@ -117,7 +117,8 @@ fn running_node(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["exec", "events-0", "-c", "kafka", "--", "bash", "-ec", produce])?;
     let address = format!("http://{}:9404/metrics", kafka.field("pod", "events-0", "{.status.podIP}")?);
     let metrics = output_of(kafka.cluster.node.in_network("curl".as_ref()).args(["--silent", "--fail", &address]))?;
-    for series in Regex::new(r"`((?:kafka|jvm)_\w+)`")?.captures_iter(GUIDE) {
+    let (_, table) = GUIDE.split_once("| series |").context("the guide lists no series")?;
+    for series in Regex::new(r"`((?:kafka|jvm)_\w+)`")?.captures_iter(table) {
         let is_exposed = metrics.lines().any(|line| line.starts_with(&series[1]));
         kafka.context.verify(&format!("the JMX agent exposes {}", &series[1]), is_exposed)?;
     }
