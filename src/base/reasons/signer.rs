@@ -18,7 +18,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// for it.
     ///
     /// [Restore the CA](../how-to/back-up-ca.md#restore), or order a new one. For a removed cluster, [delete the trust
-    /// anchors](../how-to/uninstall.md#remove-one-cluster).
+    /// anchors](../install.md#remove-one-cluster).
     CaLost,
 
     /// The signer has copied the Secret of a CA from the namespace of an earlier installation.

@@ -67,7 +67,7 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
         expect_revoked(kafka, "the old agents after the rollback")?;
     }
 
-    reader.follow("how-to/uninstall.md")?;
+    reader.follow("install.md#Uninstall")?;
     kafka.cluster.install(kafka.context)?;
     expect_renewals(kafka, &ca, "the signer of a new installation and the old agents")?;
     kafka.stop_clients()
