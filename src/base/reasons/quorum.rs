@@ -17,7 +17,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A broker that is not in the settings has no replicas left.
     ///
-    /// [Stop its pod](../how-to/remove-brokers.md#steps).
+    /// [Stop its pod](../scaling.md#remove-nodes).
     BrokerDrained,
 
     /// The broker is not in the settings, or is optional and its pool is scaled down. Its agent moves its replicas to
@@ -49,7 +49,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     BrokerRebalanced,
 
     /// Replicas are moved to the broker: by `kubectl kraftlet rebalance`, or because it is
-    /// [optional](../how-to/autoscale.md).
+    /// [optional](../scaling.md#autoscale-brokers).
     ///
     /// Wait. Large partitions take long. If the command was interrupted, run it again.
     BrokerRebalancing,
@@ -196,7 +196,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A broker that is optional or not in the settings is down, and has replicas.
     ///
-    /// [Start it again](../how-to/remove-brokers.md#if-a-broker-was-stopped-too-early).
+    /// [Start it again](../scaling.md#if-a-broker-was-stopped-too-early).
     StoppedBrokerHasReplicas,
 
     /// The agent beside the leader has added a controller to the voters of a dynamic quorum.
@@ -383,6 +383,6 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The controller still has a vote in a dynamic quorum. Without its pod, the vote would count as failed.
     ///
-    /// [Remove the controller](../how-to/change-controllers.md#in-a-dynamic-quorum) before you stop its pod.
+    /// [Remove the controller](../scaling.md#add-nodes) before you stop its pod.
     VoterNotRemoved,
 }}}

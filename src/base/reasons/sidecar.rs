@@ -148,12 +148,12 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The quorum is dynamic.
     ///
     /// If it was static before, continue with [steps 2 and
-    /// 3](../how-to/change-controllers.md#change-a-static-quorum-into-a-dynamic-one).
+    /// 3](../scaling.md#change-a-static-quorum-into-a-dynamic-one).
     QuorumDynamic,
 
     /// The quorum has become dynamic, but the settings still have a static one.
     ///
-    /// Continue with [steps 2 and 3](../how-to/change-controllers.md#change-a-static-quorum-into-a-dynamic-one).
+    /// Continue with [steps 2 and 3](../scaling.md#change-a-static-quorum-into-a-dynamic-one).
     QuorumMigrationUnfinished,
 
     /// The registrations of removed controllers do not block an upgrade any more.
@@ -163,7 +163,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// `kubectl kraftlet upgrade --unblock` has found no controller that was removed and has stopped.
     ///
-    /// If a controller still blocks the upgrade, [remove it](../how-to/change-controllers.md), or give it the new
+    /// If a controller still blocks the upgrade, [remove it](../scaling.md), or give it the new
     /// release.
     RegistrationsUnchanged,
 
@@ -204,12 +204,12 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The settings have changed. Kafka uses them after a restart.
     ///
     /// Run `kubectl kraftlet restart --only-pending`. A change of the controllers of a static quorum has [its own
-    /// steps](../how-to/change-controllers.md#in-a-static-quorum).
+    /// steps](../scaling.md#in-a-static-quorum).
     RestartPending,
 
     /// Kafka runs, but the pod could not start again with the present settings.
     ///
-    /// Correct the settings before you restart the pod. If you are [removing the node](../how-to/remove-brokers.md),
+    /// Correct the settings before you restart the pod. If you are [removing the node](../scaling.md#remove-nodes),
     /// this is expected.
     SettingsRefused,
 

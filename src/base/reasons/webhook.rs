@@ -114,8 +114,8 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The StatefulSet would lose a pod that still has replicas or a vote, or the webhook cannot query the pod's agent.
     ///
-    /// Wait for [the drain](../how-to/remove-brokers.md#steps). If the agent cannot be queried, see [Remove a pod that
-    /// cannot be drained](../how-to/remove-brokers.md#remove-a-pod-that-cannot-be-drained).
+    /// Wait for [the drain](../scaling.md#remove-nodes). If the agent cannot be queried, see [Remove a pod that
+    /// cannot be drained](../scaling.md#remove-a-pod-that-cannot-be-drained).
     NodeNotDrained,
 
     /// The node has left the settings, and its pod still runs. The evidence has the replicas or the vote that it still
@@ -144,14 +144,14 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// would lose their votes at their next restart.
     ///
     /// Follow the [steps to a dynamic
-    /// quorum](../how-to/change-controllers.md#change-a-static-quorum-into-a-dynamic-one). If the cluster has never
+    /// quorum](../scaling.md#change-a-static-quorum-into-a-dynamic-one). If the cluster has never
     /// run, only set `kraftlet.dev/accept: QuorumTypeChanged` on the ConfigMap.
     QuorumTypeChanged,
 
     /// The StatefulSet would have fewer pods than its pool in the settings. The replicas and votes of the stopped nodes
     /// would be missing.
     ///
-    /// [Remove the nodes](../how-to/remove-brokers.md), or [stop them for a
+    /// [Remove the nodes](../scaling.md#remove-nodes), or [stop them for a
     /// while](../how-to/restart-nodes.md#stop-nodes-for-a-while).
     ReplicasBelowSettings,
 
@@ -208,7 +208,7 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// one. The controllers could then elect a leader that lacks committed metadata. **Dynamic quorum:** it removes
     /// more than half of them. New nodes need these to find the quorum.
     ///
-    /// Change the controllers [in smaller steps](../how-to/change-controllers.md).
+    /// Change the controllers [in smaller steps](../scaling.md).
     VotersChanged,
 
     /// The webhook cannot read or issue its own certificate.
