@@ -330,7 +330,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Replicas on a running broker have been out of sync for a minute, and for five minutes after its restart. It
     /// affects the service after an hour.
     ///
-    /// Do not stop other brokers. See [Replicas that stay out of sync](../how-to/out-of-sync-replicas.md).
+    /// Do not stop other brokers. See [Replicas that stay out of sync](../troubleshooting.md#replicas-that-stay-out-of-sync).
     ReplicasOutOfSync,
 
     /// Partitions have no more replicas than `min.insync.replicas`. Writes with `acks=all` fail until the broker is
@@ -342,7 +342,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The broker has a replication rate, or one of its topics has throttled replicas, and no reassignment has run for
     /// a minute. It affects the service while a replica of such a topic is out of sync.
     ///
-    /// [Remove the throttle](../how-to/out-of-sync-replicas.md#remove-a-throttle).
+    /// [Remove the throttle](../troubleshooting.md#remove-a-throttle).
     ReplicationThrottleForgotten,
 
     /// The agent cannot read the rates of its broker or the list of reassignments.

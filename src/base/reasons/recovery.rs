@@ -33,7 +33,7 @@ macro_rules! recovery { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A majority of the voters still has its metadata log, so the controllers are only down.
     ///
-    /// [Start them](../how-to/node-down.md).
+    /// [Start them](../troubleshooting.md).
     RecoveryMajorityIntact,
 
     /// Most controllers have lost their metadata log.

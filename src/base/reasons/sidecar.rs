@@ -171,7 +171,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// last release of this broker did not support. Reported from Kafka 4.0 on, with `membership: {brokers: manual}`.
     ///
     /// If the broker has stopped for good and has no replicas, [remove its
-    /// registration](../how-to/run-kafka-tools.md#remove-the-registration-of-a-broker), or set `membership: {brokers:
+    /// registration](../troubleshooting.md#remove-the-registration-of-a-broker), or set `membership: {brokers:
     /// auto}`.
     RemovedBrokerRegistered,
 
