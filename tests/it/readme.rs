@@ -49,7 +49,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
 fn the_settings_table_matches_the_schema() {
     let schema = kraftlet::cluster::settings_schema();
     let want: BTreeSet<String> = schema["properties"].as_object().unwrap().keys().cloned().collect();
-    let settings = include_str!("../../docs/reference/settings-overview.md");
+    let settings = include_str!("../fixtures/settings-introduction.md");
     let table = settings.lines().skip_while(|line| !line.starts_with("| setting |")).skip(2);
     let cells = table.take_while(|line| line.starts_with('|')).filter_map(|line| line.split('|').nth(1));
     let mut found: BTreeSet<String> =

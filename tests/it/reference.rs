@@ -35,8 +35,10 @@ fn check_file(file: &str, want: &str) {
 #[test]
 fn settings_are_in_the_reference() {
     let schema = kraftlet::cluster::settings_schema();
-    let head = "# Settings\n\nEvery key of `cluster.yaml`. [An overview](settings-overview.md) is shorter.\n\n\
-                | key | value | default | meaning |\n|---|---|---|---|\n";
+    let head = concat!(
+        include_str!("../fixtures/settings-introduction.md"),
+        "| key | value | default | meaning |\n|---|---|---|---|\n"
+    );
     check_page("settings", &(head.to_owned() + &setting_rows(&schema, &schema, "")));
 }
 
