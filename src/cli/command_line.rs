@@ -35,7 +35,8 @@ use crate::{client_sidecar, cluster, doctor, init, kafka, on_call, plugin, progr
     name = "kraftlet",
     version,
     max_term_width = 110,
-    after_help = "For commands that manage a whole cluster through kubectl, see \"kraftlet --kubernetes --help\"."
+    after_help = "For commands that manage a whole cluster through kubectl, see \"kraftlet --kubernetes --help\".\n\n\
+                  Only pods run these programs: init, sidecar, client-sidecar, webhook, signer."
 )]
 struct CommandLine {
     #[command(subcommand)]
@@ -44,22 +45,6 @@ struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum CliCommand {
-    /// Write server.properties, format the disks and install the certificate of this pod
-    Init(InitArgs),
-    /// Renew this pod's certificates while Kafka runs, and serve its status, probes and metrics
-    Sidecar(SidecarArgs),
-    /// Renew the certificate of an application in its pod, and write its configuration
-    ClientSidecar(ClientSidecarArgs),
-    /// Serve the admission webhook, which adds kraftlet to pods
-    Webhook(WebhookArgs),
-    /// Add kraftlet to the StatefulSets and Pods in manifests
-    Inject(InjectArgs),
-    /// Remove from manifests what inject has added
-    Uninject(UninjectArgs),
-    /// Serve the signer, which issues certificates to the pods of all clusters
-    Signer(SignerArgs),
-    /// Print what init would do, and the origin of each property, without writing anything
-    Explain(ExplainArgs),
     /// Show the certificate in use on every TLS channel, the last and the next renewal, the quorum, and conditions
     Status(StatusArgs),
     /// Run all checks now, and print a cause and a next command for each finding
@@ -70,6 +55,12 @@ enum CliCommand {
     ForgetOldTrust(ForgetOldTrustArgs),
     /// Print settings or manifests for a new cluster
     NewCluster(NewClusterArgs),
+    /// Print what init would do, and the origin of each property, without writing anything
+    Explain(ExplainArgs),
+    /// Add kraftlet to the StatefulSets and Pods in manifests
+    Inject(InjectArgs),
+    /// Remove from manifests what inject has added
+    Uninject(UninjectArgs),
     /// Print a new random cluster id
     ClusterId,
     /// Print the JSON schema of the settings file
@@ -83,6 +74,16 @@ enum CliCommand {
         /// The shell
         shell: Shell,
     },
+    /// Write server.properties, format the disks and install the certificate of this pod
+    Init(InitArgs),
+    /// Renew this pod's certificates while Kafka runs, and serve its status, probes and metrics
+    Sidecar(SidecarArgs),
+    /// Renew the certificate of an application in its pod, and write its configuration
+    ClientSidecar(ClientSidecarArgs),
+    /// Serve the admission webhook, which adds kraftlet to pods
+    Webhook(WebhookArgs),
+    /// Serve the signer, which issues certificates to the pods of all clusters
+    Signer(SignerArgs),
     /// `kubectl kraftlet`. Its command line has other flags and subcommands.
     #[command(skip)]
     Kubectl(KubectlCommandLine),

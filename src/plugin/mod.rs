@@ -71,8 +71,32 @@ pub struct KubectlCommandLine {
 enum KubectlCommand {
     /// Show the certificate in use on every TLS channel, the quorum, the status of each node, and conditions
     Status(KubectlStatusArgs),
+    /// Check the pods and their agents, and print a cause and a next command for each finding
+    Doctor(KubectlDoctorArgs),
     /// Show the clients of the cluster with their certificates, and the handshakes that have failed
     Clients(KubectlClientsArgs),
+    /// Have the agents fetch, install, reload and verify their certificates now
+    Renew(KubectlRenewArgs),
+    /// Restart the pods one at a time, each when its node can stop safely
+    Restart(KubectlRestartArgs),
+    /// Have all nodes refuse a certificate, and end its connections
+    Revoke(KubectlRevokeArgs),
+    /// Replace the CA of the cluster, for the nodes and for their clients
+    RotateCa(KubectlRotateCaArgs),
+    /// Bring back a node whose machine or disk is lost, and wait until it votes and is in sync
+    Replace(KubectlReplaceArgs),
+    /// Rebuild a quorum whose majority has lost its disks, from the longest remaining metadata log
+    RecoverQuorum(KubectlRecoverQuorumArgs),
+    /// Add or remove nodes, in the settings and in their StatefulSet
+    Scale(KubectlScaleArgs),
+    /// Move all replicas and votes away from the last pods of a StatefulSet, and leave them running
+    Drain(KubectlDrainArgs),
+    /// Move replicas to the brokers that have less than their share, such as new ones
+    Rebalance(KubectlRebalanceArgs),
+    /// Check and finalize the features of a new Kafka release, or make the quorum dynamic
+    Upgrade(KubectlUpgradeArgs),
+    /// Check Kubernetes before the installation of kraftlet, or webhook and signer after it
+    Check(KubectlCheckArgs),
     /// Serve the status as a web page on this machine
     #[command(after_help = "Examples:
   kubectl kraftlet page --namespace prod
@@ -88,38 +112,14 @@ Required permissions: list pods; get and create pods/portforward.")]
         #[command(flatten)]
         orders: OrdersPortArgs,
     },
-    /// Check the pods and their agents, and print a cause and a next command for each finding
-    Doctor(KubectlDoctorArgs),
-    /// Check Kubernetes before the installation of kraftlet, or webhook and signer after it
-    Check(KubectlCheckArgs),
-    /// Print the settings for a running cluster without kraftlet, and show what they would change
-    Adopt(KubectlAdoptArgs),
-    /// Have the agents fetch, install, reload and verify their certificates now
-    Renew(KubectlRenewArgs),
-    /// Have all nodes refuse a certificate, and end its connections
-    Revoke(KubectlRevokeArgs),
-    /// Replace the CA of the cluster, for the nodes and for their clients
-    RotateCa(KubectlRotateCaArgs),
-    /// Have the agents remove the old CA from a truststore after a CA rotation
-    ForgetOldTrust(KubectlForgetOldTrustArgs),
-    /// Restart the pods one at a time, each when its node can stop safely
-    Restart(KubectlRestartArgs),
-    /// Add or remove nodes, in the settings and in their StatefulSet
-    Scale(KubectlScaleArgs),
-    /// Move all replicas and votes away from the last pods of a StatefulSet, and leave them running
-    Drain(KubectlDrainArgs),
-    /// Move replicas to the brokers that have less than their share, such as new ones
-    Rebalance(KubectlRebalanceArgs),
-    /// Bring back a node whose machine or disk is lost, and wait until it votes and is in sync
-    Replace(KubectlReplaceArgs),
-    /// Rebuild a quorum whose majority has lost its disks, from the longest remaining metadata log
-    RecoverQuorum(KubectlRecoverQuorumArgs),
-    /// Check and finalize the features of a new Kafka release, or make the quorum dynamic
-    Upgrade(KubectlUpgradeArgs),
     /// Print every line of a pod's server.properties with its origin
     Explain(KubectlExplainArgs),
     /// Issue a certificate to a Kafka client, and print it as the manifest of a Secret
     Client(KubectlClientArgs),
+    /// Print the settings for a running cluster without kraftlet, and show what they would change
+    Adopt(KubectlAdoptArgs),
+    /// Have the agents remove the old CA from a truststore after a CA rotation
+    ForgetOldTrust(KubectlForgetOldTrustArgs),
     /// Change the log level of the agents while they run
     LogLevel(KubectlLogLevelArgs),
     /// Show what the signer issues to the pods of the cluster

@@ -31,7 +31,7 @@ pub(crate) struct ClusterArgs {
     #[command(flatten)]
     pub kubeconfig: KubeconfigArgs,
     /// The Kafka cluster; needed if the namespace has several
-    #[arg(long, global = true, value_name = "NAME")]
+    #[arg(long, global = true, help_heading = "Global options", value_name = "NAME")]
     pub cluster: Option<String>,
 }
 

@@ -35,16 +35,16 @@ use crate::session::kubectl_process::KubectlProcess;
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct KubeconfigArgs {
     /// The namespace, instead of the one in the context
-    #[arg(short, long, global = true, value_name = "NAMESPACE")]
+    #[arg(short, long, global = true, help_heading = "Global options", value_name = "NAMESPACE")]
     pub namespace: Option<String>,
     /// The context in the kubeconfig file
-    #[arg(long, global = true, value_name = "NAME")]
+    #[arg(long, global = true, help_heading = "Global options", value_name = "NAME")]
     pub context: Option<String>,
     /// The kubeconfig file
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, help_heading = "Global options", value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
     /// The user to impersonate
-    #[arg(long = "as", global = true, value_name = "USER")]
+    #[arg(long = "as", global = true, help_heading = "Global options", value_name = "USER")]
     pub impersonated_user: Option<String>,
 }
 

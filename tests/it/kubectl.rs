@@ -163,7 +163,7 @@ fn commands_flags_pods_and_clusters_are_completed() {
     let socket = folder.path().join("api");
     let _served = fake_kubectl_proxy::serve(&cluster(), &socket);
     for (line, want) in [
-        ("re", "renew revoke restart rebalance replace recover-quorum :4"),
+        ("re", "renew restart revoke replace recover-quorum rebalance :4"),
         ("-n renew signer p", "policy :4"),
         ("restart --only", "--only-pending :4"),
         ("status -o w", "wide :4"),

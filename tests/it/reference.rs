@@ -116,7 +116,7 @@ fn value_text(schema: &Value) -> String {
 fn commands_are_in_the_reference() {
     let head =
         "# Commands\n\nThe help of each command. `kraftlet` runs in a pod, `kubectl kraftlet` on your own machine.\n";
-    check_page("commands", &(head.to_owned() + &help_sections(&[]) + &help_sections(&["--kubernetes"])));
+    check_page("commands", &(head.to_owned() + &help_sections(&["--kubernetes"]) + &help_sections(&[])));
 }
 
 /// The help of a command and of its subcommands.

@@ -49,7 +49,7 @@ fn section<'a>(help: &'a str, title: &'a str) -> impl Iterator<Item = &'a str> {
 /// The lines of each option, without their indentation.
 fn options(help: &str) -> Vec<Vec<&str>> {
     let mut options: Vec<Vec<&str>> = Vec::new();
-    for line in section(help, "Options:") {
+    for line in section(help, "Options:").chain(section(help, "Global options:")) {
         if line.starts_with("  -") || line.starts_with("      --") {
             options.push(Vec::new());
         }
