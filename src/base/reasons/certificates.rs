@@ -497,7 +497,7 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// A listener for clients trusts a CA that the nodes do not trust. That CA can issue a certificate with the subject
     /// of a super user.
     ///
-    /// Set `allowSuperUsers: false` on the listener: see [Accept clients of other CAs](../how-to/other-clients.md#clients-of-other-cas).
+    /// Set `allowSuperUsers: false` on the listener: see [Clients of other CAs](../how-to/other-clients.md#clients-of-other-cas).
     SuperUsersFromOtherCa,
 
     /// The nodes trust a CA above their issuer. Every CA below it can issue a certificate of a node.
