@@ -222,9 +222,11 @@ fn has_heading(file: &Path, anchor: &str) -> bool {
 #[test]
 fn every_page_is_in_the_table_of_contents() {
     let contents = fs::read_to_string("docs/SUMMARY.md").unwrap();
+    let index = fs::read_to_string("docs/README.md").unwrap();
     for page in files(&["docs"], "*.md").iter().filter(|page| !page.ends_with("SUMMARY.md")) {
         let path = page.strip_prefix("docs/").unwrap();
         assert!(contents.contains(&format!("]({path})")), "docs/SUMMARY.md does not list {path}");
+        assert!(path == "README.md" || index.contains(&format!("]({path})")), "docs/README.md does not list {path}");
         let outside = format!("]({}", "../".repeat(path.split('/').count()));
         assert!(!fs::read_to_string(page).unwrap().contains(&outside), "{page} has a link that leaves docs");
     }
