@@ -21,6 +21,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         include_str!("../../e2e/src/cases/kubernetes/clients.rs"),
         include_str!("../../e2e/src/cases/kubernetes/getting_started.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/scale.rs"),
         include_str!("../../e2e/src/cases/kubernetes/upgrade.rs")
     );
     let folders = ["docs", "docs/adopt", "docs/how-to"].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());

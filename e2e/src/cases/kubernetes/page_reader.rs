@@ -42,11 +42,13 @@ pub(super) struct PageReader<'a> {
 impl<'a> PageReader<'a> {
     /// Provides what the reader has: images, kraftlet, a kubeconfig with a namespace, and a DNS name for the node.
     pub(super) fn new(kafka: &'a KafkaPods<'a>) -> Result<Self> {
-        let (node, folder) = (&kafka.cluster.node, kafka.context.folder.join("reader"));
+        let reader = Self::resume(kafka);
+        let node = &kafka.cluster.node;
+        let folder = &reader.folder;
         for (image, name) in IMAGES {
             output_of(&mut node.ctr(&["images", "tag", "--force", image, name]))?;
         }
-        fs::create_dir(&folder)?;
+        fs::create_dir(folder)?;
         for name in ["manifests", "images"] {
             symlink(repository().join(name), folder.join(name))?;
         }
@@ -58,10 +60,14 @@ impl<'a> PageReader<'a> {
         fs::set_permissions(folder.join("kind"), Permissions::from_mode(0o755))?;
         fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n{NODE_IP} kafka.example.com\n"))?;
         fs::copy(node.kubeconfig("admin"), folder.join("kubeconfig"))?;
-        let reader = Self { kafka, folder };
         reader.run(&format!("kubectl config set-context --current --namespace={}", kafka.namespace), "")?;
         reader.run("kubectl config rename-context $(kubectl config current-context) kind-kind", "")?;
         Ok(reader)
+    }
+
+    /// Continues in the folder that [`Self::new`] has prepared.
+    pub(super) fn resume(kafka: &'a KafkaPods<'a>) -> Self {
+        Self { kafka, folder: kafka.context.folder.join("reader") }
     }
 
     /// Follows what [`read_page`] returns for `link`.

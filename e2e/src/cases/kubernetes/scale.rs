@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 
+use crate::cases::kubernetes::page_reader::PageReader;
 use crate::cluster::settings::dynamic_quorum_settings;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document, with_anonymous_clients, with_setting};
@@ -31,7 +32,7 @@ pub(super) fn three_rounds(kafka: &mut KafkaPods<'_>, release: &str) -> Result<(
     kafka.stop_clients()
 }
 
-/// Starts the cluster and its clients, and scales with `kubectl kraftlet scale`. Returns the ConfigMap.
+/// Starts the cluster and its clients, and scales as the guide does. Returns the ConfigMap.
 fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<String> {
     let quorum = dynamic_quorum_settings(kafka.context, 0..3)?.trim_end().replace('\n', "\n    ");
     let example = kafka.example("combined", KafkaVolumes::EmptyDir)?.replace(KAFKA_VERSION, release);
@@ -45,14 +46,18 @@ fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<String> {
     kafka.apply(&settings)?;
     kafka.start_clients_of_signer()?;
 
-    scale(kafka, 5, &["--rebalance"], Instant::now())?;
+    let started_at = Instant::now();
+    PageReader::new(kafka)?.follow("scaling.md#Add nodes")?;
     expect_replicas_on(kafka, &ADDED_PODS)?;
+    scale(kafka, 5, &["--rebalance"], started_at)?;
     expect_refused(kafka, "events", 3, &["its pool in the settings has 5"])?;
     // The votes are removed two minutes after this change.
     kafka.apply(&settings)?;
     expect_refused(kafka, "events", 3, &["controller 3 is a voter"])?;
     kafka.expect_findings(&["NodeRemovalUnfinished"])?;
-    scale(kafka, 3, &[], Instant::now())?;
+    let started_at = Instant::now();
+    PageReader::resume(kafka).follow("scaling.md#Remove nodes")?;
+    scale(kafka, 3, &[], started_at)?;
     kafka.expect_no_restarts(true)?;
     Ok(settings)
 }
