@@ -38,6 +38,9 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
     reader.follow("how-to/other-clients.md#Let others issue client certificates")?;
     rotate_ca(&reader)?;
+    reader.follow("how-to/revoke.md#Find and revoke a certificate")?;
+    reader.run("kubectl kraftlet revoke --list\n", "CN=shop")?;
+    // The client gets a new certificate here, which the revocation must not reach.
     reader.follow("how-to/external-access.md#Prepare")?;
     use_load_balancers(kafka, &reader)?;
     use_gateway(kafka, &reader)?;
