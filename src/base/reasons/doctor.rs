@@ -95,7 +95,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// Kafka has failed or was killed. The message has its last error, if its log has one.
     ///
-    /// See [Troubleshooting](../troubleshooting.md).
+    /// See [Kafka restarts](../troubleshooting.md#kafka-restarts).
     KafkaEnded,
 
     /// Kafka does not respond on any listener. The process hangs, or the network drops its packets.
@@ -163,7 +163,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The machine of a pod is not ready, or its `Node` was deleted.
     ///
     /// Start the machine. If it is lost, run `kubectl kraftlet replace <pod>`, which only plans without `--confirm`.
-    /// See [Troubleshooting](../troubleshooting.md).
+    /// See [If a Kubernetes node is not ready](../troubleshooting.md#if-a-kubernetes-node-is-not-ready).
     MachineNotReady,
 
     /// The advertised name of a node leads to another address or to none, or the names of its peers do so in its pod.
@@ -185,7 +185,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A node is down with settings or a pod template that other nodes do not have yet.
     ///
-    /// Restart no other node. See [Troubleshooting](../troubleshooting.md).
+    /// Restart no other node. See [After a change](../troubleshooting.md#after-a-change).
     NodeDownAfterChange,
 
     /// Several pods have the same node id.

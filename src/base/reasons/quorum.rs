@@ -383,6 +383,6 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The controller still has a vote in a dynamic quorum. Without its pod, the vote would count as failed.
     ///
-    /// [Remove the controller](../scaling.md#add-nodes) before you stop its pod.
+    /// [Remove the controller](../scaling.md#remove-nodes) before you stop its pod.
     VoterNotRemoved,
 }}}

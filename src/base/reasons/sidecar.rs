@@ -163,7 +163,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// `kubectl kraftlet upgrade --unblock` has found no controller that was removed and has stopped.
     ///
-    /// If a controller still blocks the upgrade, [remove it](../scaling.md), or give it the new
+    /// If a controller still blocks the upgrade, [remove it](../scaling.md#remove-nodes), or give it the new
     /// release.
     RegistrationsUnchanged,
 

@@ -208,7 +208,7 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// one. The controllers could then elect a leader that lacks committed metadata. **Dynamic quorum:** it removes
     /// more than half of them. New nodes need these to find the quorum.
     ///
-    /// Change the controllers [in smaller steps](../scaling.md).
+    /// Change the controllers [in smaller steps](../scaling.md#prerequisites).
     VotersChanged,
 
     /// The webhook cannot read or issue its own certificate.
