@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, ClusterIdentity, Pool, QuorumVoters};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::stored_settings::parse_settings;
 use crate::kafka::ClusterId;
-use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation_lists, object_name};
+use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation, annotation_lists, object_name};
 
 /// Checks settings. Values that are already stored on the disks cannot change from those `before`, if there are any.
 pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRefusal> {
@@ -39,6 +39,9 @@ pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), Injectio
             ));
         }
     }
+    if annotation(config_map, REVISION_ANNOTATION).is_some() {
+        check_pools_of_chart(&now, &before)?;
+    }
     let (reason, accept) = (Reason::QuorumTypeChanged, ACCEPT_ANNOTATION);
     let is_accepted = annotation_lists(config_map, accept, reason.name());
     if before.quorum == QuorumVoters::Static && now.quorum != QuorumVoters::Static && !is_accepted {
@@ -50,6 +53,28 @@ pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), Injectio
         return Err(InjectionRefusal::new(reason, message));
     }
     check_voters(&now, &before)
+}
+
+/// The chart changes settings and StatefulSets in one commit, so no drain can take place between the two.
+fn check_pools_of_chart(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal> {
+    let mut leaving = BTreeMap::new();
+    for pool in &before.pools {
+        let set = &pool.stateful_set;
+        match now.pools.iter().find(|changed| changed.stateful_set == *set) {
+            Some(changed) if pool.roles.is_broker() && !changed.roles.is_broker() => {
+                let message = format!(
+                    "pool {set} would lose the role broker before its replicas are moved; add new pools, and then remove this one"
+                );
+                return Err(InjectionRefusal::new(Reason::NodeNotDrained, message));
+            }
+            Some(_) => {}
+            None => leaving.extend(pool.nodes().map(|(_, id)| (id, set))),
+        }
+    }
+    let mut nodes = now.pools.iter().flat_map(Pool::nodes);
+    let Some((pod, id, set)) = nodes.find_map(|(pod, id)| Some((pod, id, *leaving.get(&id)?))) else { return Ok(()) };
+    let message = format!("{pod} would get the node id {id}, which a pod of pool {set} still uses; want other nodeIds");
+    Err(InjectionRefusal::new(Reason::NodeIdsChanged, message))
 }
 
 /// Checks settings that gain or lose their `clusterId`, against the record of the cluster.
@@ -148,6 +173,33 @@ mod tests {
     fn name_of_a_cluster_without_an_id_cannot_change() {
         let refusal = check_settings(&config_map("name: b"), &config_map("name: a")).unwrap_err();
         assert_eq!(refusal.reason(), Reason::ClusterIdChanged);
+    }
+
+    #[test]
+    fn pool_of_the_chart_keeps_its_brokers_until_the_drain() {
+        let of_chart = |pools: &str| {
+            let settings = format!(
+                "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nkafkaVersion: 4.4.0\n\
+                 quorum: {{type: dynamic}}\npools: [{pools}]"
+            );
+            json!({"metadata": {"annotations": {REVISION_ANNOTATION: "1a"}}, "data": {"cluster.yaml": settings}})
+        };
+        let pool = |name: &str, roles: &str, first: u32| {
+            format!("{{statefulSet: {name}, roles: [{roles}], replicas: 3, nodeIds: {{first: {first}}}}},")
+        };
+        let combined = pool("a", "broker, controller", 0);
+        let before = of_chart(&(combined.clone() + &pool("b", "broker", 1000)));
+        for (pools, want) in [
+            (pool("a", "controller", 0) + &pool("b", "broker", 1000), Some(Reason::NodeNotDrained)),
+            (combined.clone() + &pool("c", "broker", 1002), Some(Reason::NodeIdsChanged)),
+            (combined.clone() + &pool("c", "broker", 2000), None),
+            (combined.clone(), None),
+        ] {
+            let mut now = of_chart(&pools);
+            assert_eq!(check_settings(&now, &before).err().map(|refusal| refusal.reason()), want, "{pools}");
+            now["metadata"].take();
+            assert!(check_settings(&now, &before).is_ok(), "{pools}");
+        }
     }
 
     #[test]
