@@ -42,8 +42,6 @@ pub struct RemovedPod {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AbsentAgent {
     Refuse,
-    /// Its pool has left the settings, so its node id is unknown.
-    Admit,
     /// The agent of the first broker, as `host:port`.
     Ask {
         agent: String,
@@ -142,14 +140,12 @@ impl ScaleDown {
         let scale_down_to = Some(self.after).filter(|_| is_automatic && !self.is_dry_run);
         let pool = cluster.pools.iter().find(|pool| pool.stateful_set == stateful_set).cloned();
         let first_broker = first_broker_agent(cluster, namespace);
-        let is_deletion = self.is_deletion;
         Ok((self.after..end).map(move |index| {
             let ordinal = first.saturating_add(index);
             let name = format!("{stateful_set}-{ordinal}");
             let node_id = pool.as_ref().and_then(|pool| pool.node_id(ordinal));
             let if_absent = match first_broker.clone().zip(node_id) {
                 Some((agent, node_id)) => AbsentAgent::Ask { agent, node_id },
-                None if is_deletion => AbsentAgent::Admit,
                 None => AbsentAgent::Refuse,
             };
             RemovedPod { agent: format!("{name}.{domain}"), name, scale_down_to, if_absent }
@@ -298,6 +294,27 @@ mod tests {
             let pods = change.removed_pods(&set, &cluster, "prod").unwrap();
             assert_eq!(Vec::from_iter(pods.map(|pod| pod.scale_down_to)), [want; 2], "{limit} {mode} {is_dry_run}");
         }
+    }
+
+    #[test]
+    fn pod_of_a_deleted_pool_needs_its_agent() {
+        let set = ManagedStatefulSet {
+            config_map: String::new(),
+            service: String::new(),
+            first_ordinal: 0,
+            accepts_undrained: false,
+        };
+        let stateful_set = "removed".to_owned();
+        let change = ScaleDown {
+            stateful_set,
+            before: 1,
+            after: 0,
+            accepts_undrained: false,
+            is_dry_run: false,
+            is_deletion: true,
+        };
+        let pods = change.removed_pods(&set, &cluster("[broker]", ""), "prod").unwrap();
+        assert_eq!(Vec::from_iter(pods.map(|pod| pod.if_absent)), [AbsentAgent::Refuse]);
     }
 
     #[test]

@@ -59,7 +59,6 @@ async fn check_pod(pod: RemovedPod, deadline: Instant) -> Result<(), String> {
     }
     match if_absent {
         AbsentAgent::Refuse => Err(cause),
-        AbsentAgent::Admit => Ok(()),
         AbsentAgent::Ask { agent, node_id } => {
             match check_other_safe_to_remove(&AgentTarget::Direct(agent), node_id, deadline).await {
                 Ok(verdict) => verdict.map_err(|message| format!("{cause}, and the first broker reports: {message}")),
