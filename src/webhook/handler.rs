@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter};
-use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
+use crate::base::{HasReason, error_chain, lock, steady_now};
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{
     AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, PlanResult, ScaleDown,
@@ -277,7 +277,7 @@ impl Webhook {
                 }
             }
             Ok(None) => {}
-            Err(refusal) if refusal.reason() == Reason::SettingsUnreadable => return Err(refusal),
+            Err(refusal) if refusal.is_retryable() => return Err(refusal),
             // The settings of a cluster that is uninstalled may be deleted first.
             Err(_) if change.is_deletion => {}
             Err(refusal) => plan.warnings.push(format!("kraftlet has not checked the replicas: {refusal}")),
@@ -430,6 +430,17 @@ mod tests {
             let [is_allowed, ..] = review_scale(&start_with_response(status, json!({})).0, json!(5), json!(3)).await;
             assert_eq!(is_allowed, Some(json!(want)), "{status}");
         }
+    }
+
+    #[tokio::test]
+    async fn scale_down_is_refused_while_reads_are_limited() {
+        let (webhook, _) = start_with_response(404, json!({}));
+        let mut reasons = Vec::new();
+        for _ in 0..200 {
+            let [_, reason, _] = review_scale(&webhook, json!(5), json!(3)).await;
+            reasons.extend(reason);
+        }
+        assert_eq!(reasons.first(), Some(&json!("SettingsReadLimitExceeded")));
     }
 
     #[tokio::test]

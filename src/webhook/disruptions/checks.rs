@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::agent_api::{AgentTarget, fetch_stop_report};
 use crate::base::network::{RateLimiter, TokenBucketRate, connect_tcp};
 use crate::base::reporting::rfc3339;
-use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
+use crate::base::{HasReason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
 use crate::inject;
 use crate::inject::{InjectionConfig, InjectionPlan, InjectionRefusal, PlanResult, SettingsResult};
@@ -232,7 +232,7 @@ impl DisruptionChecks {
         let Disruption { namespace, pod, .. } = target.disruption;
         let Some(config_map) = target.next_config_map()? else { return Ok(None) };
         let failure = |refusal: InjectionRefusal| {
-            if matches!(refusal.reason(), Reason::SettingsUnreadable | Reason::SettingsReadLimitExceeded) {
+            if refusal.is_retryable() {
                 return CheckFailure::Unreadable(refusal.to_string());
             }
             target.not_replaceable(&refusal.to_string()).into()
