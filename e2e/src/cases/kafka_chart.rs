@@ -35,6 +35,14 @@ const REFUSED: &[(&str, &str)] = &[
         "log.flush.interval.messages",
     ),
     ("external: {listener: OUTSIDE}", "external.listener is OUTSIDE"),
+    ("external: {listener: CLIENT}", "advertises the port 9092; want advertisedPort: \"{30100+nodeId}\""),
+    ("external: {type: LoadBalancer}", "external has no effect"),
+    ("podLabels: {app: other}", "podLabels.app has no effect"),
+    ("podAnnotations: {kraftlet.dev/cluster: other}", "podAnnotations.kraftlet.dev/cluster has no effect"),
+    (
+        "pools: [{name: with-the-release-this-name-is-too-long-for-a-label, roles: [broker, controller]}]",
+        "52 characters",
+    ),
     ("metrics: {podMonitor: {enabled: true}}", "metrics.podMonitor has no effect"),
 ];
 

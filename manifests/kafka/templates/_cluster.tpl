@@ -3,6 +3,9 @@
 {{- /* The name of the ConfigMap with the settings. */ -}}
 {{- define "kafka.configMap" }}{{ .Release.Name }}{{ end }}
 
+{{- /* The labels of all Kafka pods as JSON. An application in the namespace may have the same label `app`. */ -}}
+{{- define "kafka.podLabels" }}{{ dict "app" .Release.Name "app.kubernetes.io/name" "kafka" | toJson }}{{ end }}
+
 {{- /* Prints .object with the metadata of the release, under the name .name. */ -}}
 {{- define "kafka.object" }}
 {{-   $labels := dict "app" .root.Release.Name "app.kubernetes.io/name" "kafka" "app.kubernetes.io/instance" .root.Release.Name }}
@@ -22,6 +25,10 @@
 {{-     $pool := omit $.Values "settings" "pools" }}
 {{-     range $key, $value := . }}{{ $_ := set $pool $key $value }}{{ end }}
 {{-     $_ := set $pool "statefulSet" (list $.Release.Name .name | compact | join "-") }}
+{{- /*  Kubernetes adds 11 characters to this name in a label of each pod, which can have 63. */}}
+{{-     if gt (len $pool.statefulSet) 52 }}
+{{-       fail (printf "the StatefulSet %s has more than 52 characters; want a shorter name for the release or the pool" $pool.statefulSet) }}
+{{-     end }}
 {{-     $pools = append $pools $pool }}
 {{-   end }}
 {{-   toJson $pools }}

@@ -55,6 +55,11 @@
 {{-     with get $pool $key }}{{ $_ := set $spec $key . }}{{ end }}
 {{-   end }}
 
+{{-   range $name, $own := dict "podLabels" $labels "podAnnotations" $annotations }}
+{{-     range $key, $_ := get $pool $name }}
+{{-       if hasKey $own $key }}{{ fail (printf "%s.%s has no effect, because the chart sets it" $name $key) }}{{ end }}
+{{-     end }}
+{{-   end }}
 {{-   $metadata := dict "labels" (merge $labels $pool.podLabels) "annotations" (merge $annotations $pool.podAnnotations) }}
 {{-   dict "metadata" $metadata "spec" $spec | toJson }}
 {{- end }}

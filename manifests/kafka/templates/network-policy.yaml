@@ -1,6 +1,6 @@
 {{- /* Probes of the kubelet are always allowed. The orders port listens on loopback only. */ -}}
 {{- if .Values.networkPolicy.enabled }}
-{{-   $pods := dict "matchLabels" (dict "app" .Release.Name) }}
+{{-   $pods := dict "matchLabels" (include "kafka.podLabels" . | fromJson) }}
 {{-   $agent := dict "port" (dig "agent" "port" 9640 .Values.settings) }}
 {{-   $ofClients := list }}
 {{-   $ofNodes := list $agent }}
