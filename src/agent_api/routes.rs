@@ -203,7 +203,7 @@ fn may_be_from_browser(headers: &HeaderMap) -> bool {
     !has_order_header || headers.contains_key(header::ORIGIN)
 }
 
-/// Both are at the orders port. The body for the second is a [`RevocationList`] with changes.
+/// Both are at the orders port. The body for the second is a `RevocationList` with changes.
 pub const REVOCATIONS_PATH: &str = "/v1/revocations";
 
 pub const REVOKE_PATH: &str = "/v1/revoke";

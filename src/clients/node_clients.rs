@@ -13,7 +13,7 @@ use crate::base::reporting::{BoundedText, json_format, open_enum};
 use crate::clients::certificate_id::PresentedCertificate;
 use crate::pki::Fingerprint;
 
-/// The response to [`CLIENTS_PATH`].
+/// The response to `CLIENTS_PATH`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeClients {

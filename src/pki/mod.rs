@@ -1,7 +1,7 @@
 //! Keys, certificates, chains, and the stores from which Kafka reads them.
 //!
 //! The input is untrusted (a mounted Secret, a CA's response, a handshake): its length is limited, and no input
-//! causes a panic. Key generation, and everything else that needs random numbers or a crypto provider, is in [`io`].
+//! causes a panic. Key generation, and everything else that needs random numbers or a crypto provider, is in `crypto.rs`.
 //! Signing and PKCS12 encoding get their nonces and salts inside their crates, and no decision depends on them.
 
 mod file_form;

@@ -16,7 +16,7 @@ use crate::pki;
 use crate::pki::{Certificate, Fingerprint};
 use crate::state::{Revocation, RevocationList};
 
-/// The response to [`REVOCATIONS_PATH`] and [`REVOKE_PATH`].
+/// The response to `REVOCATIONS_PATH` and `REVOKE_PATH`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RevocationReport {
