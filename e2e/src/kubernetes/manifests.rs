@@ -105,8 +105,11 @@ pub fn injected_fields(text: &str) -> Result<Value> {
     let mut volumes = list("volumes");
     volumes.retain(|volume| has_name_prefix(volume, "kraftlet-"));
     for volume in &mut volumes {
-        if let Some(map) = volume.get_mut("configMap").and_then(Value::as_object_mut) {
-            map.remove("defaultMode");
+        for kind in ["configMap", "projected"] {
+            if let Some(source) = volume.get_mut(kind).and_then(Value::as_object_mut) {
+                // The API server sets this mode where none is given.
+                source.retain(|key, value| key != "defaultMode" || *value != 0o644);
+            }
         }
     }
     Ok(without_api_server_defaults(&json!({
