@@ -8,7 +8,8 @@
 
 {{- /* Prints .object with the metadata of the release, under the name .name. */ -}}
 {{- define "kafka.object" }}
-{{-   $labels := dict "app" .root.Release.Name "app.kubernetes.io/name" "kafka" "app.kubernetes.io/instance" .root.Release.Name }}
+{{-   $labels := include "kafka.podLabels" .root | fromJson }}
+{{-   $_ := set $labels "app.kubernetes.io/instance" .root.Release.Name }}
 {{-   $_ := set $labels "app.kubernetes.io/managed-by" .root.Release.Service }}
 {{-   $metadata := dict "name" .name "namespace" .root.Release.Namespace "labels" $labels }}
 ---

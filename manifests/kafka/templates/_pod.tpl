@@ -2,7 +2,8 @@
 {{- define "kafka.podTemplate" }}
 {{-   $pool := .pool }}
 {{-   $values := .root.Values }}
-{{-   $labels := dict "app" .root.Release.Name "app.kubernetes.io/name" "kafka" "app.kubernetes.io/instance" .root.Release.Name }}
+{{-   $labels := include "kafka.podLabels" .root | fromJson }}
+{{-   $_ := set $labels "app.kubernetes.io/instance" .root.Release.Name }}
 {{-   $_ := set $labels "pool" $pool.statefulSet }}
 {{-   range $pool.roles }}{{ $_ := set $labels . "true" }}{{ end }}
 
