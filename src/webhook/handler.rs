@@ -435,12 +435,9 @@ mod tests {
     #[tokio::test]
     async fn scale_down_is_refused_while_reads_are_limited() {
         let (webhook, _) = start_with_response(404, json!({}));
-        let mut reasons = Vec::new();
-        for _ in 0..200 {
-            let [_, reason, _] = review_scale(&webhook, json!(5), json!(3)).await;
-            reasons.extend(reason);
-        }
-        assert_eq!(reasons.first(), Some(&json!("SettingsReadLimitExceeded")));
+        while webhook.reader.count_read("prod", IpAddr::V4(Ipv4Addr::LOCALHOST)).is_ok() {}
+        let [_, reason, _] = review_scale(&webhook, json!(5), json!(3)).await;
+        assert_eq!(reason, Some(json!("SettingsReadLimitExceeded")));
     }
 
     #[tokio::test]
