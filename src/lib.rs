@@ -33,7 +33,7 @@
 //! `tests/tidy.rs` checks both. This is not a library for other programs: `cargo doc --document-private-items`
 //! shows all of it.
 //!
-//! The agent is the foundations, the node, `init` and `sidecar`. A reader who came for it can skip the other modules.
+//! To understand the agent, read the foundations, the node, `init` and `sidecar`, and skip the other modules.
 //!
 //! | foundations | content |
 //! |---|---|

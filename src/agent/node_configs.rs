@@ -21,7 +21,7 @@ pub(crate) fn config_tool(context: &SidecarContext) -> ConfigTool {
     });
     let (server, file) = client.unwrap_or(("HOST:PORT", "CLIENT_PROPERTIES".to_owned()));
     let to_brokers = format!("--bootstrap-server {server} --command-config {file}");
-    let controller = context.channels.listeners.first().filter(|_| !context.channels.roles.is_broker());
+    let controller = if context.channels.roles.is_broker() { None } else { context.channels.listeners.first() };
     let to_own_node = controller.map_or(to_brokers.clone(), |listener| {
         let host = listener.tls_name.as_ref().map_or_else(|| listener.host.clone(), ToString::to_string);
         let address = host_port(&host, listener.port);

@@ -30,7 +30,8 @@ pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), Injectio
     for pool in &before.pools {
         let set = &pool.stateful_set;
         let Some(changed) = now.pools.iter().find(|changed| changed.stateful_set == *set) else { continue };
-        let (first, changed) = (first_node_id(pool), first_node_id(changed));
+        let first = first_node_id(pool);
+        let changed = first_node_id(changed);
         if first != changed {
             let change = format!("pool {set}: the first node id would change from {first} to {changed}");
             return Err(InjectionRefusal::new(
@@ -42,13 +43,13 @@ pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), Injectio
     if annotation(config_map, REVISION_ANNOTATION).is_some() {
         check_pools_of_chart(&now, &before)?;
     }
-    let (reason, accept) = (Reason::QuorumTypeChanged, ACCEPT_ANNOTATION);
-    let is_accepted = annotation_lists(config_map, accept, reason.name());
+    let reason = Reason::QuorumTypeChanged;
+    let is_accepted = annotation_lists(config_map, ACCEPT_ANNOTATION, reason.name());
     if before.quorum == QuorumVoters::Static && now.quorum != QuorumVoters::Static && !is_accepted {
         let message = format!(
             "quorum.type would change, and the controllers of a static quorum would lose their votes at their next \
              restart. If the cluster has run, first run kubectl kraftlet upgrade --dynamic-quorum. Then set the \
-             annotation {accept}: {reason} on the ConfigMap"
+             annotation {ACCEPT_ANNOTATION}: {reason} on the ConfigMap"
         );
         return Err(InjectionRefusal::new(reason, message));
     }
@@ -125,13 +126,15 @@ pub fn check_revision(revision: &str, config_map: &Value) -> Result<(), Injectio
 ///
 /// `formed: false` is no exception, because nothing reminds users to change it once the cluster runs.
 pub fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal> {
-    let (old, new) = (controller_ordinals(before), controller_ordinals(now));
+    let old = controller_ordinals(before);
+    let new = controller_ordinals(now);
     let count = |pools: &BTreeMap<&str, Range<u32>>| pools.values().map(ExactSizeIterator::len).sum::<usize>();
     let in_both = old.iter().filter_map(|(set, one)| {
         let other = new.get(set)?;
         Some((one.start.max(other.start)..one.end.min(other.end)).len())
     });
-    let (old, kept) = (count(&old), in_both.sum::<usize>());
+    let kept = in_both.sum::<usize>();
+    let old = count(&old);
     let changed = old + count(&new) - 2 * kept;
     let is_static = [now, before].iter().all(|cluster| cluster.quorum == QuorumVoters::Static);
     let message = if is_static && changed > 1 {
