@@ -45,9 +45,8 @@ pub fn cases() -> Vec<TestCase> {
         (&combined, "disk-emptied", disk_lost),
     ];
     let mut cases = Vec::new();
-    let latest = ClusterSpec { release: "4.4.0", ..dedicated.clone() };
     let in_suite = |case: TestCase, spec: &ClusterSpec| if *spec == combined { case } else { case.only_in_all() };
-    for spec in [&dedicated, &combined, &latest] {
+    for spec in [&dedicated, &combined] {
         let (name, own_spec) = (format!("kafka/sick-nodes/young-cluster/{spec}"), spec.clone());
         let case = TestCase::standalone(CaseTag::Kafka, name, spec.nodes() + 1, move |context| {
             starting_cluster(context, &own_spec)

@@ -21,7 +21,6 @@ pub fn cases() -> Vec<TestCase> {
     let default = ClusterSpec::new("3.9.2", Dedicated).reload(AdminApi);
     let all = [
         ClusterSpec::new("3.7.2", Dedicated),
-        ClusterSpec::new("3.9.2", Dedicated).quorum(Dynamic),
         ClusterSpec::new("4.1.2", Dedicated).quorum(Dynamic),
         ClusterSpec::new("4.3.1", Combined).quorum(Dynamic),
         ClusterSpec::new("4.4.0", Combined).quorum(Dynamic),

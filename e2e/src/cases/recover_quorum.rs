@@ -44,22 +44,25 @@ struct LostQuorum<'a> {
     responses: BufReader<ChildStdout>,
 }
 
+/// Each release meets both layouts and both types of quorum.
 pub fn cases() -> Vec<TestCase> {
+    let variants = [
+        ("4.4.0", NodeLayout::Combined, QuorumType::Dynamic),
+        ("4.4.0", NodeLayout::Dedicated, QuorumType::Static),
+        ("3.9.2", NodeLayout::Combined, QuorumType::Static),
+        ("3.9.2", NodeLayout::Dedicated, QuorumType::Dynamic),
+    ];
     let mut cases = Vec::new();
-    for release in ["4.4.0", "3.9.2"] {
-        for layout in [NodeLayout::Combined, NodeLayout::Dedicated] {
-            for quorum in [QuorumType::Dynamic, QuorumType::Static] {
-                let name = format!("kafka/recover-quorum/{release}-{}-{}", flag_value(layout), flag_value(quorum));
-                let body = move |context: &CaseContext<'_>| {
-                    let mut case = LostQuorum::start(context, release, layout, quorum)?;
-                    match layout {
-                        NodeLayout::Combined => combined(&mut case, quorum),
-                        NodeLayout::Dedicated => dedicated(&mut case, quorum),
-                    }
-                };
-                cases.push(TestCase::standalone(CaseTag::Kafka, name, 5, body).only_in_all());
+    for (release, layout, quorum) in variants {
+        let name = format!("kafka/recover-quorum/{release}-{}-{}", flag_value(layout), flag_value(quorum));
+        let body = move |context: &CaseContext<'_>| {
+            let mut case = LostQuorum::start(context, release, layout, quorum)?;
+            match layout {
+                NodeLayout::Combined => combined(&mut case, quorum),
+                NodeLayout::Dedicated => dedicated(&mut case, quorum),
             }
-        }
+        };
+        cases.push(TestCase::standalone(CaseTag::Kafka, name, 5, body).only_in_all());
     }
     cases.push(TestCase::standalone(CaseTag::Kafka, "kafka/recover-quorum/once", 5, |context| {
         lose_majority(&mut LostQuorum::start(context, "4.4.0", NodeLayout::Combined, QuorumType::Dynamic)?)

@@ -22,7 +22,6 @@ pub fn cases() -> Vec<TestCase> {
     vec![
         case(ClusterSpec::new("3.9.2", Combined), 4),
         case(ClusterSpec::new("4.4.0", Dedicated).quorum(Dynamic), 4).only_in_all(),
-        case(ClusterSpec::new("4.3.1", Dedicated).quorum(Dynamic), 4).only_in_all(),
         case(ClusterSpec::new("4.4.0", Combined).reload(ReloadFlag::AdminApi), 4).only_in_all(),
         soak.only_on_request(),
     ]

@@ -41,13 +41,12 @@ pub fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Source, "source/shell-scripts", 1, shell_scripts)
             .needs_programs(&[apt::GIT, apt::SHELLCHECK]),
     ];
-    cases.extend(JDKS.map(|(release, _)| {
+    // The cases with Kafka run the engine on the JDK between these.
+    for (release, _) in JDKS.into_iter().filter(|(release, _)| *release != KAFKA_JAVA) {
         let name = format!("java/engine-tests/jdk-{release}");
         let case = TestCase::standalone(CaseTag::Java, name, 2, move |context| engine_tests(context, release));
-        let case = case.needs([Prerequisite::Jdk(release)]).exclusive(ENGINE_BUILD);
-        // The cases with Kafka run the engine on this JDK.
-        if release == KAFKA_JAVA { case.only_in_all() } else { case }
-    }));
+        cases.push(case.needs([Prerequisite::Jdk(release)]).exclusive(ENGINE_BUILD));
+    }
     cases
 }
 
