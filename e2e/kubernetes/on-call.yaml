@@ -1,4 +1,4 @@
-# Permissions for operators who use `kubectl kraftlet`, as listed in docs/install.md.
+# Permissions for operators who use `kubectl kraftlet`, as the help of its commands lists them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: on-call}

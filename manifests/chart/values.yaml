@@ -4,14 +4,14 @@ image: kraftlet:0.3.0
 # Whether to install the signer, which has a CA for each cluster. Without it, certificates come from other sources.
 signer: true
 
-# Whether the signer may read Secrets in kraftlet-system, to copy the CAs that the first release kept there. Set it to false if
-# that namespace has no CAs.
+# Whether the signer may read Secrets in kraftlet-system, to copy CAs from there after an upgrade. Set it to false if
+# that namespace has no CAs, as in a new installation.
 migrateCas: true
 
 # Whether the webhook refuses evictions and rolling updates of Kafka pods that their cluster needs.
 checkDisruptions: true
 
-# The number of pods. One replica of the signer is the leader.
+# The number of pods. One replica of the signer is the leader. A single pod gets no PodDisruptionBudget.
 replicas:
   webhook: 2
   signer: 2

@@ -114,8 +114,7 @@ fn value_text(schema: &Value) -> String {
 
 #[test]
 fn commands_are_in_the_reference() {
-    let head =
-        "# Commands\n\nThe help of each command. `kraftlet` runs in a pod, `kubectl kraftlet` on your own machine.\n";
+    let head = include_str!("../fixtures/commands-introduction.md");
     check_page("commands", &(head.to_owned() + &help_sections(&["--kubernetes"]) + &help_sections(&[])));
 }
 

@@ -16,7 +16,7 @@ use crate::repository;
 
 const RELEASE: &str = "4.4.0";
 
-const DOCUMENT: &str = "docs/kafka-configuration.md";
+const DOCUMENT: &str = "docs/reference/checks.md";
 
 /// The differences that are intended: the beginning of the row in [`DOCUMENT`], a text in the output of `init` or of
 /// Kafka, and the verdicts of both.

@@ -147,7 +147,7 @@ impl<'a> KafkaPods<'a> {
         })
     }
 
-    /// From now on, runs `kubectl kraftlet` with exactly the permissions that docs/install.md lists.
+    /// From now on, runs `kubectl kraftlet` with exactly the permissions that its help lists.
     pub fn restrict_permissions(&mut self) -> Result<()> {
         self.kubectl(&["create", "serviceaccount", "on-call"])?;
         self.apply(include_str!("../../kubernetes/on-call.yaml"))?;

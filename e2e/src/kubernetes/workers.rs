@@ -52,7 +52,7 @@ impl KubernetesCluster {
         self.provide_disks()
     }
 
-    /// Cordons a machine and evicts its pods, as docs/how-to/drain-a-machine.md does.
+    /// Cordons a machine and evicts its pods, as docs/how-to/restart-nodes.md does.
     pub fn drain(&self, context: &CaseContext<'_>, machine: &str) -> Result<()> {
         let arguments = ["drain", machine, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=300s"];
         for _ in 0..DRAIN_ATTEMPTS {

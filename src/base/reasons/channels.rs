@@ -244,7 +244,7 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Secret does not reach it.
     ///
     /// Renew the Secret, and run `kubectl kraftlet restart` before the deadline. Or have Kafka [read the Secret
-    /// itself](../how-to/operators.md#bitnamis-chart).
+    /// itself](../adopt/README.md#bitnamis-chart).
     StoreNotUpdated,
 
     /// The properties have no password for a PKCS12 store.

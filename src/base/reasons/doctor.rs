@@ -245,7 +245,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The brokers run in several zones, and some have no `broker.rack`. Kafka may put all replicas of a partition into
     /// one zone.
     ///
-    /// Give them [a rack](../kafka-configuration.md#racks), and restart them. Existing partitions keep their replicas.
+    /// Give them [a rack](kafka-configuration.md#racks), and restart them. Existing partitions keep their replicas.
     RackMissing,
 
     /// The certificate should have been renewed already.

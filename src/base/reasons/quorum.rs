@@ -120,7 +120,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// right.
     ///
     /// Nothing, after an election. If the request is denied, give the agent `ClusterAction` on the cluster: [Watching
-    /// partitions](../concepts.md#watching-partitions).
+    /// partitions](rules.md#watching-partitions).
     MetadataLogNotFollowed,
 
     /// Committed metadata has disappeared. The quorum has lost records or was created again.
@@ -170,7 +170,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// An attached agent cannot query the controllers or its broker, and waiting does not help. It is unknown whether
     /// the node is healthy or may stop.
     ///
-    /// Remove [the cause](../how-to/operators.md#if-the-agent-cannot-observe-the-cluster). To restart the pod before
+    /// Remove [the cause](../adopt/README.md#if-the-agent-cannot-observe-the-cluster). To restart the pod before
     /// that: `kubectl kraftlet restart --accept-unknown <pod>`.
     QuorumNotObservable,
 
@@ -234,7 +234,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// message has the cause, which can also be that the broker is about to serve. It is a condition after 30 s.
     ///
     /// Check the broker that the message names. If a request is denied, give the agent [its
-    /// permissions](../concepts.md#watching-partitions).
+    /// permissions](rules.md#watching-partitions).
     IsrNotObserved,
 
     /// The quorum does not work, so other brokers could not take over the partitions.
@@ -268,7 +268,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Kafka denies the agent a request for the partitions of its broker, so the broker is not safe to stop.
     ///
     /// Make the principal in the message a super user, or give it [these
-    /// permissions](../concepts.md#watching-partitions). `ssl.principal.mapping.rules` may change the name of a
+    /// permissions](rules.md#watching-partitions). `ssl.principal.mapping.rules` may change the name of a
     /// certificate's principal.
     PartitionsNotAuthorized,
 
@@ -377,7 +377,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The time limit was reached, and the node stops although the cluster needs it.
     ///
-    /// Repair what the message names. If [the limit](../how-to/drain-a-machine.md#short-grace-periods) is too short,
+    /// Repair what the message names. If [the limit](../how-to/restart-nodes.md#short-grace-periods) is too short,
     /// set `agent.terminationGracePeriodSeconds`.
     StopForced,
 

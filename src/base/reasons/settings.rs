@@ -161,13 +161,13 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     TemplateInvalid,
 
     /// A property, a name or a password has [a character that an editor may have
-    /// added](../kafka-configuration.md#files-as-editors-save-them).
+    /// added](checks.md#files-as-editors-save-them).
     ///
     /// Type the value again in plain text. A password that Kafka has stored must be changed there too.
     TextSuspicious,
 
     /// An OAUTHBEARER listener has Kafka's default validator, so anybody can log in as any user.
     ///
-    /// [Set a validator](../kafka-configuration.md#oauthbearer-kerberos-and-authorizers), and restart the brokers.
+    /// [Set a validator](checks.md#oauthbearer-kerberos-and-authorizers), and restart the brokers.
     UnsignedTokensAccepted,
 }}}

@@ -100,7 +100,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// Kafka uses another `min.insync.replicas` than the settings have. A restart does not change that.
     ///
-    /// See [min.insync.replicas](../kafka-configuration.md#mininsyncreplicas).
+    /// See [min.insync.replicas](kafka-configuration.md#mininsyncreplicas).
     MinIsrOverridden,
 
     /// The order has been accepted and is not finished.
@@ -131,7 +131,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// A Kafka client of a plug-in keeps the certificate that Kafka was started with.
     ///
     /// Restart the pod before the deadline, or [give the client the
-    /// engine](../kafka-configuration.md#clients-of-plug-ins).
+    /// engine](kafka-configuration.md#clients-of-plug-ins).
     PluginClientNotReloadable,
 
     /// The StatefulSet has changed, for example its image. With `updateStrategy: OnDelete`, Kubernetes does not restart
@@ -142,7 +142,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A dynamic config overrides a line of `server.properties` with another value.
     ///
-    /// See [Dynamic configs](../kafka-configuration.md#dynamic-configs).
+    /// See [Dynamic configs](kafka-configuration.md#dynamic-configs).
     PropertyOverridden,
 
     /// The quorum is dynamic.
@@ -226,7 +226,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A dynamic config gives a listener another keystore or truststore. Renewals do not reach that listener.
     ///
-    /// See [Dynamic configs](../kafka-configuration.md#dynamic-configs).
+    /// See [Dynamic configs](kafka-configuration.md#dynamic-configs).
     StoreOverridden,
 
     // **Probes.** These are the causes if `/readyz` or `/startupz` of a pod fails. To see all checks, run `kubectl

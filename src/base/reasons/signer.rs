@@ -215,7 +215,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The pod has no CA to verify the signer with.
     ///
     /// Install the signer, then recreate the pod. If it is installed, read its log. `kraftlet inject` needs
-    /// [`--signer-ca`](../install.md#injection).
+    /// [`--signer-ca`](annotations.md#injection).
     SignerCaMissing,
 
     /// This replica of the signer is not the active one.

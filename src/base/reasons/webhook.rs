@@ -59,16 +59,16 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// An eviction or a step of a rolling update is refused, because Kafka runs and the webhook cannot find out whether
     /// the pod is needed.
     ///
-    /// Let the webhook [reach the agent](../how-to/drain-a-machine.md#prerequisites), or [stop the pod
-    /// anyway](../how-to/drain-a-machine.md#stop-a-pod-anyway).
+    /// Let the webhook [reach the agent](../how-to/restart-nodes.md#before-a-drain), or [stop the pod
+    /// anyway](../how-to/restart-nodes.md#stop-a-pod-anyway).
     DisruptionUnchecked,
 
     /// An eviction or a step of a rolling update is refused, because partitions or the quorum need the pod, another pod
-    /// is stopping, or the pod [could not start again](../how-to/drain-a-machine.md#pods-that-could-not-start-again).
+    /// is stopping, or the pod [could not start again](rules.md#pods-that-could-not-start-again).
     /// `restart` ends with it in the last case.
     ///
     /// Wait; the request is repeated. If it lasts, run `kubectl kraftlet doctor`, or [stop the pod
-    /// anyway](../how-to/drain-a-machine.md#stop-a-pod-anyway).
+    /// anyway](../how-to/restart-nodes.md#stop-a-pod-anyway).
     DisruptionUnsafe,
 
     /// kraftlet does not recognize the Kafka image, so its start script or its user is not known.
@@ -87,7 +87,7 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Correct or remove the label that the message names.
     LabelMismatch,
 
-    /// A manifest is not valid YAML, cannot be changed, or exceeds a [limit](manifests.md#limits).
+    /// A manifest is not valid YAML, cannot be changed, or exceeds a [limit](checks.md#limits).
     ///
     /// Correct the lines that the message names.
     ManifestInvalid,

@@ -141,7 +141,7 @@ fn summary(seed: u64, results: &BTreeMap<Comparison, Vec<String>>) -> String {
 
 /// The table in the documentation must have exactly the deliberate refusals that have occurred.
 fn check_documented(context: &CaseContext<'_>, results: &BTreeMap<Comparison, Vec<String>>) -> Result<()> {
-    let page = fs::read_to_string(repository().join("docs/certificates.md"))?;
+    let page = fs::read_to_string(repository().join("docs/reference/checks.md"))?;
     let (_, rest) = page.split_once("### Deliberate refusals").context("the page has no deliberate refusals")?;
     let documented = captures(r"(?m)^\| `(\w+)` \|", rest.split("\n#").next().unwrap_or_default())?;
     let mut occurred = BTreeSet::new();
@@ -151,7 +151,7 @@ fn check_documented(context: &CaseContext<'_>, results: &BTreeMap<Comparison, Ve
         }
     }
     let observed = format!("documented: {documented:?}; occurred: {occurred:?}");
-    context.verify_observed("docs/certificates.md lists the deliberate refusals", documented == occurred, observed)
+    context.verify_observed("docs/reference/checks.md lists the deliberate refusals", documented == occurred, observed)
 }
 
 fn captures(pattern: &str, text: &str) -> Result<BTreeSet<String>> {
