@@ -18,9 +18,12 @@ fn commands_print_what_the_readme_shows() {
 #[test]
 fn every_block_of_commands_is_run_or_has_a_reason() {
     let case = concat!(
+        include_str!("../../e2e/src/cases/kubernetes/adopt.rs"),
         include_str!("../../e2e/src/cases/kubernetes/clients.rs"),
         include_str!("../../e2e/src/cases/kubernetes/getting_started.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/kafka_upgrade.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/repairs.rs"),
         include_str!("../../e2e/src/cases/kubernetes/scale.rs"),
         include_str!("../../e2e/src/cases/kubernetes/upgrade.rs")
     );

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 
 use crate::cases::kubernetes::combined::{create_volumes, expect_restart_pending};
+use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
 use crate::kubernetes::stand_ins::{BITNAMI_PASSWORD, login_lines, prepare_bitnami, write_bitnami_stores};
@@ -51,31 +52,33 @@ pub(super) fn hand_made(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.stop_clients()
 }
 
-/// Applies what the command writes, and replaces the pods one by one. Returns the folder with the manifests.
+/// Follows the three steps of the guide. Returns the folder with the manifests.
 fn adopt(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
-    let folder = kafka.context.folder.join("adopted");
-    let file = |name: &str| folder.join(name).display().to_string();
+    verify_reading(kafka)?;
+    let reader = PageReader::new(kafka)?;
+    let reading = read_page("adopt/README.md#1. Read the cluster")?;
+    reader.follow_text(&reading.replace("adopt events ", &format!("adopt {} ", kafka.brokers)))?;
+    reader.follow("adopt/README.md#2. Apply the manifests")?;
+    let replacement = read_page("adopt/README.md#3. Replace the pods")?;
+    for pod in kafka.pods.iter().rev() {
+        expect_in_sync(kafka)?;
+        reader.follow_text(&replacement.replace("events-2", pod))?;
+    }
+    kafka.expect_healthy()?;
+    Ok(reader.folder.join("adopted"))
+}
+
+fn verify_reading(kafka: &KafkaPods<'_>) -> Result<()> {
+    let folder = kafka.context.folder.join("adopted").display().to_string();
     let generation = || kafka.field("statefulset", kafka.brokers, "{.metadata.generation}");
     let before = generation()?;
     let printed =
-        kafka.expect_plugin_succeeds(&["adopt", kafka.brokers, "--cluster", "events", "--folder", &file("")])?;
+        kafka.expect_plugin_succeeds(&["adopt", kafka.brokers, "--cluster", "events", "--folder", &folder])?;
     kafka.context.verify("the command has not changed the StatefulSet", generation()? == before)?;
     let has_secret = ["secret-of", "changeit", "PRIVATE"].iter().any(|secret| printed.output().contains(secret));
     kafka.context.verify("the command has printed no password and no key", !has_secret)?;
-    kafka.kubectl_with(&["create", "-f", "-"], &printed.stdout)?.require_success("kubectl create")?;
-    if folder.join("secret.yaml").exists() {
-        kafka.kubectl(&["create", "-f", &file("secret.yaml")])?;
-    }
-    kafka.kubectl(&["replace", "-f", &file("statefulsets.yaml")])?;
-    for pod in kafka.pods.iter().rev() {
-        expect_in_sync(kafka)?;
-        kafka.kubectl(&["delete", "pod", pod])?;
-        kafka.expect_ready()?;
-        let log = kafka.kubectl(&["logs", pod, "-c", "kraftlet-init"])?;
-        kafka.context.verify_observed(&format!("init keeps the disk of {pod}"), log.contains("; kept"), &log)?;
-    }
-    kafka.expect_healthy()?;
-    Ok(folder)
+    let created = kafka.kubectl_with(&["create", "--dry-run=server", "-f", "-"], &printed.stdout)?;
+    created.require_success("kubectl create of the printed settings").map(drop)
 }
 
 fn expect_in_sync(kafka: &KafkaPods<'_>) -> Result<()> {

@@ -5,8 +5,7 @@ use std::io::Write;
 use anyhow::{Context, Result};
 
 use crate::cases::kubernetes::combined::create_volumes;
-use crate::cases::kubernetes::guides::split_page;
-use crate::cases::kubernetes::page_reader::PageReader;
+use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::BuildProfile;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::append_to;

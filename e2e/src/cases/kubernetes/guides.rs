@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result};
@@ -12,16 +12,15 @@ use serde_json::{Value, json};
 
 use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
-use crate::cases::kubernetes::page_reader::{PageReader, read_page};
+use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::KafkaVolumes;
 use crate::kubernetes::network::NODE_IP;
 use crate::process::{ChildProcess, append_to, output_of, retried};
 use crate::repository;
 
 const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.2";
 
-const FIRST_GUIDE: &str = "how-to/without-helm.md";
+pub(super) const FIRST_GUIDE: &str = "how-to/without-helm.md";
 
 const ORDER_HEADING: &str = "## Order a new CA";
 
@@ -41,10 +40,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow("how-to/revoke.md#Find and revoke a certificate")?;
     reader.run("kubectl kraftlet revoke --list\n", "CN=shop")?;
     // The client gets a new certificate here, which the revocation must not reach.
-    reader.follow("how-to/external-access.md#Prepare")?;
+    reader.follow("how-to/other-clients.md#Clients outside Kubernetes")?;
     use_load_balancers(kafka, &reader)?;
     use_gateway(kafka, &reader)?;
-    reader.follow("how-to/external-access.md#Node ports")?;
+    reader.follow("how-to/other-clients.md#Node ports")?;
     restore_ca(&reader)?;
     reader.run("kcat -F shop/client.conf -C -t orders -e\n", "first order")?;
     let forget = "kubectl exec events-0 -c kraftlet -- kraftlet forget-old-trust --certificate node\n";
@@ -76,13 +75,6 @@ pub(super) fn other_sources(kafka: &mut KafkaPods<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The texts of a page in docs before and after a heading.
-pub(super) fn split_page(page: &str, heading: &str) -> Result<(String, String)> {
-    let text = read_page(page)?;
-    let (before, after) = text.split_once(heading).with_context(|| format!("{page} has no heading {heading:?}"))?;
-    Ok((before.to_owned(), after.to_owned()))
-}
-
 fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
     kafka.context.testbed.cache.entry(CONFLUENT_KAFKA, |folder| {
         let mut pip = Command::new("pip3");
@@ -93,7 +85,7 @@ fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
 
 /// Does the work of the cloud and of DNS after the Services are created. kube-proxy then serves their addresses.
 fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    let (services, listener) = split_page("how-to/external-access.md#Load balancers", "Add the listener")?;
+    let (services, listener) = split_page("how-to/other-clients.md#Load balancers", "Add the listener")?;
     reader.follow_text(&services)?;
     for ordinal in 0..kafka.pods.len() {
         // The node has a route to these addresses, and Kubernetes assigns them last (KEP-3070).
@@ -123,7 +115,7 @@ fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let crd = format!("{module}/config/crd/standard/gateway.networking.k8s.io_tlsroutes.yaml");
     kafka.cluster.kubectl(&["apply", "--server-side", "-f", &crd])?;
     kafka.cluster.kubectl(&["wait", "--for=condition=Established", "-f", &crd, "--timeout=60s"])?;
-    reader.follow("how-to/external-access.md#One gateway")?;
+    reader.follow("how-to/other-clients.md#One gateway")?;
     let mut python = node.in_network("python3".as_ref());
     python.arg(folder.join("gateway.py")).args([NODE_IP, "9094"]).arg(node.programs.path("kubectl"));
     python.env("KUBECONFIG", reader.folder.join("kubeconfig"));
@@ -157,109 +149,4 @@ fn restore_ca(reader: &PageReader<'_>) -> Result<()> {
 fn order_ca(reader: &PageReader<'_>) -> Result<()> {
     let (_, order) = split_page("how-to/back-up-ca.md", ORDER_HEADING)?;
     reader.follow_text(&order)
-}
-
-/// Starts three combined nodes with volumes, and writes the first record of [`FIRST_GUIDE`].
-fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, example: &str) -> Result<PageReader<'a>> {
-    create_volumes(kafka)?;
-    kafka.apply(example)?;
-    kafka.expect_healthy()?;
-    let reader = PageReader::new(kafka)?;
-    let (_, first_record) = split_page(FIRST_GUIDE, "## 2. ")?;
-    reader.follow_text(first_record.split_once("## 3. ").context("the page has no step 3")?.0)?;
-    Ok(reader)
-}
-
-/// Follows the guide for a damaged disk. Then two commands at once complete an interrupted replacement of a node that runs.
-pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let reader = start_with_a_record(kafka, &kafka.example("combined", KafkaVolumes::Persistent)?)?;
-    let check = |arguments: &str, code: i32, want: &str| {
-        let finished = kafka.run_plugin(&Vec::from_iter(arguments.split(' ')))?;
-        let is_expected = finished.code() == code && finished.output().contains(want);
-        kafka.context.verify_observed(&format!("`{arguments}` prints {want:?}"), is_expected, finished.output())
-    };
-    let old_id = disk_id(kafka, "events-1")?;
-    let confirmed = format!("replace events-1 --disk {old_id} --confirm");
-    check("replace events-1 --confirm", 0, "events-1 votes and is in sync")?;
-    check(&confirmed, 2, "formed: false")?;
-    reader.edit_settings("formed: true\n")?;
-    reader.run(&topics_command("--create --topic single --replica-assignment 1"), "")?;
-    let folder = add_spare_volume(kafka, "events-1")?;
-    damage_disk(&folder)?;
-    kafka.cluster.kill_container(&kafka.field("pod", "events-1", "{.status.containerStatuses[0].containerID}")?)?;
-    check(&confirmed, 2, "events-1 has the only replica of single-0")?;
-    kafka.context.verify("no refusal has deleted the disk", disk_id(kafka, "events-1")? == old_id)?;
-    reader.run(&topics_command("--delete --topic single"), "")?;
-    let (steps, _) = split_page("how-to/replace-a-disk.md", "## What the command checks")?;
-    // The reader expects blocks without the indentation of a list.
-    reader.follow_text(&steps.replace("\n   ", "\n").replace("3f2a91c2", &old_id))?;
-    let new_id = disk_id(kafka, "events-1")?;
-    check(&confirmed, 0, "replaced already")?;
-    kafka.context.verify("the new disk stays", new_id != old_id && disk_id(kafka, "events-1")? == new_id)?;
-
-    add_spare_volume(kafka, "events-2")?;
-    let confirmed = format!("replace events-2 --disk {} --confirm", disk_id(kafka, "events-2")?);
-    kafka.context.eventually("events-2 can stop", || {
-        kafka.expect_plugin_succeeds(&Vec::from_iter(confirmed.split(' ').take(4)))
-    })?;
-    check(&format!("{confirmed} --timeout 1s"), 1, "to continue: kubectl kraftlet replace")?;
-    let twice = format!("kubectl kraftlet {confirmed} & kubectl kraftlet {confirmed}; wait $!\n");
-    reader.run(&twice, "events-2 votes and is in sync\nevents-2 votes and is in sync")?;
-    let describe = topics_command("--describe --under-replicated-partitions");
-    reader.run(&format!("lagging=$({describe})\necho \"$lagging\"; test -z \"$lagging\"\n"), "")?;
-    let segments = format!("{}/disks/{}/events-2-spare", kafka.cluster.node.folder.display(), kafka.namespace);
-    reader.run(&format!("grep -r -a -o 'first order' {segments}\n"), "first order")
-}
-
-/// The id that `replace` prints for the claim of the pod.
-fn disk_id(kafka: &KafkaPods<'_>, pod: &str) -> Result<String> {
-    Ok(kafka.field("pvc", &format!("data-{pod}"), "{.metadata.uid}")?.chars().take(8).collect())
-}
-
-/// Runs `kafka-topics.sh` in the first pod.
-fn topics_command(arguments: &str) -> String {
-    format!(
-        "kubectl exec events-0 -c kafka -- bash -c 'client=/run/kraftlet/client.properties; \
-         /opt/kafka/bin/kafka-topics.sh --bootstrap-server $(sed -n s/^bootstrap.servers=//p $client) \
-         --command-config $client {arguments}'"
-    )
-}
-
-/// Creates an empty volume for the next claim of the pod. Returns the folder of its present volume.
-fn add_spare_volume(kafka: &KafkaPods<'_>, pod: &str) -> Result<PathBuf> {
-    let spare = format!("{pod}-spare");
-    create_volume(kafka, &spare)?;
-    let claim = json!({"spec": {"claimRef": {"name": format!("data-{pod}")}}}).to_string();
-    kafka.kubectl(&["patch", "pv", &format!("{}-{spare}", kafka.namespace), "-p", &claim])?;
-    Ok(kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod))
-}
-
-/// Neither Kafka nor `init` accepts the log directory in this volume afterwards.
-fn damage_disk(volume: &Path) -> Result<()> {
-    let mut find = Command::new("find");
-    let found = output_of(find.arg(volume).args(["-name", "meta.properties"]))?;
-    Ok(fs::write(found.lines().next().context("the volume is not formatted")?, "version=damaged\n")?)
-}
-
-/// Deletes the volumes of two of three combined nodes, and follows the guide.
-pub(super) fn recover_quorum(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let example = kafka.example("combined", KafkaVolumes::Persistent)?;
-    let reader = start_with_a_record(kafka, &example)?;
-    let refused = kafka.run_plugin(&["recover-quorum", "--confirm"])?;
-    let is_refused = refused.code() == 2 && refused.output().contains("RecoveryLeaderExists");
-    kafka.context.verify_observed("a quorum with a leader is not recovered", is_refused, refused.output())?;
-    reader.edit_settings("formed: true\n")?;
-    // Without the StatefulSet, neither pod is created again while the other one still runs.
-    kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
-    kafka.kubectl(&["delete", "pods", "events-1", "events-2", "--grace-period=1"])?;
-    for pod in ["events-1", "events-2"] {
-        kafka.kubectl(&["delete", &format!("pvc/data-{pod}"), &format!("pv/{}-{pod}", kafka.namespace)])?;
-        fs::remove_dir_all(kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod))?;
-        create_volume(kafka, pod)?;
-    }
-    kafka.apply(&example.replace("formed: false", "formed: true"))?;
-    reader.follow("how-to/lost-quorum.md")?;
-    kafka.apply(&example)?;
-    let record = kafka.field("configmap", "events", r"{.data.recovery\.json}")?;
-    kafka.context.verify_observed("kubectl apply keeps the record", record.contains("complete"), record)
 }

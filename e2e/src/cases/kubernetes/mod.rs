@@ -15,6 +15,7 @@ mod from_git;
 mod getting_started;
 mod guides;
 mod incident;
+mod kafka_upgrade;
 mod machines;
 mod mounts;
 mod overload;
@@ -23,7 +24,9 @@ mod pod_certificates;
 mod power_failure;
 mod production;
 mod random_faults;
+mod repairs;
 mod rotation_benchmark;
+mod runbooks;
 mod scale;
 mod signer;
 mod upgrade;
@@ -59,11 +62,11 @@ pub fn cases() -> Vec<TestCase> {
         TestCase { weight: WHOLE_MACHINE, ..case }
     };
     let of_all = [
-        with_history(case(DEV, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
-        with_history(case(DEV, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
-        with_history(case(DEV, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
-        case(DEV, "disruptions", COMBINED_PODS, disruptions::run),
-        case(DEV, "incident", COMBINED_PODS, incident::run),
+        with_history(case(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
+        with_history(case(USUAL, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
+        with_history(case(USUAL, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
+        case(USUAL, "disruptions", COMBINED_PODS, disruptions::run),
+        case(USUAL, "incident", COMBINED_PODS, incident::run),
         case(USUAL, "chart", &[], chart::run),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
@@ -75,8 +78,10 @@ pub fn cases() -> Vec<TestCase> {
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
-        case(USUAL, "recover-quorum", COMBINED_PODS, guides::recover_quorum),
-        case(USUAL, "replace-disk", COMBINED_PODS, guides::replace_disk),
+        case(USUAL, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),
+        case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
+        case(USUAL, "runbooks", COMBINED_PODS, runbooks::run),
+        case(USUAL, "upgrade-kafka", COMBINED_PODS, kafka_upgrade::run),
         case(USUAL, "adopt", BITNAMI_PODS, adopt::bitnami),
         case(USUAL, "hand-made-to-tls", COMBINED_PODS, adopt::hand_made),
         case(USUAL, "attach", COMBINED_PODS, attach::run),
@@ -99,7 +104,6 @@ pub fn cases() -> Vec<TestCase> {
             ..case(USUAL, "faults", COMBINED_PODS, random_faults::run).needs(WORKERS)
         },
         case(OLDEST, "oldest/chart", &[], chart::run),
-        case(OLDEST, "oldest/production", production::PODS, production::run),
         case(OLDEST, "oldest/admission", COMBINED_PODS, admission::webhook),
         case(OLDEST, "oldest/combined", COMBINED_PODS, combined::run),
         case(NEWEST, "admission", COMBINED_PODS, admission::webhook_and_policies),

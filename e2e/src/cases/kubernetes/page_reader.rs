@@ -138,3 +138,10 @@ pub(super) fn read_page(link: &str) -> Result<String> {
     let section = text.split("\n## ").find(|section| section.lines().next() == Some(heading));
     section.map(str::to_owned).with_context(|| format!("{page} has no section {heading:?}"))
 }
+
+/// The texts of a page in docs before and after a heading.
+pub(super) fn split_page(page: &str, heading: &str) -> Result<(String, String)> {
+    let text = read_page(page)?;
+    let (before, after) = text.split_once(heading).with_context(|| format!("{page} has no heading {heading:?}"))?;
+    Ok((before.to_owned(), after.to_owned()))
+}

@@ -3,12 +3,13 @@
 
 use std::os::unix::fs::symlink;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use regex::Regex;
+use serde_json::Value;
 
 use crate::cases::kubernetes::combined::create_volumes;
-use crate::cases::kubernetes::guides::split_page;
-use crate::cases::kubernetes::page_reader::PageReader;
+use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::cases::kubernetes::repairs::lose_two_disks;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine, with_anonymous_clients};
 use crate::kubernetes::{SYSTEM_NAMESPACE, images};
@@ -39,31 +40,33 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     let release = replace_installation(kafka, &reader, commit)?;
     let install = format!("helm install kraftlet old/manifests/chart -n {SYSTEM_NAMESPACE} --set image={OLD_IMAGE}");
     reader.run(&format!("kubectl apply -f old/manifests/namespaces.yaml\n{install} --wait\n"), "")?;
-    start_cluster(kafka, &release)?;
-    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
-    let has_revocations = commit == "f922f7e";
-    if has_revocations {
-        reader
-            .run(&format!("{} --kubernetes revoke --serial {}", release.kraftlet.display(), REVOKED_SERIALS[0]), "")?;
+    let example = start_cluster(kafka, &release)?;
+    // 0.1.0 has neither revocations nor recoveries.
+    let has_state = commit == "f922f7e";
+    if has_state {
+        recover_and_revoke(kafka, &reader, &release, &example)?;
     }
+    kafka.start_clients_of_signer()?;
+    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
 
     let (upgrade, rollback) = split_page(GUIDE, "## Roll back")?;
     let (servers, agents) = upgrade.split_once("## 3. ").unwrap_or((&upgrade, ""));
     ensure!(!agents.is_empty(), "{GUIDE} has no third step");
     reader.follow_text(servers)?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
-    if has_revocations {
+    if has_state {
         revoke_beside_old_agents(kafka)?;
     }
     reader.follow_text(agents)?;
-    if has_revocations {
-        prepare_rollback(kafka)?;
-    }
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
+    let (preparation, rollback) = rollback.split_once("### Back to 0.1.0").context("the guide has no way back")?;
+    if has_state {
+        prepare_rollback(kafka, &reader, preparation)?;
+    }
     // The guide shows the image of one earlier release. The reader's plugin stays the new one.
-    reader.follow_text(&Regex::new(r"registry\.example\.com/kraftlet:\S+")?.replace_all(&rollback, OLD_IMAGE))?;
+    reader.follow_text(&Regex::new(r"registry\.example\.com/kraftlet:\S+")?.replace_all(rollback, OLD_IMAGE))?;
     expect_renewals(kafka, &ca, "the old signer and the old agents")?;
-    if has_revocations {
+    if has_state {
         expect_revoked(kafka, "the old agents after the rollback")?;
     }
 
@@ -71,6 +74,23 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     kafka.cluster.install(kafka.context)?;
     expect_renewals(kafka, &ca, "the signer of a new installation and the old agents")?;
     kafka.stop_clients()
+}
+
+/// Makes the old release write the record of a recovery, and a list of revocations.
+fn recover_and_revoke(
+    kafka: &KafkaPods<'_>,
+    reader: &PageReader<'_>,
+    release: &EarlierRelease,
+    example: &str,
+) -> Result<()> {
+    let plugin = |arguments: &str, want: &str| {
+        reader.run(&format!("{} --kubernetes {arguments}\n", release.kraftlet.display()), want)
+    };
+    lose_two_disks(kafka, example)?;
+    kafka.context.eventually("the old plugin plans a recovery", || plugin("recover-quorum", "Seed: "))?;
+    plugin("recover-quorum --confirm", "all nodes have joined")?;
+    kafka.expect_healthy()?;
+    plugin(&format!("revoke --serial {}", REVOKED_SERIALS[0]), "")
 }
 
 fn revoke_beside_old_agents(kafka: &KafkaPods<'_>) -> Result<()> {
@@ -82,11 +102,24 @@ fn revoke_beside_old_agents(kafka: &KafkaPods<'_>) -> Result<()> {
     expect_revoked(kafka, "the old agents")
 }
 
-/// A tool has replaced the settings, so only the state has the list.
-fn prepare_rollback(kafka: &KafkaPods<'_>) -> Result<()> {
-    kafka.kubectl(&["patch", "configmap", "events", "-p", r#"{"data": {"revoked-certificates.json": null}}"#])?;
+/// A tool replaces the settings, so that only the state has the list and the record. A node that took part in the recovery
+/// does not start without that record.
+fn prepare_rollback(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, steps: &str) -> Result<()> {
+    let read_copy = || kafka.field("configmap", "events", r"{.data.recovery\.json}");
+    let record = read_copy()?;
+    kafka.context.verify_observed(
+        "the settings have the old release's record",
+        record.contains("complete"),
+        &record,
+    )?;
+    let patch = r#"{"data": {"revoked-certificates.json": null, "recovery.json": null}}"#;
+    kafka.kubectl(&["patch", "configmap", "events", "-p", patch])?;
+    kafka.expect_plugin_succeeds(&["restart", "events-1"])?;
     expect_revoked(kafka, "the new agents")?;
-    kafka.expect_plugin_succeeds(&["revoke", "--restore"]).map(drop)
+    reader.follow_text(steps)?;
+    let copy = read_copy()?;
+    let is_same = serde_json::from_str::<Value>(&copy)? == serde_json::from_str::<Value>(&record)?;
+    kafka.context.verify_observed("the settings have the same record again", is_same, copy)
 }
 
 fn expect_revoked(kafka: &KafkaPods<'_>, agents: &str) -> Result<()> {
@@ -107,6 +140,7 @@ pub(super) fn from_3f19185(kafka: &mut KafkaPods<'_>) -> Result<()> {
     );
     reader.run(&install, "")?;
     start_cluster(kafka, &release)?;
+    kafka.start_clients_of_signer()?;
     let ca = ObservedCa::read(kafka, SYSTEM_NAMESPACE)?;
 
     kafka.cluster.install(kafka.context)?;
@@ -130,8 +164,8 @@ fn replace_installation(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, commit: 
     Ok(release)
 }
 
-/// Starts the release's own example, and the clients.
-fn start_cluster(kafka: &KafkaPods<'_>, release: &EarlierRelease) -> Result<()> {
+/// Starts the release's own example, and returns its manifests.
+fn start_cluster(kafka: &KafkaPods<'_>, release: &EarlierRelease) -> Result<String> {
     create_volumes(kafka)?;
     let folder = release.source.join("manifests/examples/combined");
     let example = kafka.cluster.kubectl(&["kustomize", &folder.display().to_string()])?;
@@ -139,7 +173,7 @@ fn start_cluster(kafka: &KafkaPods<'_>, release: &EarlierRelease) -> Result<()> 
     // The webhook may still be registering its CA.
     kafka.context.eventually("the example is admitted", || kafka.apply(&example))?;
     kafka.expect_healthy()?;
-    kafka.start_clients_of_signer()
+    Ok(example)
 }
 
 /// Renews every leaf, and verifies that the CA is unchanged. `releases` is the subject of the claims.

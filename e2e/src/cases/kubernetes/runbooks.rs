@@ -1,0 +1,79 @@
+//! Runs each kubectl command of docs/runbooks.md while clients produce and consume.
+//!
+//! The case shows that the commands work as they are written. It does not cause the faults of the alerts, only the lines
+//! that the commands look for in logs.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result};
+use regex::Regex;
+
+use crate::cases::kubernetes::combined::create_volumes;
+use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
+use crate::wait;
+
+const POD: &str = "events-1";
+
+/// The page has more. Fewer would mean that the pattern no longer finds them.
+const MIN_COMMANDS: usize = 20;
+
+pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    create_volumes(kafka)?;
+    kafka.apply(&with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?))?;
+    kafka.expect_healthy()?;
+    kafka.start_clients_of_signer()?;
+    restart_agent(kafka)?;
+    cause_refusal(kafka)?;
+
+    let reader = PageReader::new(kafka)?;
+    let (with_ca, without_ca) = split_page("runbooks.md", "## KraftletSignerCaLost")?;
+    let mut done = BTreeSet::new();
+    run_commands(kafka, &reader, &with_ca, &mut done)?;
+    kafka.stop_clients()?;
+    kafka.cluster.kubectl(&["delete", "secret", "-n", "kraftlet-ca", &format!("{}.events", kafka.namespace)])?;
+    run_commands(kafka, &reader, &without_ca, &mut done)?;
+    kafka.context.verify_observed("the commands of the page were found", done.len() >= MIN_COMMANDS, done.len())
+}
+
+/// Runs each command that is not in `done`, in the order of the text.
+fn run_commands(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, text: &str, done: &mut BTreeSet<String>) -> Result<()> {
+    for found in Regex::new("`(kubectl [^`]+)`")?.captures_iter(text) {
+        let command = &found[1];
+        if !done.insert(command.to_owned()) {
+            continue;
+        }
+        let filled = command
+            .replace("-n kraftlet-system <pod>", "-n kraftlet-system deployment/kraftlet-webhook")
+            .replace("<pod>", POD)
+            .replace("<pod_name>", POD)
+            .replace("<pod_namespace>", &kafka.namespace)
+            .replace("<address>", &kafka.field("pod", POD, "{.status.podIP}")?);
+        kafka.context.eventually(command, || reader.run(&format!("set -o pipefail\n{filled}\n"), ""))?;
+        if command.starts_with("kubectl delete") {
+            kafka.expect_healthy()?;
+        }
+    }
+    Ok(())
+}
+
+/// So that the agent's container has a previous log.
+fn restart_agent(kafka: &KafkaPods<'_>) -> Result<()> {
+    let status = |key: &str| {
+        kafka.field("pod", POD, &format!("{{.status.initContainerStatuses[?(@.name==\"kraftlet\")].{key}}}"))
+    };
+    kafka.cluster.kill_container(&status("containerID")?)?;
+    kafka.context.eventually("the kubelet has restarted the agent", || {
+        let count: u32 = status("restartCount")?.parse().context("the count is no number")?;
+        wait::holds(count > 0, || "it has the first container".to_owned())
+    })?;
+    kafka.expect_healthy()
+}
+
+/// So that the webhook's log has a refusal.
+fn cause_refusal(kafka: &KafkaPods<'_>) -> Result<()> {
+    let patch = r#"{"data": {"cluster.yaml": "misspelt: true"}}"#;
+    let patched = kafka.kubectl_with(&["patch", "configmap", "events", "-p", patch], "")?;
+    kafka.context.verify_observed("the webhook refuses invalid settings", !patched.status.success(), patched.output())
+}
