@@ -87,9 +87,11 @@ Other copies:
 - The node has replicas of 6 partitions. Each is in sync on another broker that responds.
 
 Steps:
-1. Delete the claim data-events-1. This deletes the data on its volume.
+1. Delete the claim data-events-1. This deletes the data on its volume, unless its reclaim policy is Retain.
 2. Delete the pod events-1. The StatefulSet creates it again, with an empty disk.
 3. Wait until events-1 votes and is in sync.
+
+If there is no new machine yet, add it first. Otherwise the pod can start beside another Kafka pod, and its new volume keeps it there.
 
 Nothing has been changed. To proceed:
   kubectl kraftlet replace --namespace prod --cluster events events-1 --confirm

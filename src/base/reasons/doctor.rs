@@ -275,7 +275,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// At least half of the voters run on one machine. Its failure would end the quorum.
     ///
-    /// [Spread the pods](../production.md#placement), and restart them. A cluster for tests on one machine always has
-    /// this warning.
+    /// [Spread the pods](../production.md#placement), and [move one](../how-to/replace-a-disk.md#move-a-node). A
+    /// cluster for tests on one machine always has this warning.
     VotersOnOneMachine,
 }}}

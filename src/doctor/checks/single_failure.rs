@@ -62,8 +62,8 @@ fn voters_on_one_machine(nodes: &[PlacedNode<'_>]) -> Option<DoctorFinding> {
         return None;
     }
     let cause = format!(
-        "{} of {} voters run on one machine, whose failure would end the quorum; want a podAntiAffinity in the \
-         pod template, and enough machines",
+        "{} of {} voters run on one machine, whose failure would end the quorum; provide enough machines and a \
+         podAntiAffinity, then move a pod: docs/how-to/replace-a-disk.md#move-a-node",
         pods.len(),
         voters.len()
     );

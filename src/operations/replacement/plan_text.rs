@@ -8,8 +8,17 @@ use crate::operations::replacement::observation::{DiskOwner, NodeDisk, NodePod, 
 use crate::operations::replacement::steps::{PodDeletion, ReplacementPlan};
 use crate::quorum::join_ids;
 
+/// Kubernetes needs about 50 s to notice that a machine is down.
+const SILENT: &str = "has no contact with the quorum, although Kubernetes lists it as ready. If its machine is down, run \
+    this command again in a minute";
+
+/// The default placement only prefers another machine, and a local volume then keeps the pod where it has started.
+const PLACEMENT_ADVICE: &str = "If there is no new machine yet, add it first. Otherwise the pod can start beside another \
+    Kafka pod, and its new volume keeps it there.";
+
 /// The node, and the state of its pod.
-pub(super) fn describe_pod(ReplacementObservation { node, pod, .. }: &ReplacementObservation) -> String {
+pub(super) fn describe_pod(ReplacementObservation { node, pod, copies, .. }: &ReplacementObservation) -> String {
+    let is_silent = copies.as_ref().is_ok_and(|report| !report.metadata.is_node_fetching);
     let state = match pod {
         None => "has no pod".to_owned(),
         Some(NodePod { machine: Some((name, MachinePower::Off)), .. }) => format!("was on {name}, which is lost"),
@@ -17,6 +26,7 @@ pub(super) fn describe_pod(ReplacementObservation { node, pod, .. }: &Replacemen
             format!("is on {name}, which is not ready")
         }
         Some(NodePod { not_ready_reason: Some(reason), .. }) => format!("is not ready: {reason}"),
+        Some(NodePod { not_ready_reason: None, .. }) if is_silent => SILENT.to_owned(),
         Some(NodePod { not_ready_reason: None, .. }) => "is ready".to_owned(),
     };
     format!("{} (node {}, {}) {state}", node.pod, node.node_id, node.roles.short_name())
@@ -52,8 +62,8 @@ pub(super) fn render_plan(plan: &ReplacementPlan, observed: &ReplacementObservat
     let pod = &observed.node.pod;
     let deleted: Vec<&NodeDisk> = observed.disks.iter().filter(|disk| plan.deletes(disk)).collect();
     let claims = deleted.iter().filter(|disk| disk.owner == DiskOwner::Claim);
-    let mut steps: Vec<String> =
-        claims.map(|disk| format!("Delete the claim {}. This deletes the data on its volume.", disk.name)).collect();
+    let effect = "This deletes the data on its volume, unless its reclaim policy is Retain";
+    let mut steps: Vec<String> = claims.map(|disk| format!("Delete the claim {}. {effect}.", disk.name)).collect();
     steps.extend(plan.pod_deletion(observed).map(|cause| match cause {
         PodDeletion::HoldsDisk => {
             format!("Delete the pod {pod}. The StatefulSet creates it again, with an empty disk.")
@@ -72,6 +82,9 @@ pub(super) fn render_plan(plan: &ReplacementPlan, observed: &ReplacementObservat
     }
     lines.push("Steps:".to_owned());
     lines.extend((1..).zip(steps).map(|(number, step)| format!("{number}. {step}")));
+    if deleted.iter().any(|disk| disk.owner == DiskOwner::Claim && matches!(disk.place, DiskPlace::OnLostMachine(_))) {
+        lines.push(format!("\n{PLACEMENT_ADVICE}"));
+    }
     lines.join("\n")
 }
 
@@ -84,4 +97,25 @@ fn describe_copies(observed: &ReplacementObservation, CopyReport { metadata, par
     }));
     lines.push(String::new());
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::replacement::testing::{DISK_ID, healthy, lost_machine, metadata};
+
+    #[test]
+    fn silent_node_is_not_called_ready() {
+        let mut observed = healthy();
+        assert_eq!(describe_pod(&observed), "events-1 (node 1, combined) is ready");
+        metadata(&mut observed).is_node_fetching = false;
+        assert!(describe_pod(&observed).starts_with("events-1 (node 1, combined) has no contact with the quorum"));
+    }
+
+    #[test]
+    fn plan_for_a_lost_machine_asks_for_a_new_one() {
+        let plan_of = |observed| render_plan(&ReplacementPlan::new(&observed, &[DISK_ID.parse().unwrap()]), &observed);
+        assert!(plan_of(lost_machine()).contains("If there is no new machine yet, add it first."));
+        assert!(!plan_of(healthy()).contains("new machine"));
+    }
 }
