@@ -19,7 +19,8 @@ macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// TLS handshakes of clients have failed in the last ten minutes. The causes `NotTls`, `Closed` and `Other` do not
     /// count.
     ///
-    /// Run `kubectl kraftlet clients`, which has the cause and the address.
+    /// Run `kubectl kraftlet clients`, which has the cause and the address. If an application with the sidecar uses a
+    /// revoked certificate, replace its pod.
     ClientHandshakesFailing,
 
     /// The clients of a node are unknown, or its list is full. The message has the cause.

@@ -36,8 +36,8 @@ pub(crate) fn limits(target: &RevocationTarget, changes: &RevocationList, settin
     let subjects = changes.entries().filter_map(|entry| entry.subject.as_ref()?.as_str().strip_prefix("CN="));
     for name in BTreeSet::from_iter(subjects.filter(|name| policy.is_some_and(|policy| policy.has_name(name)))) {
         limits.push(format!(
-            "clients.allow still permits User:CN={name}, so a new pod or a renewal gets a new certificate; to prevent \
-             that, remove it there, and then run this command again"
+            "clients.allow still permits User:CN={name}, so a new pod or a renewal gets a new certificate. After a \
+             leak, replace the application's pods now; to lock it out, remove it there and run this command again"
         ));
     }
     limits

@@ -82,7 +82,10 @@ fn client_row(client: &ObservedClient, now: SystemTime) -> [Cell; 9] {
     };
     let last_seen = if client.connections > 0 { "now".to_owned() } else { ago(client.last_seen_at, now) };
     let latest = client.addresses.iter().max_by_key(|one| one.last_handshake_at);
-    let more = if client.addresses.len() > 1 { " and others" } else { "" };
+    let more = match client.addresses.len() {
+        0 | 1 => String::new(),
+        count => format!(" and {} more (-o yaml)", count - 1),
+    };
     [
         Cell::plain(client.principal()),
         Cell::optional(certificate.map(|one| &one.issuer)),
