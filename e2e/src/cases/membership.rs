@@ -222,8 +222,10 @@ fn expect_voters(context: &CaseContext<'_>, cluster: &TestCluster, count: usize)
         wait::holds(voters == disks, || format!("{voters:?}; want {disks:?}"))
     })?;
     cluster.client()?.wait_in_sync(workload::TOPIC)?;
-    // The nodes trust the CA of the test's clients.
-    let healthy = wait_until_healthy_with(cluster, &["SuperUsersFromOtherCa"]);
+    // The nodes of a cluster under load trust the CA of the test's clients.
+    let trusts_clients = fs::read_to_string(cluster.settings_file())?.contains("trust:");
+    let expected: &[&str] = if trusts_clients { &["SuperUsersFromOtherCa"] } else { &[] };
+    let healthy = wait_until_healthy_with(cluster, expected);
     context.verify_that("every agent reports a healthy quorum and no other condition", healthy)
 }
 
