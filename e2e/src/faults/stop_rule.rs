@@ -6,6 +6,7 @@
 //! replicas that *possibly* work do not suffice without it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::faults::history::{Entry, Event, History, QUORUM, ReplicaSet};
@@ -28,16 +29,28 @@ pub fn unsafe_stops(history: &History) -> Vec<(&Entry, String)> {
     }
     let writes = history.observations().filter(|(_, observation)| !observation.acknowledged.is_empty());
     let writes: Vec<Duration> = writes.map(|(entry, _)| entry.from).collect();
+    let commits = commit_periods(history);
     let mut found = Vec::new();
     for entry in &history.entries {
         let (Event::StopPermitted(pod) | Event::Stopped(pod)) = &entry.event else { continue };
         let Some(node) = history.topology.id_of(pod) else { continue };
         let last_write_at = writes.iter().copied().rfind(|at| *at <= entry.from).unwrap_or_default();
-        let permission = Permission { entry, node, outages: &outages, last_write_at };
+        let last_commit = commits.iter().rfind(|period| period.end <= entry.from);
+        let last_commit_at = last_commit.map(|period| period.start).unwrap_or_default();
+        let permission = Permission { entry, node, outages: &outages, last_write_at, last_commit_at };
         let cost = descriptions.values().find_map(|all| permission.cost(all));
         found.extend(cost.map(|cost| (entry, format!("the stop of {pod} is permitted, but {cost}"))));
     }
     found
+}
+
+/// The periods in which the high watermark of the quorum has risen.
+fn commit_periods(history: &History) -> Vec<Range<Duration>> {
+    let watermarks =
+        history.observations().filter_map(|(entry, seen)| Some((entry, seen.quorum.as_ref()?.high_watermark)));
+    let watermarks = Vec::from_iter(watermarks);
+    let rises = watermarks.windows(2).filter(|pair| pair[0].1 < pair[1].1);
+    rises.map(|pair| pair[0].0.from..pair[1].0.to).collect()
 }
 
 struct Permission<'a> {
@@ -46,6 +59,8 @@ struct Permission<'a> {
     outages: &'a [Outage],
     /// When records were last acknowledged before the permission.
     last_write_at: Duration,
+    /// The quorum has committed a record between this time and the permission.
+    last_commit_at: Duration,
 }
 
 impl Permission<'_> {
@@ -81,7 +96,9 @@ impl Permission<'_> {
             possible.filter(|outage| !outage.begins_with(self.entry)).map(|outage| outage.of).collect();
         let working = set.in_sync.iter().copied().filter(|id| !broken.contains(&OutageSubject::Node(*id)));
         // After an outage of the quorum, Kafka still lists brokers as in sync that have restarted and do not serve yet.
-        let serves = |id: &i32| set.name == QUORUM || self.back_at(*id) <= self.last_write_at;
+        // A restarted voter has the high watermark for as long as the quorum commits nothing without it.
+        let last_progress_at = if set.name == QUORUM { self.last_commit_at } else { self.last_write_at };
+        let serves = |id: &i32| self.back_at(*id) <= last_progress_at;
         let working: BTreeSet<i32> = working.filter(serves).collect();
         working.contains(&self.node) && suffices(&working, set.minimum, &broken)
     }
@@ -180,6 +197,24 @@ mod tests {
         };
         assert_eq!(violations(Vec::new()), 0);
         assert_eq!(violations(vec![0]), 1);
+    }
+
+    #[test]
+    fn restarted_voter_counts_once_the_quorum_commits() {
+        let violations = |commits_each_second: i64| {
+            let observe = |at: u64| {
+                let mut quorum = observation(3, &[0]).quorum.unwrap();
+                let committed = commits_each_second * i64::try_from(at).unwrap();
+                quorum.high_watermark += committed;
+                quorum.voters[1..].iter_mut().for_each(|voter| voter.log_end_offset += committed);
+                let observed = Observation { quorum: Some(quorum), partitions: Vec::new(), ..observation(3, &[]) };
+                (at, Event::Observed(observed))
+            };
+            let events = [(1, KafkaEnded(pod(1))), (5, KafkaStarted(pod(1))), (15, StopPermitted(pod(1)))];
+            unsafe_stops(&history(3, (6..30).map(observe).chain(events))).len()
+        };
+        assert_eq!(violations(0), 0);
+        assert_eq!(violations(2), 1);
     }
 
     #[test]
