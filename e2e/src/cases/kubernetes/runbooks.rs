@@ -73,7 +73,7 @@ fn restart_agent(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// So that the webhook's log has a refusal.
 fn cause_refusal(kafka: &KafkaPods<'_>) -> Result<()> {
-    let patch = r#"{"data": {"cluster.yaml": "misspelt: true"}}"#;
+    let patch = r#"{"data": {"cluster.yaml": "apiVersion: kraftlet.dev/v1\nmisspelt: true"}}"#;
     let patched = kafka.kubectl_with(&["patch", "configmap", "events", "-p", patch], "")?;
     kafka.context.verify_observed("the webhook refuses invalid settings", !patched.status.success(), patched.output())
 }
