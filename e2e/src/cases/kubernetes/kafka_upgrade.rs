@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::cases::kubernetes::combined::create_volumes;
-use crate::cases::kubernetes::page_reader::{PageReader, read_page};
+use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
 use crate::kubernetes::{KAFKA_VERSION, images};
@@ -20,9 +20,11 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.start_clients_of_signer()?;
 
     let reader = PageReader::new(kafka)?;
-    let guide = read_page("upgrade-kafka.md")?;
+    let (restart, finalization) = split_page("upgrade-kafka.md", "## 3. Finalize")?;
+    reader.follow_text(&restart)?;
     // Nobody can confirm here, and the nodes have not been healthy for the default of ten minutes.
-    reader.follow_text(&guide.replace("--finalize\n```", "--finalize --yes --healthy-for 0s\n```"))?;
+    let finalization = finalization.replace("--finalize\n```", "--finalize --yes --healthy-for 1s\n```");
+    kafka.context.eventually("the features are finalized", || reader.follow_text(&finalization))?;
     reader.run("kubectl kraftlet upgrade\n", "FeaturesFinalized")?;
     kafka.expect_healthy()?;
     kafka.stop_clients()
