@@ -13,7 +13,7 @@ use crate::harness::case::CaseSuite;
   e2e/test.sh --list                # the cases, with their tags
   e2e/test.sh --only renewals       # cases of the whole matrix with `renewals` in their names
   e2e/test.sh --only sick --keep    # keeps the folder of a failed case, with disks and logs
-  e2e/test.sh --all                 # every release and mode, benchmarks, fuzzing: about three hours
+  e2e/test.sh --all                 # every release and mode, benchmarks, fuzzing: many hours on two cores
   e2e/test.sh --all --resume        # after an interruption: skips what has passed with this work tree
 
 A run installs what its cases need, with apt and micromamba. It skips the cases that cannot run on this machine, and
