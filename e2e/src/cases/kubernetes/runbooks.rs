@@ -15,6 +15,7 @@ use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
 use crate::wait;
 
 const POD: &str = "events-1";
+const OTHER_POD: &str = "events-0";
 
 /// The page has more. Fewer would mean that the pattern no longer finds them.
 const MIN_COMMANDS: usize = 20;
@@ -26,6 +27,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.start_clients_of_signer()?;
     restart_agent(kafka)?;
     cause_refusal(kafka)?;
+    cause_refused_eviction(kafka)?;
 
     let reader = PageReader::new(kafka)?;
     let (with_ca, without_ca) = split_page("runbooks.md", "## KraftletSignerCaLost")?;
@@ -76,4 +78,15 @@ fn cause_refusal(kafka: &KafkaPods<'_>) -> Result<()> {
     let patch = r#"{"data": {"cluster.yaml": "apiVersion: kraftlet.dev/v1\nmisspelt: true"}}"#;
     let patched = kafka.kubectl_with(&["patch", "configmap", "events", "-p", patch], "")?;
     kafka.context.verify_observed("the webhook refuses invalid settings", !patched.status.success(), patched.output())
+}
+
+/// So that the webhook's log names the pod. Its eviction is refused while another pod stops.
+fn cause_refused_eviction(kafka: &KafkaPods<'_>) -> Result<()> {
+    let old_uid = kafka.uid(OTHER_POD)?;
+    kafka
+        .context
+        .eventually("another pod is evicted", || kafka.evict(OTHER_POD, "")?.require_success("the eviction"))?;
+    let refused = kafka.evict(POD, "")?;
+    kafka.context.verify_observed("the second eviction is refused", !refused.status.success(), refused.output())?;
+    kafka.expect_replaced(OTHER_POD, &old_uid)
 }
