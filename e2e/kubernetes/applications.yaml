@@ -50,6 +50,7 @@ spec:
   containers:
   - name: load
     image: localhost/apache/kafka:4.4.0
+    imagePullPolicy: Never
     securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
     command: [bash, -ec]
     args:
@@ -79,6 +80,7 @@ spec:
   containers:
   - name: connect
     image: localhost/apache/kafka:4.4.0
+    imagePullPolicy: Never
     securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
     volumeMounts:
     - {name: jars, mountPath: /connect, readOnly: true}
@@ -119,5 +121,6 @@ spec:
   containers:
   - name: stranger
     image: localhost/apache/kafka:4.4.0
+    imagePullPolicy: Never
     securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
     command: [busybox, sleep, "3600"]

@@ -64,6 +64,7 @@ spec:
       containers:
       - name: kafka
         image: localhost/apache/kafka:4.4.0
+        imagePullPolicy: Never
         env:
         - {name: KAFKA_HEAP_OPTS, value: -Xms128m -Xmx320m}
         securityContext:

@@ -22,6 +22,7 @@ spec:
       initContainers:
       - name: prepare-config
         image: localhost/bitnami/kafka:4.4.0
+        imagePullPolicy: Never
         command: [/opt/bitnami/kafka/bin/prepare-config.sh]
         env:
         - {name: MY_POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -42,6 +43,7 @@ spec:
       containers:
       - name: kafka
         image: localhost/bitnami/kafka:4.4.0
+        imagePullPolicy: Never
         command: [/opt/bitnami/kafka/bin/entrypoint.sh]
         env:
         - {name: KAFKA_HEAP_OPTS, value: -Xms128m -Xmx320m}

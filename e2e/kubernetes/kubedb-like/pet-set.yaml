@@ -23,6 +23,7 @@ spec:
       containers:
       - name: kafka
         image: localhost/apache/kafka:4.4.0
+        imagePullPolicy: Never
         command: [/bin/bash, /opt/kafka/init-scripts/start.sh]
         env:
         - {name: KAFKA_HEAP_OPTS, value: -Xms128m -Xmx320m}

@@ -1,9 +1,9 @@
-//! Adapts `manifests/examples` to a small machine: the local Kafka image, a small heap, and temporary volumes.
-//! Everything that kraftlet reads is unchanged. The input must be the output of `kubectl kustomize`, because the
-//! replacements depend on its formatting.
+//! Adapts `manifests/examples` to a small machine: the local Kafka image, which is never pulled, a small heap, and
+//! temporary volumes. Everything that kraftlet reads is unchanged. The input must be the output of `kubectl kustomize`,
+//! because the replacements depend on its formatting.
 
 use anyhow::{Context, Result};
-use regex::{Captures, Regex};
+use regex::Regex;
 use serde_json::{Value, json};
 
 const HEAP_OPTIONS: &str = "-Xms128m -Xmx320m";
@@ -28,12 +28,11 @@ pub enum KafkaVolumes {
 
 pub fn adapt_to_small_machine(manifests: &str, volumes: KafkaVolumes) -> Result<String> {
     let text = manifests.replace("image: apache/kafka:4.4.0", "image: localhost/apache/kafka:4.4.0");
-    let container = Regex::new("(?m)^( +)(name: kafka\n)")?;
-    let with_heap = |found: &Captures<'_>| {
-        let (indent, name) = (&found[1], &found[2]);
-        format!("{indent}{name}{indent}env:\n{indent}- name: KAFKA_HEAP_OPTS\n{indent}  value: \"{HEAP_OPTIONS}\"\n")
-    };
-    let text = container.replace_all(&text, with_heap).into_owned();
+    let container = Regex::new("(?m)^( +)name: kafka\n")?;
+    let fields = format!(
+        "$0${{1}}imagePullPolicy: Never\n${{1}}env:\n${{1}}- name: KAFKA_HEAP_OPTS\n${{1}}  value: \"{HEAP_OPTIONS}\"\n"
+    );
+    let text = container.replace_all(&text, fields).into_owned();
     if volumes == KafkaVolumes::Persistent {
         return Ok(text);
     }
@@ -162,6 +161,7 @@ mod tests {
             adapted.contains("      volumes:\n      - name: data\n        emptyDir: {}\n      containers:\n"),
             "{adapted}"
         );
+        assert!(adapted.contains("        name: kafka\n        imagePullPolicy: Never\n        env:\n"), "{adapted}");
         assert!(adapted.contains("KAFKA_HEAP_OPTS") && !adapted.contains("volumeClaimTemplates"), "{adapted}");
         assert!(adapt_to_small_machine(manifest, KafkaVolumes::Persistent).unwrap().contains("volumeClaimTemplates"));
     }

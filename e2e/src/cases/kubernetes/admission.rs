@@ -151,7 +151,7 @@ fn pod_without_owner(annotations: &str) -> String {
     format!(
         "apiVersion: v1\nkind: Pod\nmetadata:\n  name: lone\n  annotations: {{{annotations}}}\nspec:\n  \
          securityContext: {{runAsNonRoot: true, runAsUser: 1000, seccompProfile: {{type: RuntimeDefault}}}}\n  \
-         containers:\n  - name: kafka\n    image: localhost/apache/kafka:4.4.0\n    \
+         containers:\n  - name: kafka\n    image: localhost/apache/kafka:4.4.0\n    imagePullPolicy: Never\n    \
          command: [/bin/busybox, sleep, \"1000\"]\n    volumeMounts: []\n    \
          securityContext: {{allowPrivilegeEscalation: false, capabilities: {{drop: [ALL]}}}}\n"
     )

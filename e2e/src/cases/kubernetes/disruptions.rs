@@ -38,7 +38,6 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volumes(kafka)?;
     let example = with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?);
-    let example = example.replace("        name: kafka\n", "        name: kafka\n        imagePullPolicy: Never\n");
     set_guard(kafka, true)?;
     let manifests = with_setting(&example, GRACE_PERIOD);
     kafka.apply(&manifests)?;

@@ -14,7 +14,6 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.node.import_image(&images::kafka(kafka.context, EARLIER_VERSION)?)?;
     create_volumes(kafka)?;
     let example = kafka.example("combined", KafkaVolumes::Persistent)?.replace(KAFKA_VERSION, EARLIER_VERSION);
-    let example = example.replace("        name: kafka\n", "        name: kafka\n        imagePullPolicy: Never\n");
     kafka.apply(&with_anonymous_clients(&example))?;
     kafka.expect_healthy()?;
     kafka.start_clients_of_signer()?;

@@ -37,6 +37,7 @@ fn attached_pod(name: &str) -> Value {
     let container = json!({
         "name": "kafka",
         "image": "localhost/apache/kafka:4.4.0",
+        "imagePullPolicy": "Never",
         "command": ["busybox", "sleep", "3600"],
         "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
         "volumeMounts": [

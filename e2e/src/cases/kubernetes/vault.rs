@@ -61,7 +61,8 @@ fn image_fails_without_kraftlet(kafka: &KafkaPods<'_>, user: u32) -> Result<()> 
     for (name, user, is_read_only) in [("other-user", user, false), ("read-only-root", 1000, true)] {
         kafka.apply(&format!(
             "apiVersion: v1\nkind: Pod\nmetadata: {{name: {name}}}\nspec:\n  restartPolicy: Never\n  containers:\n  \
-             - name: kafka\n    image: localhost/apache/kafka:4.4.0\n    securityContext: {{runAsUser: {user}, \
+             - name: kafka\n    image: localhost/apache/kafka:4.4.0\n    imagePullPolicy: Never\n    \
+             securityContext: {{runAsUser: {user}, \
              readOnlyRootFilesystem: {is_read_only}, runAsNonRoot: true, allowPrivilegeEscalation: false, \
              capabilities: {{drop: [ALL]}}, seccompProfile: {{type: RuntimeDefault}}}}\n"
         ))?;
