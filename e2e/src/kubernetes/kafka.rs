@@ -295,6 +295,19 @@ impl<'a> KafkaPods<'a> {
         self.expect_healthy()
     }
 
+    /// Kills the container of a pod's agent, and waits until the next one responds.
+    pub fn restart_agent(&self, pod: &str) -> Result<()> {
+        let status = |key: &str| {
+            self.field("pod", pod, &format!("{{.status.initContainerStatuses[?(@.name==\"kraftlet\")].{key}}}"))
+        };
+        let before: u32 = status("restartCount")?.parse()?;
+        self.cluster.kill_container(&status("containerID")?)?;
+        self.context.eventually(&format!("the kubelet has restarted the agent of {pod}"), || {
+            wait::holds(status("restartCount")?.parse::<u32>()? > before, || "it has not".to_owned())
+        })?;
+        self.context.eventually(&format!("the agent of {pod} responds"), || self.status(pod).map(drop))
+    }
+
     /// Verifies that no container of Kafka was restarted, and with `sidecars` no sidecar either.
     pub fn expect_no_restarts(&self, sidecars: bool) -> Result<()> {
         let mut path = "{.status.containerStatuses[*].restartCount}".to_owned();

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_secret, with_setting};
+use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_secret, with_setting};
 use crate::openssl::{LeafValidity, TWENTY_DAYS};
 use crate::process::{ChildProcess, ProcessOutput, output_of};
 use crate::wait;
@@ -56,6 +56,14 @@ fn kafka_killed(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.cluster.kill_container(&kafka.field("pod", "events-1", "{.status.containerStatuses[0].containerID}")?)?;
     let next = "next: kubectl logs events-1 --container kafka";
     kafka.expect_findings(&["events-1: Kafka  KafkaEnded", "Kafka was killed with SIGKILL", "  - [20", next])
+}
+
+/// Starts the nodes of an example on volumes, and clients without a certificate.
+pub(super) fn start_with_clients(kafka: &KafkaPods<'_>, example: &str) -> Result<()> {
+    create_volumes(kafka)?;
+    kafka.apply(&with_anonymous_clients(example))?;
+    kafka.expect_healthy()?;
+    kafka.start_clients_of_signer()
 }
 
 /// Creates PersistentVolumes with folders of this machine, one for the volume claim of each pod.
@@ -189,19 +197,5 @@ pub(super) fn expect_restart_pending(kafka: &KafkaPods<'_>, pending: bool) -> Re
 }
 
 fn sidecars_killed(kafka: &KafkaPods<'_>) -> Result<()> {
-    let status = |key: &str| {
-        kafka.field("pod", "events-1", &format!("{{.status.initContainerStatuses[?(@.name==\"kraftlet\")].{key}}}"))
-    };
-    for round in 1..=3 {
-        let before: u32 = status("restartCount")?.parse()?;
-        kafka.cluster.kill_container(&status("containerID")?)?;
-        kafka.context.eventually(&format!("the sidecar of events-1 is restarted after kill {round}"), || {
-            ensure!(status("restartCount")?.parse::<u32>()? > before, "it is not restarted");
-            Ok(())
-        })?;
-        // The kubelet waits longer before each restart of the same container.
-        let claim = "the agent of events-1 responds";
-        kafka.context.eventually(claim, || kafka.status_at("events-1", "/quorum/state").map(drop))?;
-    }
-    Ok(())
+    (0..3).try_for_each(|_| kafka.restart_agent("events-1"))
 }

@@ -2,21 +2,18 @@
 
 use anyhow::Result;
 
-use crate::cases::kubernetes::combined::create_volumes;
+use crate::cases::kubernetes::combined::start_with_clients;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
+use crate::kubernetes::manifests::KafkaVolumes;
 use crate::kubernetes::{KAFKA_VERSION, images};
 
 const EARLIER_VERSION: &str = "4.3.1";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.node.import_image(&images::kafka(kafka.context, EARLIER_VERSION)?)?;
-    create_volumes(kafka)?;
     let example = kafka.example("combined", KafkaVolumes::Persistent)?.replace(KAFKA_VERSION, EARLIER_VERSION);
-    kafka.apply(&with_anonymous_clients(&example))?;
-    kafka.expect_healthy()?;
-    kafka.start_clients_of_signer()?;
+    start_with_clients(kafka, &example)?;
 
     let reader = PageReader::new(kafka)?;
     let (restart, finalization) = split_page("upgrade-kafka.md", "## 3. Finalize")?;

@@ -5,14 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use regex::Regex;
 
-use crate::cases::kubernetes::combined::create_volumes;
+use crate::cases::kubernetes::combined::start_with_clients;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients};
-use crate::wait;
+use crate::kubernetes::manifests::KafkaVolumes;
 
 const POD: &str = "events-1";
 const OTHER_POD: &str = "events-0";
@@ -21,11 +20,10 @@ const OTHER_POD: &str = "events-0";
 const MIN_COMMANDS: usize = 20;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    create_volumes(kafka)?;
-    kafka.apply(&with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?))?;
+    start_with_clients(kafka, &kafka.example("combined", KafkaVolumes::Persistent)?)?;
+    // So that the agent's container has a previous log.
+    kafka.restart_agent(POD)?;
     kafka.expect_healthy()?;
-    kafka.start_clients_of_signer()?;
-    restart_agent(kafka)?;
     cause_refusal(kafka)?;
     cause_refused_eviction(kafka)?;
 
@@ -58,19 +56,6 @@ fn run_commands(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, text: &str, done
         }
     }
     Ok(())
-}
-
-/// So that the agent's container has a previous log.
-fn restart_agent(kafka: &KafkaPods<'_>) -> Result<()> {
-    let status = |key: &str| {
-        kafka.field("pod", POD, &format!("{{.status.initContainerStatuses[?(@.name==\"kraftlet\")].{key}}}"))
-    };
-    kafka.cluster.kill_container(&status("containerID")?)?;
-    kafka.context.eventually("the kubelet has restarted the agent", || {
-        let count: u32 = status("restartCount")?.parse().context("the count is no number")?;
-        wait::holds(count > 0, || "it has the first container".to_owned())
-    })?;
-    kafka.expect_healthy()
 }
 
 /// So that the webhook's log has a refusal.
