@@ -30,6 +30,9 @@ const RECORDS: u32 = 1_000;
 /// With this line in the settings, a change of the voters remains half-way until doctor has named it.
 const MANUAL: &str = "membership: {controllers: manual}\n";
 
+/// The nodes of a cluster under load trust the CA of the test's clients.
+const CONDITIONS_UNDER_LOAD: &[&str] = &["SuperUsersFromOtherCa"];
+
 pub fn cases() -> Vec<TestCase> {
     let long = [case("4.4.0"), case("3.9.2"), dedicated(), migration()].map(TestCase::only_in_all);
     long.into_iter().chain([new_disk()]).collect()
@@ -42,8 +45,8 @@ fn new_disk() -> TestCase {
     TestCase::standalone(CaseTag::Kafka, "kafka/membership/new-disk", spec.nodes() + 2, move |context| {
         let mut loaded = ClusterUnderLoad::start(TestCluster::from_spec(context.testbed, &context.folder, &spec)?)?;
         loaded.cluster.set_formed()?;
-        expect_voters(context, &loaded.cluster, 3)?;
-        replace_disk(context, &mut loaded.cluster)?;
+        expect_voters(context, &loaded.cluster, 3, CONDITIONS_UNDER_LOAD)?;
+        replace_disk(context, &mut loaded.cluster, CONDITIONS_UNDER_LOAD)?;
         // Only the long cases limit the time without a leader, because it depends on the load of the machine.
         let (summary, _) = loaded.workload.stop()?;
         context.verify_that("no request of the clients failed, no record was lost or duplicated", summary.verify())
@@ -57,7 +60,7 @@ fn case(release: &'static str) -> TestCase {
         let cluster = TestCluster::from_spec(context.testbed, &context.folder, &spec)?;
         let mut loaded = ClusterUnderLoad::start(cluster)?;
         loaded.cluster.set_formed()?;
-        replace_disk(context, &mut loaded.cluster)?;
+        replace_disk(context, &mut loaded.cluster, CONDITIONS_UNDER_LOAD)?;
         add_controllers(context, &mut loaded, ADDED_PODS)?;
         remove_nodes(context, &mut loaded.cluster)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
@@ -79,7 +82,7 @@ fn dedicated() -> TestCase {
         context.report(&format!("on the way down, the leader is killed at {voters} voters\n"));
         kill_leader(context, &mut loaded)?;
         stop_removed(context, &mut loaded.cluster, ADDED_CONTROLLERS)?;
-        replace_disk(context, &mut loaded.cluster)?;
+        replace_disk(context, &mut loaded.cluster, CONDITIONS_UNDER_LOAD)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
     })
 }
@@ -100,8 +103,9 @@ fn migration() -> TestCase {
     })
 }
 
-/// A follower of three is killed and loses its disk. Its new disk must get the vote of the old one.
-pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+/// A follower of three is killed and loses its disk. Its new disk must get the vote of the old one. Afterwards, the
+/// agents must report only `conditions`.
+pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster, conditions: &[&str]) -> Result<()> {
     let leader = cluster.pod_of(cluster.client()?.leader()?)?;
     let pod = cluster.controllers()?.into_iter().find(|pod| *pod != leader).context("there is no follower")?;
     context.note(format_args!("replacing the disk of {pod}"));
@@ -115,7 +119,7 @@ pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Res
     context.verify("the new disk has another directory id", cluster.node(&pod)?.directory_id()? != lost)?;
     expect_reasons(context, cluster, &["ControllerDirectoryIdMismatch"], &[])?;
     cluster.edit_settings(|text| text.replace(MANUAL, ""))?;
-    expect_voters(context, cluster, 3)
+    expect_voters(context, cluster, 3, conditions)
 }
 
 /// The agent beside the leader adds the voters. The leader is killed after the first one, so another agent must add the
@@ -135,7 +139,7 @@ fn add_controllers(context: &CaseContext<'_>, loaded: &mut ClusterUnderLoad, [fi
     kill_leader(context, loaded)?;
     loaded.cluster.add_pods(vec![second.to_owned()]);
     loaded.cluster.start_pod(second)?;
-    expect_voters(context, &loaded.cluster, 5)?;
+    expect_voters(context, &loaded.cluster, 5, CONDITIONS_UNDER_LOAD)?;
     context.report(&format!("from 3 to 5 voters in {} s\n", started_at.elapsed().as_secs()));
     Ok(())
 }
@@ -178,12 +182,12 @@ fn remove_nodes(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
 
 /// Stops the pods when they have lost their votes.
 fn stop_removed(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: [&str; 2]) -> Result<()> {
-    expect_voters(context, cluster, 3)?;
+    expect_voters(context, cluster, 3, CONDITIONS_UNDER_LOAD)?;
     for pod in pods {
         cluster.stop_pod(pod)?;
         cluster.nodes.remove(pod);
     }
-    expect_voters(context, cluster, 3)
+    expect_voters(context, cluster, 3, CONDITIONS_UNDER_LOAD)
 }
 
 /// The agents remove the registration of a broker two minutes after its stop. Kafka before 4.0 does not list stopped
@@ -209,9 +213,9 @@ fn expect_unregistered(context: &CaseContext<'_>, cluster: &TestCluster) -> Resu
     })
 }
 
-/// Waits until the voters are the first `count` controllers, each with the directory id of its disk, and nothing is left to
-/// repair.
-fn expect_voters(context: &CaseContext<'_>, cluster: &TestCluster, count: usize) -> Result<()> {
+/// Waits until the voters are the first `count` controllers, each with the directory id of its disk, and the agents report
+/// only `conditions`.
+fn expect_voters(context: &CaseContext<'_>, cluster: &TestCluster, count: usize, conditions: &[&str]) -> Result<()> {
     let mut disks = BTreeSet::new();
     for pod in cluster.controllers()?.iter().take(count) {
         let node = cluster.node(pod)?;
@@ -222,10 +226,7 @@ fn expect_voters(context: &CaseContext<'_>, cluster: &TestCluster, count: usize)
         wait::holds(voters == disks, || format!("{voters:?}; want {disks:?}"))
     })?;
     cluster.client()?.wait_in_sync(workload::TOPIC)?;
-    // The nodes of a cluster under load trust the CA of the test's clients.
-    let trusts_clients = fs::read_to_string(cluster.settings_file())?.contains("trust:");
-    let expected: &[&str] = if trusts_clients { &["SuperUsersFromOtherCa"] } else { &[] };
-    let healthy = wait_until_healthy_with(cluster, expected);
+    let healthy = wait_until_healthy_with(cluster, conditions);
     context.verify_that("every agent reports a healthy quorum and no other condition", healthy)
 }
 

@@ -137,14 +137,14 @@ fn make_quorum_dynamic(context: &CaseContext<'_>, cluster: &mut TestCluster) -> 
     expect_report(context, cluster, "/v1/dynamic-quorum", "the quorum is dynamic")?;
     expect_reasons(context, cluster, &[MIGRATING], &[UNFINALIZED])?;
     // Its nodes were started with a static one.
-    replace_disk(context, cluster)?;
+    replace_disk(context, cluster, &[])?;
     cluster.set_formed()?;
     cluster.edit_settings(|text| format!("{text}quorum: {{type: dynamic}}\n"))?;
     for pod in cluster.pods() {
         restart(context, cluster, &pod)?;
     }
     expect_reasons(context, cluster, &[], &[MIGRATING])?;
-    replace_disk(context, cluster)?;
+    replace_disk(context, cluster, &[])?;
     context.verify_that("all records are consumed", cluster.client()?.consume(workload::TOPIC, RECORDS)).map(drop)
 }
 
