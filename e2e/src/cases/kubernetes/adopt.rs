@@ -63,6 +63,7 @@ fn adopt(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
     for pod in kafka.pods.iter().rev() {
         expect_in_sync(kafka)?;
         reader.follow_text(&replacement.replace("events-2", pod))?;
+        kafka.expect_ready()?;
     }
     kafka.expect_healthy()?;
     Ok(reader.folder.join("adopted"))
