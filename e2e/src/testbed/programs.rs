@@ -46,7 +46,9 @@ pub fn build_release_binary() -> Result<PathBuf> {
 /// A cargo command in the checkout. It does not change Cargo.lock.
 pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new("cargo");
-    command.current_dir(repository()).args(arguments).args(["--quiet", "--locked"]);
+    // The options follow the subcommand directly, because what follows a `--` is not for cargo.
+    let (subcommand, rest) = arguments.split_at(1);
+    command.current_dir(repository()).args(subcommand).args(["--quiet", "--locked"]).args(rest);
     command
 }
 
