@@ -1,8 +1,7 @@
-//! What an idle agent costs its Kafka: the CPU time and the bytes of one node without an agent, with this one, and with
-//! that of the last release. The requests and bytes of a much larger cluster come from a model.
+//! What an idle agent costs its Kafka: the CPU time and the bytes of one node with and without its agent. The requests
+//! and bytes of a much larger cluster come from a model.
 
 use std::fs;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -12,7 +11,6 @@ use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
 use crate::harness::case::{CaseContext, TestCase};
 use crate::process::{BUILD_DEADLINE, output_within};
-use crate::testbed::earlier_release::EarlierRelease;
 use crate::testbed::programs::cargo;
 use crate::{bench, wait};
 
@@ -21,9 +19,6 @@ const PARTITIONS_PER_TOPIC: u32 = 50;
 
 /// The agent lists the log directories once in this time.
 const MEASURE_TIME: Duration = Duration::from_secs(60);
-
-/// The agent of this release reads all topics every 15 s.
-const EARLIER_COMMIT: &str = "5609f74";
 
 /// Linux keeps 15 characters of the names of Kafka's network threads and request handlers.
 const REQUEST_THREADS: &str = "data-plane-kafk";
@@ -49,8 +44,8 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     context.verify_observed("the model has printed its figures", !lines.is_empty(), &output)?;
     context.report(&(lines.join("\n") + "\n"));
 
-    let earlier = EarlierRelease::build(&context.testbed.cache, EARLIER_COMMIT, &context.folder.join("build.log"))?;
     let cluster = &mut small_cluster(context, "4.4.0", SmallLayout::Combined(1), LOCAL_CA)?;
+    cluster.programs.kraftlet = context.testbed.release_binary()?;
     cluster.init_all()?;
     let node = cluster.node(POD)?;
     let mut java = cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
@@ -58,7 +53,6 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     cluster.node_mut(POD)?.kafka.start(java.env("_JAVA_OPTIONS", "-Xmx2g"))?;
     cluster.wait_for_all_brokers()?;
 
-    let current = cluster.programs.kraftlet.clone();
     let mut figures = Vec::new();
     let mut topics = 0;
     for partitions in [1_000, 10_000] {
@@ -68,10 +62,9 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
             topics += 1;
         }
         wait_for_logs(context, cluster, partitions)?;
-        let before = measure_with_agent(context, cluster, &earlier.kraftlet, partitions)?;
-        let with = measure_with_agent(context, cluster, &current, partitions)?;
+        let with = measure_with_agent(context, cluster, partitions)?;
         let without = measure(cluster)?;
-        for (name, usage) in [("no agent", without), ("this agent", with), (EARLIER_COMMIT, before)] {
+        for (name, usage) in [("no agent", without), ("with the agent", with)] {
             let (cpu, requests, kb) = (100.0 * usage.cpu, 100.0 * usage.request_cpu, usage.bytes / 1000.0);
             context.report(&format!(
                 "{partitions} partitions, {name}: {cpu:.2} % of a core, {requests:.2} % for requests, {kb:.1} kB/s\n"
@@ -101,17 +94,10 @@ fn wait_for_logs(context: &CaseContext<'_>, cluster: &mut TestCluster, partition
     })
 }
 
-fn measure_with_agent(
-    context: &CaseContext<'_>,
-    cluster: &mut TestCluster,
-    kraftlet: &Path,
-    partitions: u32,
-) -> Result<KafkaUsage> {
-    let current = std::mem::replace(&mut cluster.programs.kraftlet, kraftlet.to_owned());
+fn measure_with_agent(context: &CaseContext<'_>, cluster: &mut TestCluster, partitions: u32) -> Result<KafkaUsage> {
     cluster.start_sidecar(POD)?;
-    cluster.programs.kraftlet = current;
     let agent = cluster.node(POD)?.agent()?;
-    context.eventually(&format!("{} has read all partitions", kraftlet.display()), || {
+    context.eventually("the agent has read all partitions", || {
         agent.check_leaf_verified()?;
         agent.check_response_contains("/v1/safe-to-stop", &format!("{partitions} partitions"))
     })?;
@@ -120,8 +106,7 @@ fn measure_with_agent(
     let verdict = agent.prestop()?.body;
     let seconds = started_at.elapsed().as_secs_f64();
     context.verify_observed("the stop is safe", verdict.contains("\"safe\": true"), verdict)?;
-    let name = if kraftlet == cluster.programs.kraftlet { "this agent" } else { EARLIER_COMMIT };
-    context.report(&format!("{partitions} partitions, {name}: the verdict on a stop after {seconds:.1} s\n"));
+    context.report(&format!("{partitions} partitions: the verdict on a stop after {seconds:.1} s\n"));
     cluster.node_mut(POD)?.sidecar.stop()?;
     Ok(usage)
 }
