@@ -75,12 +75,13 @@ fn list(objects: &[Value], count: usize) -> Value {
     json!({"apiVersion": "v1", "kind": "List", "items": in_namespaces(objects, count)})
 }
 
-/// The injection copies these variables to both containers of the agent.
+/// The injection copies these variables to both containers of the agent. Both inputs have more than the 256 properties
+/// that it checks: with only one above that limit, the larger input would be the faster one.
 fn with_variables(objects: &[Value], count: usize) -> String {
     let variable = |index| json!({"name": format!("KAFKA_PLUGIN_KEY_{index}"), "value": "1"});
     let mut objects = objects.to_vec();
     for env in objects.iter_mut().filter_map(|object| object.pointer_mut("/spec/template/spec/containers/0/env")) {
-        *env = (0..10 * count).map(variable).collect();
+        *env = (0..40 * count).map(variable).collect();
     }
     yaml::render_documents(&objects)
 }
