@@ -40,7 +40,8 @@ jobs:
   # Real Kafka and Kubernetes. The cases in pods need root and micromamba. With CI=true, a skipped case fails the run.
   clusters:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.options && 300 || 90 }}
+    # A hosted runner ends a job after six hours.
+    timeout-minutes: ${{ inputs.options && 360 || 90 }}
     steps:
       - uses: actions/checkout@v7.0.1
         with:
