@@ -84,6 +84,8 @@ struct World {
     keeps_old_copies: bool,
     /// How many of the next installations of a seed are rejected, as after a request of a second command.
     spoiled_transfers: u32,
+    /// How often the command was run again after a refusal.
+    repetitions: u32,
     violation: Option<String>,
 }
 
@@ -169,6 +171,7 @@ impl World {
             crash_at: u64::MAX,
             keeps_old_copies: false,
             spoiled_transfers: 0,
+            repetitions: 0,
             tick: 0,
             calls: 0,
             leader: None,
@@ -182,13 +185,20 @@ impl World {
     /// Runs the command until it ends without a crash, and then the cluster until all nodes have returned.
     fn run(&mut self) -> Result<(), String> {
         let mut result = self.run_command();
+        let mut may_replace_plan = false;
         if result.as_ref().is_err_and(|error| error.reason() == CRASH) {
             // The same failure may have killed a waiting `init`.
             let victim = self.random.between(0, self.nodes.len() as u64) as usize;
             if matches!(self.nodes[victim].pod, Pod::Waiting(_)) {
                 self.nodes[victim].pod = Pod::Starting;
+                // No step waits for a node that was given up, even if it has returned and become the source.
+                may_replace_plan = self.settings.without.contains(&node_id(victim));
             }
             result = self.run_command();
+            while self.is_refused_for_a_starting_node(&result) {
+                self.repetitions += 1;
+                result = self.run_command();
+            }
         }
         let is_needless = |reason| matches!(reason, Reason::RecoveryLeaderExists | Reason::RecoveryMajorityIntact);
         if let Some(error) = result.err().filter(|error| !is_needless(error.reason())) {
@@ -203,11 +213,23 @@ impl World {
         if !log.starts_with(&self.committed) {
             return Err("committed records are lost".to_owned());
         }
-        if recoveries_in(log) != usize::from(self.record.epoch().is_some()) {
+        // A second plan may continue a seed of the first one, with which no controller has started.
+        let plans = usize::from(self.record.epoch().is_some());
+        if !(plans..=plans * (1 + usize::from(may_replace_plan))).contains(&recoveries_in(log)) {
             return Err(format!("the log was continued {} times", recoveries_in(log)));
         }
         let has_joined = |node: &Node| node.pod == Pod::Running { has_broker: node.roles.is_broker() };
         if self.nodes.iter().all(has_joined) { Ok(()) } else { Err("a node has not joined".to_owned()) }
+    }
+
+    /// Without an unfinished recovery, the command must not guess the copy of a node that is still starting. A person
+    /// then runs it again.
+    fn is_refused_for_a_starting_node(&self, result: &Result<(), ReportedError>) -> bool {
+        let is_refused = result.as_ref().is_err_and(|error| error.reason() == Reason::RecoveryCopyUnreadable);
+        let is_starting = |(index, node): (usize, &Node)| {
+            node.pod == Pod::Starting && !self.settings.without.contains(&node_id(index))
+        };
+        is_refused && !self.record.is_unfinished() && self.nodes.iter().enumerate().any(is_starting)
     }
 
     fn run_command(&mut self) -> Result<(), ReportedError> {
@@ -456,6 +478,9 @@ impl RecoveryCluster for World {
     async fn store_record(&mut self, record: &RecoveryRecord) -> Result<(), ReportedError> {
         self.pass_time();
         self.call(|world| {
+            if world.record.epoch().is_some_and(|epoch| record.epoch() != Some(epoch)) {
+                world.violation.get_or_insert("a second recovery has started its voters".to_owned());
+            }
             world.record = record.clone();
             Ok(())
         })
@@ -512,6 +537,26 @@ fn recovery_survives_a_crash_at_every_step() {
         println!("{recovered} recoveries, {crashes} crashes");
         assert!(recovered >= 20 && crashes >= 2000, "{recovered} recoveries, {crashes} crashes");
     }
+}
+
+/// The recovery is cancelled because a voter has returned. Then the command crashes, and a waiting `init` with it.
+#[test]
+fn command_after_a_cancelled_recovery_refuses_until_every_node_responds() {
+    let mut world = World { crash_at: 37, ..World::after_a_loss(SeededRandom::new(4_400, 262)) };
+    assert_eq!(world.run(), Ok(()), "{world:?}");
+    assert!(world.repetitions > 0, "{world:?}");
+    assert_eq!(world.record.epoch(), None);
+}
+
+/// A node that was given up returns with the longest copy. It restarts after two of three controllers have the seed.
+#[test]
+fn seed_that_was_transferred_outlives_its_source() {
+    let mut world = World { crash_at: 88, ..World::after_a_loss(SeededRandom::new(4_400, 634)) };
+    let longest = world.nodes[3].disk.log.clone();
+    assert_eq!(world.run(), Ok(()), "{world:?}");
+    let log = &world.nodes[world.leader.unwrap()].disk.log;
+    assert_eq!(recoveries_in(log), 2, "{world:?}");
+    assert!(log.starts_with(&longest), "{world:?}");
 }
 
 #[test]
