@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::{ChildStdin, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use kraftlet::base::{HasReason, Reason, ReportedError};
 use kraftlet::operations::recovery;
 use kraftlet::operations::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, RecoverySettings};
@@ -119,7 +119,24 @@ fn dedicated(case: &mut LostQuorum<'_>, quorum: QuorumType) -> Result<()> {
     damage_and_tear_the_seed(case)?;
     case.recover(&[], BROKER)?;
     case.client("check")?;
+    if quorum == QuorumType::Static {
+        lose_the_source(case)?;
+    }
     old_controllers_return(case, quorum)
+}
+
+/// Only a static quorum has several transfers. The second plan continues a seed that Kafka has never opened.
+fn lose_the_source(case: &mut LostQuorum<'_>) -> Result<()> {
+    case.context.note("all controllers' disks are lost, and the broker loses its copy after the first transfer");
+    case.lose_disks(&["demo-0", "demo-1", "demo-2"])?;
+    let settings = case.confirm(&[], BROKER)?;
+    case.advance_to(&settings, "demo-0 has the seed")?;
+    case.nodes.turn_off(BROKER)?;
+    fs::remove_dir_all(case.data_folder(BROKER)?.join(METADATA_PARTITION))?;
+    case.nodes.turn_on(BROKER)?;
+    case.advance_to(&settings, "the seed is that of demo-0")?;
+    case.complete(&settings)?;
+    case.client("check")
 }
 
 fn damage_and_tear_the_seed(case: &mut LostQuorum<'_>) -> Result<()> {
@@ -262,41 +279,52 @@ impl<'a> LostQuorum<'a> {
         })
     }
 
-    /// Nothing is kept between two steps, so each one is also a run after an interruption. `seed` is the pod that must
-    /// have the seed; it is empty if several may have the same position.
+    /// Nothing is kept between two steps, so each one is also a run after an interruption.
     fn recover(&mut self, without: &[&str], seed: &str) -> Result<()> {
+        let settings = self.confirm(without, seed)?;
+        self.complete(&settings)
+    }
+
+    /// Begins a recovery. `seed` is the pod that must have the seed; it is empty if several may have the same position.
+    fn confirm(&mut self, without: &[&str], seed: &str) -> Result<RecoverySettings> {
         let settings = self.settings(without);
         let plan = self.context.eventually("there is a plan", || Ok(self.plan(&settings)?))?;
         self.context.note(&plan);
         ensure!(plan.contains(&format!("Seed: the metadata log of {seed}")), "want the seed of {seed}");
-        let confirmed_at = Instant::now();
         let record = self.runtime.block_on(self.nodes.load_record())?;
         self.runtime.block_on(recovery::begin(&mut self.nodes, &record))?;
+        Ok(settings)
+    }
+
+    fn complete(&mut self, settings: &RecoverySettings) -> Result<()> {
+        let confirmed_at = Instant::now();
+        self.advance_to(settings, "is the leader")?;
+        let seconds = confirmed_at.elapsed().as_secs_f64();
+        self.context.report(&format!("{seconds:.1} s from the confirmation to a leader\n"));
+        self.nodes.restart_crashed_kafka(BROKER)?;
+        self.advance_to(settings, "all nodes have joined")?;
+        let progress = self.runtime.block_on(recovery::advance(&mut self.nodes, settings))?;
+        let is_complete = progress == RecoveryProgress::Complete;
+        self.context.verify_observed("the recovery is complete", is_complete, format_args!("{progress:?}"))
+    }
+
+    /// Executes steps until the message of one contains `wanted`.
+    fn advance_to(&mut self, settings: &RecoverySettings, wanted: &str) -> Result<()> {
         let mut last = RecoveryProgress::Complete;
-        wait::poll(RECOVERY_DEADLINE, "the recovery is complete", || {
+        wait::poll(RECOVERY_DEADLINE, wanted, || {
             loop {
-                let progress = self.runtime.block_on(recovery::advance(&mut self.nodes, &settings))?;
+                let progress = self.runtime.block_on(recovery::advance(&mut self.nodes, settings))?;
                 if progress != last {
                     self.context.note(format_args!("{progress:?}"));
                     last = progress.clone();
                 }
                 match progress {
-                    RecoveryProgress::Complete => return Ok(Ok(())),
+                    RecoveryProgress::Complete => bail!("the recovery is complete without the step: {wanted}"),
                     RecoveryProgress::Waiting(cause) => return Ok(wait::holds(false, || cause)),
-                    RecoveryProgress::Advanced(step) if step.contains("is the leader") => {
-                        let seconds = confirmed_at.elapsed().as_secs_f64();
-                        self.context.report(&format!("{seconds:.1} s from the confirmation to a leader\n"));
-                        self.restart_crashed_broker()?;
-                    }
+                    RecoveryProgress::Advanced(step) if step.contains(wanted) => return Ok(Ok(())),
                     RecoveryProgress::Advanced(_) => {}
                 }
             }
         })
-    }
-
-    /// As the kubelet does after its back-off: without `init`.
-    fn restart_crashed_broker(&mut self) -> Result<()> {
-        let has_crashed = self.nodes.cluster.node(BROKER).is_ok_and(|node| node.kafka.pid().is_err());
-        if has_crashed { self.nodes.cluster.start_kafka(BROKER) } else { Ok(()) }
     }
 }

@@ -84,6 +84,13 @@ impl RecoveryProcesses {
         Ok(())
     }
 
+    /// As the kubelet does after its back-off: without `init`. A pod whose `init` has not ended is left alone.
+    pub fn restart_crashed_kafka(&mut self, pod: &str) -> Result<()> {
+        let is_started = matches!(self.pods.get(pod), Some(PodState::Started));
+        let has_crashed = is_started && self.cluster.node(pod)?.kafka.pid().is_err();
+        if has_crashed { self.cluster.start_kafka(pod) } else { Ok(()) }
+    }
+
     /// The output of all attempts.
     pub fn init_log(&self, pod: &str) -> PathBuf {
         self.cluster.folder.join(format!("{pod}.inits.log"))
