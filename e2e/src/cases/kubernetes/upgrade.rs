@@ -38,7 +38,9 @@ pub(super) fn from_5609f74(kafka: &mut KafkaPods<'_>) -> Result<()> {
 fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     let reader = PageReader::new(kafka)?;
     let release = replace_installation(kafka, &reader, commit)?;
-    let install = format!("helm install kraftlet old/manifests/chart -n {SYSTEM_NAMESPACE} --set image={OLD_IMAGE}");
+    // Besides the image, `signer` is the only value of all releases. The upgrade must keep what the user has set.
+    let values = format!("--set image={OLD_IMAGE} --set signer=true");
+    let install = format!("helm install kraftlet old/manifests/chart -n {SYSTEM_NAMESPACE} {values}");
     reader.run(&format!("kubectl apply -f old/manifests/namespaces.yaml\n{install} --wait\n"), "")?;
     let example = start_cluster(kafka, &release)?;
     // 0.1.0 has neither revocations nor recoveries.
@@ -53,6 +55,7 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     let (servers, agents) = upgrade.split_once("## 3. ").unwrap_or((&upgrade, ""));
     ensure!(!agents.is_empty(), "{GUIDE} has no third step");
     reader.follow_text(servers)?;
+    reader.run(&format!("helm get values kraftlet -n {SYSTEM_NAMESPACE}\n"), "signer: true")?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
     if has_state {
         revoke_beside_old_agents(kafka)?;
