@@ -89,7 +89,7 @@ tests:
     - exp_labels: {job: kraftlet, severity: warning}
       exp_annotations:
         summary: Prometheus scrapes no kraftlet agent
-        description: Prometheus has had no target of the job kraftlet for 10 minutes. Without targets, no other alert can fire.
+        description: Prometheus has had no target of the job kraftlet for 10 minutes. Without targets, no alert about Kafka's nodes can fire.
         runbook: kraftlet status --all
         runbook_url: docs/runbooks.md#kraftletagentsabsent
 - name: one agent is down and recovers

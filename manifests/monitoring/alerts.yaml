@@ -13,7 +13,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Prometheus scrapes no kraftlet agent
-      description: Prometheus has had no target of the job kraftlet for 10 minutes. Without targets, no other alert can fire.
+      description: Prometheus has had no target of the job kraftlet for 10 minutes. Without targets, no alert about Kafka's nodes can fire.
       runbook: kraftlet status --all
       runbook_url: docs/runbooks.md#kraftletagentsabsent
 
