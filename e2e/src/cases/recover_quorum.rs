@@ -44,6 +44,11 @@ struct LostQuorum<'a> {
     responses: BufReader<ChildStdout>,
 }
 
+struct ConfirmedRecovery {
+    settings: RecoverySettings,
+    confirmed_at: Instant,
+}
+
 /// Each release meets both layouts and both types of quorum.
 pub fn cases() -> Vec<TestCase> {
     let variants = [
@@ -129,13 +134,13 @@ fn dedicated(case: &mut LostQuorum<'_>, quorum: QuorumType) -> Result<()> {
 fn lose_the_source(case: &mut LostQuorum<'_>) -> Result<()> {
     case.context.note("all controllers' disks are lost, and the broker loses its copy after the first transfer");
     case.lose_disks(&["demo-0", "demo-1", "demo-2"])?;
-    let settings = case.confirm(&[], BROKER)?;
-    case.advance_to(&settings, "demo-0 has the seed")?;
+    let confirmed = case.confirm(&[], BROKER)?;
+    case.advance_to(&confirmed, "demo-0 has the seed")?;
     case.nodes.turn_off(BROKER)?;
     fs::remove_dir_all(case.data_folder(BROKER)?.join(METADATA_PARTITION))?;
     case.nodes.turn_on(BROKER)?;
-    case.advance_to(&settings, "the seed is that of demo-0")?;
-    case.complete(&settings)?;
+    case.advance_to(&confirmed, "the seed is that of demo-0")?;
+    case.complete(&confirmed)?;
     case.client("check")
 }
 
@@ -281,39 +286,40 @@ impl<'a> LostQuorum<'a> {
 
     /// Nothing is kept between two steps, so each one is also a run after an interruption.
     fn recover(&mut self, without: &[&str], seed: &str) -> Result<()> {
-        let settings = self.confirm(without, seed)?;
-        self.complete(&settings)
+        let confirmed = self.confirm(without, seed)?;
+        self.complete(&confirmed)
     }
 
     /// Begins a recovery. `seed` is the pod that must have the seed; it is empty if several may have the same position.
-    fn confirm(&mut self, without: &[&str], seed: &str) -> Result<RecoverySettings> {
+    fn confirm(&mut self, without: &[&str], seed: &str) -> Result<ConfirmedRecovery> {
         let settings = self.settings(without);
         let plan = self.context.eventually("there is a plan", || Ok(self.plan(&settings)?))?;
         self.context.note(&plan);
         ensure!(plan.contains(&format!("Seed: the metadata log of {seed}")), "want the seed of {seed}");
+        let confirmed_at = Instant::now();
         let record = self.runtime.block_on(self.nodes.load_record())?;
         self.runtime.block_on(recovery::begin(&mut self.nodes, &record))?;
-        Ok(settings)
+        Ok(ConfirmedRecovery { settings, confirmed_at })
     }
 
-    fn complete(&mut self, settings: &RecoverySettings) -> Result<()> {
-        let confirmed_at = Instant::now();
-        self.advance_to(settings, "is the leader")?;
-        let seconds = confirmed_at.elapsed().as_secs_f64();
+    fn complete(&mut self, confirmed: &ConfirmedRecovery) -> Result<()> {
+        self.advance_to(confirmed, "is the leader")?;
+        let seconds = confirmed.confirmed_at.elapsed().as_secs_f64();
         self.context.report(&format!("{seconds:.1} s from the confirmation to a leader\n"));
         self.nodes.restart_crashed_kafka(BROKER)?;
-        self.advance_to(settings, "all nodes have joined")?;
-        let progress = self.runtime.block_on(recovery::advance(&mut self.nodes, settings))?;
+        self.advance_to(confirmed, "all nodes have joined")?;
+        let progress = self.runtime.block_on(recovery::advance(&mut self.nodes, &confirmed.settings))?;
         let is_complete = progress == RecoveryProgress::Complete;
         self.context.verify_observed("the recovery is complete", is_complete, format_args!("{progress:?}"))
     }
 
     /// Executes steps until the message of one contains `wanted`.
-    fn advance_to(&mut self, settings: &RecoverySettings, wanted: &str) -> Result<()> {
+    fn advance_to(&mut self, confirmed: &ConfirmedRecovery, wanted: &str) -> Result<()> {
+        let remaining = RECOVERY_DEADLINE.saturating_sub(confirmed.confirmed_at.elapsed());
         let mut last = RecoveryProgress::Complete;
-        wait::poll(RECOVERY_DEADLINE, wanted, || {
+        wait::poll(remaining, wanted, || {
             loop {
-                let progress = self.runtime.block_on(recovery::advance(&mut self.nodes, settings))?;
+                let progress = self.runtime.block_on(recovery::advance(&mut self.nodes, &confirmed.settings))?;
                 if progress != last {
                     self.context.note(format_args!("{progress:?}"));
                     last = progress.clone();
