@@ -213,9 +213,13 @@ impl World {
         if !log.starts_with(&self.committed) {
             return Err("committed records are lost".to_owned());
         }
-        // A second plan may continue a seed of the first one, with which no controller has started.
-        let plans = usize::from(self.record.epoch().is_some());
-        if !(plans..=plans * (1 + usize::from(may_replace_plan))).contains(&recoveries_in(log)) {
+        let allowed = match self.record.epoch() {
+            None => 0..=0,
+            // A second plan may continue a seed of the first one, with which no controller has started.
+            Some(_) if may_replace_plan => 1..=2,
+            Some(_) => 1..=1,
+        };
+        if !allowed.contains(&recoveries_in(log)) {
             return Err(format!("the log was continued {} times", recoveries_in(log)));
         }
         let has_joined = |node: &Node| node.pod == Pod::Running { has_broker: node.roles.is_broker() };
