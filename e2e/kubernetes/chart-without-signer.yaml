@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -46,7 +46,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-critical
   namespace: kraftlet-system
 spec:
@@ -67,7 +67,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -85,7 +85,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 ---
@@ -97,7 +97,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
 rules:
 - apiGroups:
@@ -164,7 +164,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -183,7 +183,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 rules:
@@ -211,7 +211,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 roleRef:
@@ -231,7 +231,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
   namespace: kraftlet-system
 spec:
@@ -250,7 +250,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     kraftlet.dev/component: webhook
   name: kraftlet-webhook
   namespace: kraftlet-system
@@ -268,7 +268,7 @@ spec:
         app.kubernetes.io/instance: kraftlet
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: kraftlet
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
         kraftlet.dev/component: webhook
     spec:
       containers:
@@ -337,7 +337,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet
 webhooks:
 - admissionReviewVersions:
@@ -527,7 +527,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
 spec:
   failurePolicy: Fail
@@ -556,7 +556,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet-webhook
 spec:
   policyName: kraftlet-webhook
@@ -571,7 +571,7 @@ metadata:
     app.kubernetes.io/instance: kraftlet
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: kraftlet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: kraftlet
 webhooks:
 - admissionReviewVersions:

@@ -1,5 +1,5 @@
 # The image of webhook and signer, which the webhook also adds to Kafka's pods.
-image: kraftlet:0.3.0
+image: kraftlet:0.4.0
 
 # Whether to install the signer, which has a CA for each cluster. Without it, certificates come from other sources.
 signer: true
