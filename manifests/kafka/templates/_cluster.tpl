@@ -1,20 +1,4 @@
-{{- /* All objects are built as dictionaries and printed by toYaml, so that no value can change their structure. */ -}}
-
-{{- /* The name of the ConfigMap with the settings. */ -}}
-{{- define "kafka.configMap" }}{{ .Release.Name }}{{ end }}
-
-{{- /* The labels of all Kafka pods as JSON. An application in the namespace may have the same label `app`. */ -}}
-{{- define "kafka.podLabels" }}{{ dict "app" .Release.Name "app.kubernetes.io/name" "kafka" | toJson }}{{ end }}
-
-{{- /* Prints .object with the metadata of the release, under the name .name. */ -}}
-{{- define "kafka.object" }}
-{{-   $labels := include "kafka.podLabels" .root | fromJson }}
-{{-   $_ := set $labels "app.kubernetes.io/instance" .root.Release.Name }}
-{{-   $_ := set $labels "app.kubernetes.io/managed-by" .root.Release.Service }}
-{{-   $metadata := dict "name" .name "namespace" .root.Release.Namespace "labels" $labels }}
----
-{{ merge (dict "metadata" $metadata) .object | toYaml }}
-{{- end }}
+{{- /* What the other templates derive from the values. A template can only return text, so these return JSON. */ -}}
 
 {{- /* The pools as JSON. Each has all values, and the name of its StatefulSet. */ -}}
 {{- define "kafka.pools" }}
@@ -51,25 +35,6 @@
 {{-   merge $own $settings | toJson }}
 {{- end }}
 
-{{- /* A hash of the part of .settings that the pods of .pool must be restarted for. It is in their template. */ -}}
-{{- define "kafka.revision" }}
-{{-   $needed := omit .settings "clients" "membership" "pools" "properties" "storage" "strictProperties" }}
-{{- /* These apply only to disks that are formatted. */}}
-{{-   $needed = omit $needed "clusterId" "formed" "metadataVersion" "quorum" "scramUsers" }}
-{{-   $_ := set $needed "storage" (omit (.settings.storage | default dict) "formatEmptyDiskOf") }}
-{{-   $group := ternary (first .pool.roles) "combined" (eq (len .pool.roles) 1) }}
-{{-   $_ := set $needed "properties" (list (dig "properties" "all" dict .settings) (dig "properties" $group dict .settings)) }}
-{{-   $_ := set $needed "pool" (pick .pool "roles" "nodeIds" "rack") }}
-{{- /* A node finds the quorum by the controllers that it was started with. Replication factors follow the first three brokers. */}}
-{{-   $controllerPools := list }}
-{{-   $brokers := 0 }}
-{{-   range .settings.pools }}
-{{-     if has "controller" .roles }}{{ $controllerPools = append $controllerPools .statefulSet }}{{ end }}
-{{-     if has "broker" .roles }}{{ $brokers = add $brokers .replicas }}{{ end }}
-{{-   end }}
-{{-   list $needed (sortAlpha $controllerPools) (min $brokers 3) | toJson | sha256sum | trunc 12 }}
-{{- end }}
-
 {{- /* The listeners for clients, as the ports of a Service in JSON. */ -}}
 {{- define "kafka.clientPorts" }}
 {{-   $ports := list }}
@@ -78,4 +43,14 @@
 {{-   end }}
 {{-   if not $ports }}{{ fail "settings.listeners has no listener for clients; want one" }}{{ end }}
 {{-   toJson $ports }}
+{{- end }}
+
+{{- /* The listener that external.listener names. It is empty if there is none. */ -}}
+{{- define "kafka.externalListener" }}
+{{-   $found := dict }}
+{{-   range .Values.settings.listeners }}
+{{-     $isNamed := eq (lower .name | replace "_" "-") (lower $.Values.external.listener | replace "_" "-") }}
+{{-     if and $isNamed (has "clients" .for) }}{{ $found = . }}{{ end }}
+{{-   end }}
+{{-   toJson $found }}
 {{- end }}

@@ -1,23 +1,50 @@
 {{- /* Probes of the kubelet are always allowed. The orders port listens on loopback only. */ -}}
 {{- if .Values.networkPolicy.enabled }}
-{{-   $pods := dict "matchLabels" (include "kafka.podLabels" . | fromJson) }}
-{{-   $agent := dict "port" (dig "agent" "port" 9640 .Values.settings) }}
-{{-   $ofClients := list }}
-{{-   $ofNodes := list $agent }}
-{{-   range .Values.settings.listeners }}
-{{-     $ofNodes = append $ofNodes (dict "port" .port) }}
-{{-     if has "clients" .for }}{{ $ofClients = append $ofClients (dict "port" .port) }}{{ end }}
-{{-   end }}
-{{-   $clients := dict "ports" $ofClients }}
-{{-   with .Values.networkPolicy.clients }}{{ $_ := set $clients "from" . }}{{ end }}
-{{-   $rules := list $clients (dict "from" (list (dict "podSelector" $pods)) "ports" $ofNodes) }}
-{{- /* The webhook queries the agents before a pod is evicted, updated or removed. */}}
-{{-   $ofMetrics := ternary (list $agent (dict "port" 9404)) (list $agent) .Values.metrics.jmx }}
-{{-   range list (list "kraftlet-system" (list $agent)) (list .Values.metrics.namespace $ofMetrics) }}
-{{-     $namespace := dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" (first .))) }}
-{{-     $rules = append $rules (dict "from" (list $namespace) "ports" (last .)) }}
-{{-   end }}
-{{-   $spec := dict "podSelector" $pods "policyTypes" (list "Ingress") "ingress" $rules }}
-{{-   $object := dict "apiVersion" "networking.k8s.io/v1" "kind" "NetworkPolicy" "spec" $spec }}
-{{-   include "kafka.object" (dict "root" . "name" .Release.Name "object" $object) }}
+{{- $agentPort := dig "agent" "port" 9640 .Values.settings }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "kafka.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "kafka.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "kafka.selectorLabels" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+  - ports:
+    {{- range include "kafka.clientPorts" . | fromJsonArray }}
+    - port: {{ .port }}
+    {{- end }}
+    {{- with .Values.networkPolicy.clients }}
+    from:
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  - from:
+    - podSelector:
+        matchLabels:
+          {{- include "kafka.selectorLabels" . | nindent 10 }}
+    ports:
+    - port: {{ $agentPort }}
+    {{- range .Values.settings.listeners }}
+    - port: {{ .port }}
+    {{- end }}
+  # The webhook queries the agents before a pod is evicted, updated or removed.
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: kraftlet-system
+    ports:
+    - port: {{ $agentPort }}
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: {{ .Values.metrics.namespace | quote }}
+    ports:
+    - port: {{ $agentPort }}
+    {{- if .Values.metrics.jmx }}
+    - port: 9404
+    {{- end }}
 {{- end }}

@@ -1,9 +1,18 @@
 {{- $settings := include "kafka.settings" . | fromJson }}
 {{- $revisions := list }}
 {{- range $settings.pools }}
-{{-   $revisions = append $revisions (include "kafka.revision" (dict "settings" $settings "pool" .)) }}
+  {{- $revisions = append $revisions (include "kafka.revision" (dict "settings" $settings "pool" .)) }}
 {{- end }}
-{{- $object := dict "apiVersion" "v1" "kind" "ConfigMap" "data" (dict "cluster.yaml" (print (toYaml $settings) "\n")) }}
-{{- /* The webhook admits a new pod template only after the settings that it is for. */}}
-{{- $_ := set $object "metadata" (dict "annotations" (dict "kraftlet.dev/settings-revision" (join "," $revisions))) }}
-{{- include "kafka.object" (dict "root" . "name" (include "kafka.configMap" .) "object" $object) }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "kafka.configMap" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    # The webhook admits a new pod template only after the settings that it is for.
+    kraftlet.dev/settings-revision: {{ join "," $revisions | quote }}
+data:
+  cluster.yaml: |
+    {{- toYaml $settings | nindent 4 }}

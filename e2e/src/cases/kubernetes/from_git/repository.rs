@@ -56,7 +56,7 @@ impl GitRepository {
     }
 
     pub(super) fn rename_config_map(&self) -> Result<()> {
-        let file = self.chart.join("templates/_cluster.tpl");
+        let file = self.chart.join("templates/_helpers.tpl");
         let definition = r#"define "kafka.configMap" }}{{ .Release.Name }}"#;
         Ok(fs::write(&file, fs::read_to_string(&file)?.replace(definition, &format!("{definition}-renamed")))?)
     }

@@ -1,0 +1,43 @@
+{{- /* The service account has permissions only if the settings need them. */ -}}
+{{- $settings := include "kafka.settings" . | fromJson }}
+{{- $writesEvents := dig "agent" "events" false $settings }}
+{{- $usesCertManager := false }}
+{{- range $settings.certificates }}
+  {{- if .source.certManager }}{{ $usesCertManager = true }}{{ end }}
+{{- end }}
+{{- if or $usesCertManager $writesEvents }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ include "kafka.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "kafka.labels" . | nindent 4 }}
+rules:
+{{- if $usesCertManager }}
+- apiGroups: [cert-manager.io]
+  resources: [certificaterequests]
+  verbs: [create, get]
+{{- end }}
+{{- if $writesEvents }}
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create]
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ include "kafka.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "kafka.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ include "kafka.fullname" . | quote }}
+subjects:
+- kind: ServiceAccount
+  name: {{ include "kafka.fullname" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+{{- end }}

@@ -1,0 +1,163 @@
+{{- /* A StatefulSet for each pool. The webhook adds kraftlet's containers, Kafka's command and the probes to its pods. */ -}}
+{{- $name := include "kafka.fullname" . }}
+{{- $settings := include "kafka.settings" . | fromJson }}
+{{- $image := .Values.image }}
+{{- $secrets := list }}
+{{- range $settings.certificates }}
+  {{- with .source.secret }}{{ $secrets = append $secrets .name }}{{ end }}
+{{- end }}
+{{- range $pool := include "kafka.pools" . | fromJsonArray }}
+{{- $ownVariables := list }}
+{{- range .env }}{{ $ownVariables = append $ownVariables .name }}{{ end }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .statefulSet | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels:
+    {{- include "kafka.labels" $ | nindent 4 }}
+  {{- with .annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  serviceName: {{ $name | quote }}
+  replicas: {{ .replicas }}
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      app: {{ $name | quote }}
+      pool: {{ .statefulSet | quote }}
+  template:
+    metadata:
+      labels:
+        {{- include "kafka.selectorLabels" $ | nindent 8 }}
+        app.kubernetes.io/instance: {{ $.Release.Name | quote }}
+        pool: {{ .statefulSet | toYaml }}
+        {{- range .roles }}
+        {{ . }}: "true"
+        {{- end }}
+        {{- with .podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      annotations:
+        kraftlet.dev/inject: "true"
+        kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
+        kraftlet.dev/image-profile: {{ $image.profile }}
+        kraftlet.dev/settings-revision: {{ include "kafka.revision" (dict "settings" $settings "pool" $pool) | quote }}
+        {{- with $secrets }}
+        kraftlet.dev/secrets: {{ join "," . | quote }}
+        {{- end }}
+        {{- with .podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      serviceAccountName: {{ $name | quote }}
+      automountServiceAccountToken: false
+      securityContext:
+        {{- $defaults := include "kafka.podSecurityContext" (dict "pool" $pool "profile" $image.profile) | fromYaml }}
+        {{- mergeOverwrite $defaults .podSecurityContext | toYaml | nindent 8 }}
+      {{- with $.Values.imagePullSecrets }}
+      imagePullSecrets:
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      containers:
+      - name: kafka
+        image: {{ print $image.repository ":" ($image.tag | default $settings.kafkaVersion) | quote }}
+        imagePullPolicy: {{ $image.pullPolicy }}
+        resources:
+          requests:
+            cpu: {{ .cpu | quote }}
+            memory: {{ .memory }}
+          limits:
+            memory: {{ .memory }}
+        securityContext:
+          {{- mergeOverwrite (include "kafka.securityContext" . | fromYaml) .securityContext | toYaml | nindent 10 }}
+        {{- if $.Values.metrics.jmx }}
+        ports:
+        - name: jmx-metrics
+          containerPort: 9404
+        {{- end }}
+        env:
+        {{- if not (has "KAFKA_HEAP_OPTS" $ownVariables) }}
+        # Kafka needs the other half of the memory for the page cache.
+        - name: KAFKA_HEAP_OPTS
+          value: -XX:InitialRAMPercentage=50 -XX:MaxRAMPercentage=50
+        {{- end }}
+        {{- if and $.Values.metrics.jmx (not (has "KAFKA_OPTS" $ownVariables)) }}
+        - name: KAFKA_OPTS
+          value: -javaagent:/opt/jmx-agent.jar=9404:/opt/jmx-rules.yaml
+        {{- end }}
+        {{- with .env }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        volumeMounts:
+        - name: data
+          mountPath: /var/lib/kafka/data
+        {{- with .volumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .volumes }}
+      volumes:
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      {{- with .priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with .nodeSelector }}
+      nodeSelector:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .tolerations }}
+      tolerations:
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      affinity:
+        {{- with .affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        # A preference only: a requirement could keep a pod from the machine with its disk.
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app: {{ $name | quote }}
+                  pool: {{ .statefulSet | quote }}
+        {{- end }}
+      topologySpreadConstraints:
+      {{- with .topologySpreadConstraints }}
+      {{- toYaml . | nindent 6 }}
+      {{- else }}
+      - topologyKey: topology.kubernetes.io/zone
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            app: {{ $name | quote }}
+            pool: {{ .statefulSet | quote }}
+      {{- end }}
+  updateStrategy:
+    # The webhook lets each pod stop only when the cluster can spare it.
+    type: RollingUpdate
+    # With a partition, a pod that is deleted gets the new template.
+    rollingUpdate:
+      partition: 0
+  volumeClaimTemplates:
+  # The API server adds the kind, and Argo CD would show that as a difference.
+  - apiVersion: v1
+    kind: PersistentVolumeClaim
+    metadata:
+      name: data
+    spec:
+      accessModes: [ReadWriteOnce]
+      resources:
+        requests:
+          storage: {{ .storage }}
+      {{- with .storageClassName }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+{{- end }}
