@@ -43,6 +43,7 @@ pub mod page;
 pub mod scripts;
 pub mod install;
 pub mod release;
+pub mod installation_chart;
 pub mod kafka_chart;
 pub mod kubernetes;
 pub mod benchmarks;
@@ -63,6 +64,7 @@ pub fn all() -> Vec<TestCase> {
         manifest_oracle::cases(),
         page::cases(),
         monitoring::cases(),
+        installation_chart::cases(),
         kafka_chart::cases(),
         install::cases(),
         scripts::long_cases(),

@@ -41,7 +41,7 @@ const STEPS: &[(&str, &str)] = &[
     (
         "install.yaml and the pushed chart have the pushed image",
         "helm template --plain-http oci://$REGISTRY/team/charts/kraftlet -n kraftlet-system --kube-version 1.30 > pulled.yaml
-         for file in pulled.yaml dist/install.yaml; do grep -F \"image: $(head -n 1 dist/references.txt)\" $file; done",
+         for file in pulled.yaml dist/install.yaml; do grep image: $file | grep -F $(head -n 1 dist/references.txt); done",
     ),
     (
         "the chart for Kafka is pushed",

@@ -1,0 +1,43 @@
+# All clients may connect, because the responses contain no secrets. The webhook connects to the API server, to DNS and to agents.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kraftlet-webhook
+  namespace: kraftlet-system
+  {{- include "kraftlet.metadata" . | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {kraftlet.dev/component: webhook}
+  policyTypes: [Ingress, Egress]
+  ingress:
+  - ports: [{port: 9443}]
+  egress:
+  # The usual ports of API servers; the port of their Service does not matter here. Add the port of your API server if needed.
+  - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
+  # DNS. Policies apply to the port of the pods, which is 5353 in OpenShift.
+  - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
+  # The agents of pods that are to stop. Add the port of clusters with another `agent.port`.
+  - to: [{namespaceSelector: {}}]
+    ports: [{port: 9640}]
+{{- if .Values.signer }}
+---
+# The pods of Kafka and of applications in any namespace may connect, because they are authenticated by their tokens. The signer
+# connects to the API server and to DNS.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kraftlet-signer
+  namespace: kraftlet-system
+  {{- include "kraftlet.metadata" . | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {kraftlet.dev/component: signer}
+  policyTypes: [Ingress, Egress]
+  ingress:
+  - ports: [{port: 9643}]
+  egress:
+  # The usual ports of API servers; the port of their Service does not matter here. Add the port of your API server if needed.
+  - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
+  # DNS. Policies apply to the port of the pods, which is 5353 in OpenShift.
+  - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
+{{- end }}
