@@ -36,6 +36,9 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn plan_injection(request: &AdmissionRequest) -> Result<InjectionPlan, InjectionRefusal> {
     let config = InjectionConfig { image: "kraftlet".to_owned(), signer_ca: Some("PEM".to_owned()) };
+    if let Ok(before) = inject::parse_settings(&request.old_object) {
+        inject::ChangeReview::new(&before, &request.old_object, &request.object, &request.namespace)?.decide(None)?;
+    }
     match inject::requested_injection(request)? {
         InjectionRequest::NotRequested => Ok(InjectionPlan::default()),
         InjectionRequest::Attach(attach) => inject::plan_attached(request, &attach, &config),

@@ -97,6 +97,16 @@ impl CertificateConfig {
         format!("User:CN={}", self.common_name)
     }
 
+    /// Whether kraftlet only reads it, and requests nothing.
+    pub(crate) fn is_from_files(&self) -> bool {
+        matches!(self.source, ConfiguredSource::Mounted(_) | ConfiguredSource::Secret(_))
+    }
+
+    /// Whether both certainly have the same CA. The signer has one for each cluster.
+    pub(crate) fn has_issuer_of(&self, other: &Self) -> bool {
+        self.source == other.source || (self.is_from_signer() && other.is_from_signer())
+    }
+
     /// Whether kraftlet's signer issues it.
     pub fn is_from_signer(&self) -> bool {
         match &self.source {

@@ -35,12 +35,16 @@ mod parse;
 mod input_files;
 mod image;
 mod pool_size;
+mod change;
 
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
 pub use certificate_names::{
     advertised_names, bootstrap_address, certificate_names, external_names, node_specific_name, service_names,
 };
+pub use change::members::{check_voters, id_refusal};
+pub use change::rules::{CHANGE_RULES, ChangeKind, ChangeRule};
+pub use change::update::SettingsUpdate;
 pub use client_policy::ClientPolicy;
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};
 pub use dynamic_configs::{ConfigComparison, ConfigTool, config_number, overridden_keys};

@@ -104,8 +104,11 @@ impl Cluster {
             let controllers = Vec::from_iter(self.controller_ids());
             let has_all = identity.initial_controllers.keys().all(|node_id| controllers.contains(node_id));
             if !has_all || identity.initial_controllers.is_empty() {
-                let message = "the cluster has not formed, and the settings lack one of the controllers that it was \
-                               installed with; restore them, or install it anew (docs/deploy-from-git.md)";
+                let message = format!(
+                    "the cluster has not formed, and the settings lack one of the controllers that it was installed \
+                     with; restore them, or {}",
+                    self.reinstallation_advice()
+                );
                 return Err(ReportedError::new(Reason::SettingsInvalid, message));
             }
             self.quorum = QuorumVoters::Dynamic(identity.initial_controllers.clone());
@@ -114,6 +117,15 @@ impl Cluster {
         self.formed = identity.formed;
         self.identity = Some(identity);
         Ok(self)
+    }
+
+    /// How a cluster without a `clusterId` starts anew. Its record outlasts an uninstallation.
+    pub(crate) fn reinstallation_advice(&self) -> String {
+        format!(
+            "uninstall it, delete its claims and the key {}.{IDENTITY_KEY} of ConfigMap kraftlet-state, and install it \
+             again",
+            self.name
+        )
     }
 
     /// The id of the settings, or that of [`Self::with_identity`].
@@ -133,7 +145,7 @@ impl Cluster {
         let pod = &facts.name;
         let set = pod.stateful_set();
         let error = |reason, message: String| ReportedError::new(reason, format!("POD_NAME: {message}"));
-        let pool = self.pools.iter().find(|pool| pool.stateful_set == set).ok_or_else(|| {
+        let pool = self.pool(set).ok_or_else(|| {
             let known = format!("the settings have pools for {}", self.pool_names());
             error(Reason::StatefulSetUnknown, format!("pod {pod} is of StatefulSet {set:?}; {known}"))
         })?;
@@ -151,6 +163,14 @@ impl Cluster {
         }
         let node = self.build_node(pool, pod.clone(), node_id, facts.namespace.as_deref());
         Ok(ClusterNode { zone: facts.zone.clone(), ip: facts.ip, kubernetes_node: facts.node_name.clone(), ..node })
+    }
+
+    pub(crate) fn pool(&self, stateful_set: &str) -> Option<&Pool> {
+        self.pools.iter().find(|pool| pool.stateful_set == stateful_set)
+    }
+
+    pub(crate) fn listener(&self, name: &str) -> Option<&Listener> {
+        self.listeners.iter().find(|listener| listener.name == name)
     }
 
     /// The names of the StatefulSets, for messages.

@@ -25,6 +25,14 @@ pub const SECRETS_FILE: &str = "secrets.properties";
 /// The name of Kafka's config provider for that file. It is not `file`, which users may use themselves.
 const PROVIDER: &str = "kraftlet";
 
+impl PropertiesByRole {
+    /// The value that a node with these roles gets.
+    pub(crate) fn value(&self, roles: ProcessRoles, key: &str) -> Option<&String> {
+        let groups = self.by_name().into_iter().filter(|(group, _)| applies(group, key, roles));
+        groups.rev().find_map(|(_, properties)| properties.get(key))
+    }
+}
+
 /// The properties in the settings for a node with these roles: first `all`, then those of the role.
 pub fn properties_from_settings(properties: &PropertiesByRole, roles: ProcessRoles) -> Vec<PropertyLine> {
     let mut lines = Vec::new();

@@ -150,7 +150,7 @@ pub struct AgentSettings {
 }
 
 /// A SASL login.
-#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AgentLogin {
     /// PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
@@ -369,7 +369,7 @@ pub enum Authorizer {
 }
 
 /// A SCRAM user.
-#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ScramUserSettings {
     /// The user name.

@@ -16,7 +16,6 @@ use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::scale::{ScaleDown, check_ordinals, ordinals_warning};
-use crate::inject::settings_change::check_settings;
 use crate::inject::stored_settings::{SettingsResult, parse_settings, settings_missing};
 use crate::inject::{injection_request, plan, reinjection, settings_warnings};
 use crate::kubernetes::{CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, annotation, object_name, text};
@@ -26,7 +25,7 @@ use crate::workloads::KafkaContainerMatch;
 pub fn requested_injection(request: &AdmissionRequest) -> Result<InjectionRequest, InjectionRefusal> {
     let resource = request.resource.resource.as_str();
     if resource == "configmaps" {
-        check_settings(&request.object, &request.old_object)?;
+        parse_settings(&request.object)?;
     }
     if !matches!(resource, "pods" | "statefulsets") {
         return Ok(InjectionRequest::NotRequested);

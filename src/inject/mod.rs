@@ -60,6 +60,6 @@ pub use pod_patch::apply_patch;
 pub use refusal::InjectionRefusal;
 pub use reinjection::Reinjection;
 pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown};
-pub use settings_change::{check_recorded_id, check_revision, check_settings, check_voters};
+pub use settings_change::{ChangeReview, check_revision};
 pub use stored_settings::{SettingsResult, parse_settings, settings_missing, settings_text};
 pub use yaml::rewrite::{ChangedText, change_text};

@@ -1,7 +1,7 @@
 //! Why a pod cannot be injected. Each message has to be clear by itself: for a denied pod, it is the only output.
 
 use crate::base::reporting::quoted;
-use crate::base::{ErrorClass, HasReason, Reason};
+use crate::base::{ErrorClass, Finding, HasReason, Reason};
 
 /// A Pod, a StatefulSet or settings that are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -33,6 +33,12 @@ impl InjectionRefusal {
     pub fn join(refusals: impl IntoIterator<Item = Option<Self>>) -> Result<(), Self> {
         let join = |first: Self, next: Self| Self::new(first.reason, format!("{first}. Also: {next}"));
         refusals.into_iter().flatten().reduce(join).map_or(Ok(()), Err)
+    }
+}
+
+impl From<Finding> for InjectionRefusal {
+    fn from(finding: Finding) -> Self {
+        Self::new(finding.reason, finding.message)
     }
 }
 

@@ -1,105 +1,125 @@
-//! The checks of a change from one version of the settings to the next.
+//! Admits or refuses a change of the settings, by the findings of [`crate::cluster::CHANGE_RULES`].
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::base::Reason;
 use crate::base::reporting::quoted;
-use crate::cluster::{Cluster, ClusterIdentity, Pool, QuorumVoters};
+use crate::base::{Finding, Reason};
+use crate::cluster::{Cluster, ClusterIdentity, SettingsUpdate, id_refusal};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::stored_settings::parse_settings;
-use crate::kafka::ClusterId;
 use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation, annotation_lists, object_name};
 
-/// Checks settings. Values that are already stored on the disks cannot change from those `before`, if there are any.
-pub fn check_settings(config_map: &Value, before: &Value) -> Result<(), InjectionRefusal> {
-    let now = parse_settings(config_map)?;
-    let Ok(before) = parse_settings(before) else { return Ok(()) };
-    match (&before.cluster_id, &now.cluster_id) {
-        (Some(old), Some(new)) if old != new => return Err(id_refusal(old, &new.to_string())),
-        (None, None) if before.name != now.name => {
-            let message =
-                format!("name would change from {} to {}, and so would the cluster id", before.name, now.name);
-            return Err(InjectionRefusal::new(Reason::ClusterIdChanged, message));
-        }
-        _ => {}
-    }
-    let first_node_id = |pool: &Pool| pool.nodes().next().map_or_else(String::new, |(_, id)| id.to_string());
-    for pool in &before.pools {
-        let set = &pool.stateful_set;
-        let Some(changed) = now.pools.iter().find(|changed| changed.stateful_set == *set) else { continue };
-        let first = first_node_id(pool);
-        let changed = first_node_id(changed);
-        if first != changed {
-            let change = format!("pool {set}: the first node id would change from {first} to {changed}");
-            return Err(InjectionRefusal::new(
-                Reason::NodeIdsChanged,
-                format!("{change}; node ids are written on the disks"),
-            ));
-        }
-    }
-    if annotation(config_map, REVISION_ANNOTATION).is_some() {
-        check_pools_of_chart(&now, &before)?;
-    }
-    let reason = Reason::QuorumTypeChanged;
-    let is_accepted = annotation_lists(config_map, ACCEPT_ANNOTATION, reason.name());
-    if before.quorum == QuorumVoters::Static && now.quorum != QuorumVoters::Static && !is_accepted {
-        let message = format!(
-            "quorum.type would change, and the controllers of a static quorum would lose their votes at their next \
-             restart. If the cluster has run, first run kubectl kraftlet upgrade --dynamic-quorum. Then set the \
-             annotation {ACCEPT_ANNOTATION}: {reason} on the ConfigMap"
-        );
-        return Err(InjectionRefusal::new(reason, message));
-    }
-    check_voters(&now, &before)
+/// The change from one ConfigMap with valid settings to another.
+#[derive(Debug)]
+pub struct ChangeReview<'a> {
+    before: &'a Cluster,
+    now: Arc<Cluster>,
+    is_of_chart: bool,
+    findings: Vec<Finding>,
 }
 
-/// The chart changes settings and StatefulSets in one commit, so no drain can take place between the two.
-fn check_pools_of_chart(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal> {
-    let mut leaving = BTreeMap::new();
-    for pool in &before.pools {
-        let set = &pool.stateful_set;
-        match now.pools.iter().find(|changed| changed.stateful_set == *set) {
-            Some(changed) if pool.roles.is_broker() && !changed.roles.is_broker() => {
-                let message = format!(
-                    "pool {set} would lose the role broker before its replicas are moved; add new pools, and then remove this one"
-                );
-                return Err(InjectionRefusal::new(Reason::NodeNotDrained, message));
+/// These refusals protect running nodes and their data. The settings do not show all that can make such a change safe.
+const OF_RUNNING_CLUSTER: [Reason; 2] = [Reason::ChangeNeedsStages, Reason::LogDirsChanged];
+
+/// The API server passes on at most 4096 characters of warnings.
+const MAX_WARNINGS: usize = 16;
+
+impl<'a> ChangeReview<'a> {
+    /// `before` are the settings in `old_map`. Fails if those in `new_map` are invalid.
+    pub fn new(
+        before: &'a Cluster,
+        old_map: &Value,
+        new_map: &Value,
+        namespace: &str,
+    ) -> Result<Self, InjectionRefusal> {
+        let now = parse_settings(new_map)?;
+        let is_of_chart = annotation(new_map, REVISION_ANNOTATION).is_some();
+        let mut findings = SettingsUpdate { before, now: &now, namespace, is_of_chart }.findings();
+        for finding in findings.iter_mut().filter(|finding| is_acceptable(finding.reason)) {
+            let reason = finding.reason;
+            // The revert of an accepted commit also removes its annotation.
+            let was_accepted =
+                reason == Reason::ChangeNeedsStages && annotation_lists(old_map, ACCEPT_ANNOTATION, reason.name());
+            if was_accepted || annotation_lists(new_map, ACCEPT_ANNOTATION, reason.name()) {
+                *finding = overridden(finding, &format!("admitted by {ACCEPT_ANNOTATION}"));
             }
-            Some(_) => {}
-            None => leaving.extend(pool.nodes().map(|(_, id)| (id, set))),
+        }
+        Ok(Self { before, now, is_of_chart, findings })
+    }
+
+    /// The name of the cluster whose record [`Self::decide`] needs. Most changes need none.
+    pub fn needed_identity(&self) -> Option<&str> {
+        match (&self.before.cluster_id, &self.now.cluster_id) {
+            (Some(_), Some(_)) => None,
+            (Some(_), None) => Some(&self.now.name),
+            (None, Some(_)) => Some(&self.before.name),
+            (None, None) => self.findings.iter().any(protects_running_cluster).then_some(&self.before.name),
         }
     }
-    let mut nodes = now.pools.iter().flat_map(Pool::nodes);
-    let Some((pod, id, set)) = nodes.find_map(|(pod, id)| Some((pod, id, *leaving.get(&id)?))) else { return Ok(()) };
-    let message = format!("{pod} would get the node id {id}, which a pod of pool {set} still uses; want other nodeIds");
-    Err(InjectionRefusal::new(Reason::NodeIdsChanged, message))
+
+    /// Returns the warnings, or all refusals at once.
+    pub fn decide(mut self, recorded: Option<&ClusterIdentity>) -> Result<Vec<String>, InjectionRefusal> {
+        check_recorded_id(&self.now, self.before, recorded)?;
+        // A missing record may have been lost, so it does not show that the cluster is new.
+        if recorded.is_some_and(|identity| !identity.formed) {
+            for finding in self.findings.iter_mut().filter(|finding| protects_running_cluster(finding)) {
+                *finding = overridden(finding, "admitted because the cluster has not formed");
+            }
+        }
+        let refusals = Vec::from_iter(self.findings.iter().filter(|finding| finding.is_refusal()));
+        let Some(first) = refusals.first() else {
+            return Ok(self.findings.iter().take(MAX_WARNINGS).map(Finding::with_reason).collect());
+        };
+        let message = Vec::from_iter(refusals.iter().map(|finding| finding.message.as_str())).join(". Also: ");
+        if let Some(lasting) = refusals.iter().find(|finding| !is_acceptable(finding.reason)) {
+            return Err(InjectionRefusal::new(lasting.reason, message));
+        }
+        let reasons = BTreeSet::from_iter(refusals.iter().map(|finding| finding.reason.name()));
+        let reasons = Vec::from_iter(reasons).join(",");
+        let lead = if first.reason == Reason::QuorumTypeChanged {
+            "Then"
+        } else {
+            "To do it anyway, or if the cluster has never run,"
+        };
+        let place = if self.is_of_chart { "in the chart's value settingsAnnotations" } else { "on the ConfigMap" };
+        let message = format!("{message}. {lead} set the annotation {ACCEPT_ANNOTATION}: {reasons} {place}");
+        Err(InjectionRefusal::new(first.reason, message))
+    }
+}
+
+fn is_acceptable(reason: Reason) -> bool {
+    reason == Reason::QuorumTypeChanged || OF_RUNNING_CLUSTER.contains(&reason)
+}
+
+fn protects_running_cluster(finding: &Finding) -> bool {
+    finding.is_refusal() && OF_RUNNING_CLUSTER.contains(&finding.reason)
+}
+
+/// A warning with the first sentence of the refusal.
+fn overridden(refusal: &Finding, cause: &str) -> Finding {
+    let problem = refusal.message.split(". ").next().unwrap_or_default();
+    Finding::warning(refusal.reason, format!("{cause}: {problem}"))
 }
 
 /// Checks settings that gain or lose their `clusterId`, against the record of the cluster.
-pub fn check_recorded_id(
+fn check_recorded_id(
     now: &Cluster,
     before: &Cluster,
     recorded: Option<&ClusterIdentity>,
 ) -> Result<(), InjectionRefusal> {
     let formed_id = recorded.filter(|identity| identity.formed).map(|identity| &identity.cluster_id);
     match (&before.cluster_id, &now.cluster_id, formed_id) {
-        (Some(old), None, _) if formed_id != Some(old) => Err(id_refusal(old, "a generated one")),
-        (None, Some(new), Some(old)) if old != new => Err(id_refusal(old, &new.to_string())),
+        (Some(old), None, _) if formed_id != Some(old) => Err(id_refusal(old, "a generated one").into()),
+        (None, Some(new), Some(old)) if old != new => Err(id_refusal(old, &new.to_string()).into()),
         (None, Some(_), Some(_)) if !now.formed => {
             let message = "the cluster has formed, and settings with a clusterId must say so; want formed: true";
             Err(InjectionRefusal::new(Reason::ClusterNotMarkedFormed, message))
         }
         _ => Ok(()),
     }
-}
-
-fn id_refusal(old: &ClusterId, new: &str) -> InjectionRefusal {
-    let message =
-        format!("clusterId would change from {old} to {new}; it is written on every disk and can never change");
-    InjectionRefusal::new(Reason::ClusterIdChanged, message)
 }
 
 /// Refuses a pod template with a revision that the stored ConfigMap does not list. Helm and kubectl continue after a
@@ -117,46 +137,10 @@ pub fn check_revision(revision: &str, config_map: &Value) -> Result<(), Injectio
     Err(InjectionRefusal::new(Reason::SettingsMissing, message))
 }
 
-/// Refuses to change several voters of a static quorum at once. For example, if two join a single voter, they are a
-/// majority: they could elect a leader with an empty log, and all records of the cluster would be lost.
-///
-/// The voters of a dynamic quorum follow the settings one by one. But new nodes find it only through the controllers
-/// in the settings (`controller.quorum.bootstrap.servers`), and `replicas: 1` is rather a mistake. So half of them must
-/// remain.
-///
-/// `formed: false` is no exception, because nothing reminds users to change it once the cluster runs.
-pub fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), InjectionRefusal> {
-    let old = controller_ordinals(before);
-    let new = controller_ordinals(now);
-    let count = |pools: &BTreeMap<&str, Range<u32>>| pools.values().map(ExactSizeIterator::len).sum::<usize>();
-    let in_both = old.iter().filter_map(|(set, one)| {
-        let other = new.get(set)?;
-        Some((one.start.max(other.start)..one.end.min(other.end)).len())
-    });
-    let kept = in_both.sum::<usize>();
-    let old = count(&old);
-    let changed = old + count(&new) - 2 * kept;
-    let is_static = [now, before].iter().all(|cluster| cluster.quorum == QuorumVoters::Static);
-    let message = if is_static && changed > 1 {
-        let risk = "committed records could be lost";
-        format!("{changed} controllers would be added or removed at once, and {risk}; want one at a time")
-    } else if !is_static && 2 * kept < old {
-        format!("only {kept} of {old} controllers would remain; want at least half of them in each step")
-    } else {
-        return Ok(());
-    };
-    let message = format!("{message}. If the cluster has never run, delete the ConfigMap and create it again");
-    Err(InjectionRefusal::new(Reason::VotersChanged, message))
-}
-
-/// The ordinals of the controllers in each StatefulSet. There may be ten thousand, so their names are not compared.
-fn controller_ordinals(cluster: &Cluster) -> BTreeMap<&str, Range<u32>> {
-    let pools = cluster.pools.iter().filter(|pool| pool.roles.is_controller());
-    pools.map(|pool| (pool.stateful_set.as_str(), pool.ordinals())).collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use serde_json::json;
 
     use super::*;
@@ -170,6 +154,10 @@ mod tests {
              pools: [{{statefulSet: events, roles: [broker, controller], replicas: 3}}]\n{more}"
         );
         json!({"data": {"cluster.yaml": settings}})
+    }
+
+    fn check_settings(now: &Value, before: &Value) -> Result<Vec<String>, InjectionRefusal> {
+        ChangeReview::new(&parse_settings(before).unwrap(), before, now, "prod")?.decide(None)
     }
 
     #[test]

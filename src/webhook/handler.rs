@@ -185,7 +185,7 @@ impl Webhook {
         };
         if let Ok(plan) = outcome {
             let count_read = || self.reader.count_read(&question.namespace, from);
-            outcome = SettingsChange { api: &self.api, request: &question, count_read }.check().await.map(|()| plan);
+            outcome = SettingsChange { api: &self.api, request: &question, count_read }.check(plan).await;
         }
         if let Some(change) = ScaleDown::of(&question)
             && let Ok(plan) = outcome

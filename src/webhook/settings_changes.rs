@@ -1,4 +1,4 @@
-//! The checks of a change that need other ConfigMaps than the one in the review.
+//! Reviews a change of the settings, and reads the other ConfigMaps that this needs.
 //!
 //! This file does I/O.
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
 use crate::cluster::{Cluster, IDENTITY_KEY};
-use crate::inject::{AdmissionRequest, InjectionRefusal};
+use crate::inject::{AdmissionRequest, ChangeReview, InjectionPlan, InjectionRefusal, PlanResult};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, annotation, annotation_lists,
 };
@@ -24,50 +24,53 @@ pub(crate) struct SettingsChange<'a, F> {
 }
 
 impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
-    pub(crate) async fn check(&self) -> Result<(), InjectionRefusal> {
-        match self.request.resource.resource.as_str() {
-            "configmaps" => self.check_state(&self.request.old_object, &self.request.object).await,
-            "statefulsets" => self.check_stateful_set().await,
-            _ => Ok(()),
-        }
+    /// Puts the warnings about the change before those of `plan`, because the API server drops the last of many.
+    pub(crate) async fn check(&self, plan: InjectionPlan) -> PlanResult {
+        let mut warnings = match self.request.resource.resource.as_str() {
+            "configmaps" => self.check_change(&self.request.old_object, &self.request.object).await?,
+            "statefulsets" => self.check_stateful_set().await?,
+            _ => return Ok(plan),
+        };
+        warnings.extend(plan.warnings);
+        Ok(InjectionPlan { warnings, ..plan })
     }
 
     /// A StatefulSet that names another ConfigMap changes its settings, so these get the checks of such a change.
-    async fn check_stateful_set(&self) -> Result<(), InjectionRefusal> {
+    async fn check_stateful_set(&self) -> Result<Vec<String>, InjectionRefusal> {
         let AdmissionRequest { object, old_object, .. } = self.request;
-        let Some(old_name) = template_annotation(old_object, CLUSTER_ANNOTATION) else { return Ok(()) };
-        let Some(name) = template_annotation(object, CLUSTER_ANNOTATION) else { return Ok(()) };
+        let Some(old_name) = template_annotation(old_object, CLUSTER_ANNOTATION) else { return Ok(Vec::new()) };
+        let Some(name) = template_annotation(object, CLUSTER_ANNOTATION) else { return Ok(Vec::new()) };
         let old_revision = template_annotation(old_object, REVISION_ANNOTATION);
         let new_revision = template_annotation(object, REVISION_ANNOTATION).filter(|new| old_revision != Some(new));
         if name == old_name && new_revision.is_none() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let after = self.read(name).await?;
         if let Some(revision) = new_revision {
             inject::check_revision(revision, &after)?;
         }
         if name == old_name {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let before = self.read(old_name).await?;
-        if !after.is_null() {
-            inject::check_settings(&after, &before)?;
-        }
-        self.check_state(&before, &after).await
+        self.check_change(&self.read(old_name).await?, &after).await
     }
 
-    async fn check_state(&self, before: &Value, after: &Value) -> Result<(), InjectionRefusal> {
-        let Ok(cluster) = inject::parse_settings(before) else { return Ok(()) };
-        if let Ok(now) = inject::parse_settings(after)
-            && now.cluster_id.is_some() != cluster.cluster_id.is_some()
-        {
-            (self.count_read)()?;
-            let name = if now.cluster_id.is_none() { &now.name } else { &cluster.name };
-            let recorded = state::read_identity(&self.api.with_namespace(&self.request.namespace), name).await;
-            let recorded = recorded.map_err(|error| unreadable(STATE_CONFIG_MAP, &error))?;
-            inject::check_recorded_id(&now, &cluster, recorded.as_ref())?;
+    async fn check_change(&self, before: &Value, after: &Value) -> Result<Vec<String>, InjectionRefusal> {
+        let namespace = &self.request.namespace;
+        let mut warnings = Vec::new();
+        let Ok(cluster) = inject::parse_settings(before) else { return Ok(warnings) };
+        if !after.is_null() {
+            let review = ChangeReview::new(&cluster, before, after, namespace)?;
+            let mut recorded = None;
+            if let Some(name) = review.needed_identity() {
+                (self.count_read)()?;
+                let identity = state::read_identity(&self.api.with_namespace(namespace), name).await;
+                recorded = identity.map_err(|error| unreadable(STATE_CONFIG_MAP, &error))?;
+            }
+            warnings = review.decide(recorded.as_ref())?;
         }
-        self.check_records(&cluster, before, after).await
+        self.check_records(&cluster, before, after).await?;
+        Ok(warnings)
     }
 
     /// Refuses to replace or to leave a ConfigMap of settings while only that has a record.

@@ -724,12 +724,18 @@ fn config_map(yaml: &str) -> Value {
     json!({"metadata": {"name": "events"}, "data": {"cluster.yaml": yaml}})
 }
 
+fn review_settings(new: &Value, old: &Value) -> Result<(), inject::InjectionRefusal> {
+    let requested = inject::requested_injection(&admission_request("configmaps", new, old))?;
+    assert_eq!(requested, InjectionRequest::NotRequested);
+    let Ok(before) = inject::parse_settings(old) else { return Ok(()) };
+    inject::ChangeReview::new(&before, old, new, "prod")?.decide(None).map(drop)
+}
+
 #[test]
 fn settings_are_validated_at_admission() {
     let check = |now: &str, before: Option<&str>, want: Result<(), &str>| {
         let old = before.map_or(Value::Null, config_map);
-        let found = inject::requested_injection(&admission_request("configmaps", &config_map(now), &old));
-        let found = found.map(|requested| assert_eq!(requested, InjectionRequest::NotRequested));
+        let found = review_settings(&config_map(now), &old);
         assert_eq!(found.map_err(|refusal| refusal.to_string()), want.map_err(str::to_owned));
     };
     check(SETTINGS, None, Ok(()));
@@ -747,7 +753,9 @@ fn settings_are_validated_at_admission() {
     check(
         &moved,
         Some(SETTINGS),
-        Err("pool events: the first node id would change from 0 to 10; node ids are written on the disks"),
+        Err(
+            "pools[].nodeIds: the first node id of pool events would change from 0 to 10; node ids are written on the disks",
+        ),
     );
     let with_replicas = |count: u32| SETTINGS.replace("replicas: 3", &format!("replicas: {count}"));
     check(&with_replicas(4), Some(SETTINGS), Ok(()));
@@ -759,7 +767,7 @@ fn settings_are_validated_at_admission() {
         &SETTINGS.replace("replicas: 3", "replicas: 3, nodeIds: {first: 1}"),
         Some(&SETTINGS.replace("replicas: 3", "replicas: 3, ordinalsStart: 1")),
         Err(
-            "2 controllers would be added or removed at once, and committed records could be lost; want one at a time. If the cluster has never run, delete the ConfigMap and create it again",
+            "pools[].replicas: 2 controllers would be added or removed at once, and committed records could be lost; want one at a time, so go to 4 first. If the cluster has never run, delete the ConfigMap and create it again",
         ),
     );
     // Two new controllers would be a majority without any record of the first one.
@@ -767,7 +775,7 @@ fn settings_are_validated_at_admission() {
         SETTINGS,
         Some(&with_replicas(1)),
         Err(
-            "2 controllers would be added or removed at once, and committed records could be lost; want one at a time. If the cluster has never run, delete the ConfigMap and create it again",
+            "pools[].replicas: 2 controllers would be added or removed at once, and committed records could be lost; want one at a time, so go to 2 first. If the cluster has never run, delete the ConfigMap and create it again",
         ),
     );
     let dynamic = |count: u32| format!("{}formed: true\nquorum: {{type: dynamic}}\n", with_replicas(count));
@@ -777,7 +785,7 @@ fn settings_are_validated_at_admission() {
         &dynamic(1),
         Some(&dynamic(3)),
         Err(
-            "only 1 of 3 controllers would remain; want at least half of them in each step. If the cluster has never run, delete the ConfigMap and create it again",
+            "pools[].replicas: only 1 of 3 controllers would remain; want at least half of them in each step, so go to 2 first. If the cluster has never run, delete the ConfigMap and create it again",
         ),
     );
     let single = with_replicas(1);
@@ -791,8 +799,7 @@ fn settings_are_validated_at_admission() {
     );
     let mut accepted = config_map(&changed);
     accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "QuorumTypeChanged"});
-    let accepted = admission_request("configmaps", &accepted, &config_map(&single));
-    assert_eq!(inject::requested_injection(&accepted), Ok(InjectionRequest::NotRequested));
+    assert_eq!(review_settings(&accepted, &config_map(&single)), Ok(()));
     let refusal = inject::requested_injection(&admission_request("configmaps", &config_map("name: x\n"), &Value::Null))
         .unwrap_err();
     assert!(refusal.to_string().starts_with("ConfigMap events, cluster.yaml:1:1"), "{refusal}");

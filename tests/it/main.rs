@@ -113,6 +113,7 @@ mod kubectl;
 #[cfg(test)]
 mod doctor_pods;
 #[cfg(test)]
+mod settings_changes;
 mod sidecar;
 #[cfg(test)]
 mod next_start;

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use kraftlet::base::{NamedEnum, Reason};
+use kraftlet::cluster::CHANGE_RULES;
 use kraftlet::deprecated::{
     DOCTOR_KEYS, METRICS, OLD_RENEW_KEY, ORDER_KEYS, PRESTOP_HEADER_VALUE, REASONS, RENEW_KEY, RenamedKey,
     RenamedMetric, STATUS_KEYS, STOP_KEYS,
@@ -39,7 +40,40 @@ fn settings_are_in_the_reference() {
         include_str!("../fixtures/settings-introduction.md"),
         "| key | value | default | meaning |\n|---|---|---|---|\n"
     );
-    check_page("settings", &(head.to_owned() + &setting_rows(&schema, &schema, "")));
+    let rules =
+        CHANGE_RULES.iter().map(|rule| format!("| `{}` | {} | {} |\n", rule.keys.join("`, `"), rule.kind, rule.note));
+    let head = head.replace("@CHANGES@\n", &rules.collect::<String>());
+    check_page("settings", &(head + &setting_rows(&schema, &schema, "")));
+}
+
+#[test]
+fn every_setting_has_one_rule_for_its_change() {
+    let schema = kraftlet::cluster::settings_schema();
+    let rows = setting_rows(&schema, &schema, "");
+    let paths = Vec::from_iter(rows.lines().map(|row| row.split('`').nth(1).unwrap()));
+    let keys = Vec::from_iter(CHANGE_RULES.iter().flat_map(|rule| rule.keys).copied());
+    for key in &keys {
+        assert!(paths.contains(key), "{key} is no setting");
+    }
+    for path in paths.iter().filter(|path| !paths.iter().any(|other| is_below(other, path))) {
+        let rules = keys.iter().filter(|key| path == *key || is_below(path, key)).count();
+        assert_eq!(rules, 1, "{path} needs one entry in src/cluster/change/rules.rs");
+    }
+}
+
+fn is_below(path: &str, parent: &str) -> bool {
+    path.starts_with(&format!("{parent}."))
+}
+
+#[test]
+fn chart_has_the_restarts_of_the_reference() {
+    let head = format!(
+        "# Generated from the code: {UPDATE}=1 cargo test reference\n# A change of these settings restarts no pod.\n"
+    );
+    let keys = CHANGE_RULES.iter().filter(|rule| !rule.kind.needs_restart()).flat_map(|rule| rule.keys);
+    let lines = BTreeSet::from_iter(keys.map(|key| format!("- {}\n", key.replace("[]", ""))));
+    assert!(lines.iter().all(|line| line.matches('.').count() <= 1), "the chart's template follows only two levels");
+    check_file("manifests/kafka/settings-without-restart.yaml", &(head + &String::from_iter(lines)));
 }
 
 /// The values of the chart have the settings, without those that the chart sets.

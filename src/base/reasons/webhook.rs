@@ -9,6 +9,21 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Correct the annotation that the message names.
     AnnotationInvalid,
 
+    /// A change of the settings is admitted, but can interrupt nodes or clients. The webhook cannot see whether it does.
+    ///
+    /// Check the condition in the message. If it does not hold, revert the change.
+    ChangeNeedsCare,
+
+    /// After this change of the settings, a restarted node could not work with the others.
+    ///
+    /// Follow the stages in the message, or [accept the change](settings.md#how-settings-change).
+    ChangeNeedsStages,
+
+    /// A changed setting does not change the running cluster, not even after a restart.
+    ///
+    /// The message says what to do instead.
+    ChangeWithoutEffect,
+
     /// The variable `CLASSPATH` of the Kafka container uses `valueFrom`, so kraftlet cannot add its jar.
     ///
     /// Give the variable a plain `value`, or set `reload: adminApi` in the settings.
@@ -86,6 +101,12 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     ///
     /// Correct or remove the label that the message names.
     LabelMismatch,
+
+    /// After this change of the settings, the nodes would not find their metadata log or some of their replicas.
+    ///
+    /// Keep the directory. If it is empty, or only the path of its mount changes, [accept the
+    /// change](settings.md#how-settings-change).
+    LogDirsChanged,
 
     /// A manifest is not valid YAML, cannot be changed, or exceeds a [limit](checks.md#limits).
     ///

@@ -1,9 +1,8 @@
 //! Plans another number of replicas for a pool: the new text of the settings, and when a node is complete.
 
-use crate::base::{HasReason, Reason, ReportedError, yaml};
+use crate::base::{Reason, ReportedError, yaml};
 use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
 use crate::health::Snapshot;
-use crate::inject::check_voters;
 use crate::quorum::ControllerStatus;
 use crate::{cluster, health};
 
@@ -36,7 +35,7 @@ pub(crate) fn plan(
     let settings = with_replicas(text, index, replicas).ok_or_else(not_found)?;
     let changed = cluster::parse_settings("the new settings", settings.as_bytes())
         .map_err(|error| invalid(error.without_snippets()))?;
-    check_voters(&changed, cluster).map_err(|refusal| ReportedError::new(refusal.reason(), refusal.to_string()))?;
+    cluster::check_voters(&changed, cluster).map_err(|refusal| ReportedError::new(refusal.reason, refusal.message))?;
     Ok(ScalePlan { pool: changed.pools.get(index).ok_or_else(not_found)?.clone(), settings: Some(settings) })
 }
 
@@ -84,6 +83,7 @@ pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::HasReason;
     use crate::base::HasReason;
 
     const DYNAMIC: &str = "quorum: {type: dynamic}\nformed: true";

@@ -1,0 +1,14 @@
+# Generated from the code: KRAFTLET_UPDATE_REFERENCE=1 cargo test reference
+# A change of these settings restarts no pod.
+- clients
+- clusterId
+- formed
+- membership
+- metadataVersion
+- pools.maxReplicas
+- pools.replicas
+- pools.statefulSet
+- quorum.initialControllers
+- scramUsers
+- storage.formatEmptyDiskOf
+- strictProperties

@@ -1,0 +1,248 @@
+//! How each setting may change.
+//!
+//! The webhook runs the checks of this table. `tests/it/reference.rs` writes the reference and the chart's list of
+//! settings without a restart from it, and fails for a setting that it lacks.
+
+use crate::base::{Finding, named_enum};
+use crate::cluster::change::update::SettingsUpdate;
+use crate::cluster::change::{connections, credentials, disks, members, notices};
+
+#[derive(Debug, Clone, Copy)]
+pub struct ChangeRule {
+    /// Paths as in the reference. Each includes the keys below it.
+    pub keys: &'static [&'static str],
+    pub kind: ChangeKind,
+    /// Markdown for the reference.
+    pub note: &'static str,
+    check: Option<fn(SettingsUpdate<'_>) -> Vec<Finding>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ChangeKind {
+    AtOnce,
+    /// Only `init` reads it, and a running pod does not need it.
+    NextStart,
+    Restart,
+    /// By restarts, but with some values old and new nodes cannot work together.
+    Stages,
+    /// It is written to the disks of a new cluster.
+    FirstStart,
+    Never,
+}
+
+named_enum!(ChangeKind: AtOnce = "at once", NextStart = "at a pod's next start", Restart = "by a rolling restart",
+    Stages = "in stages", FirstStart = "only at the first start", Never = "never");
+
+pub const CHANGE_RULES: &[ChangeRule] = &[
+    ChangeRule {
+        keys: &["clients"],
+        kind: ChangeKind::AtOnce,
+        note: "The signer applies it to the next request.",
+        check: None,
+    },
+    ChangeRule {
+        keys: &["membership", "pools[].maxReplicas"],
+        kind: ChangeKind::AtOnce,
+        note: "The agents apply it when the kubelet has updated the file.",
+        check: None,
+    },
+    ChangeRule {
+        keys: &["pools[].statefulSet"],
+        kind: ChangeKind::AtOnce,
+        note: "Another name is another pool, which needs other node ids. The chart restarts all pods if a pool of \
+               controllers is added or removed.",
+        check: Some(members::reused_ids),
+    },
+    ChangeRule {
+        keys: &["pools[].replicas"],
+        kind: ChangeKind::AtOnce,
+        note: "A dynamic quorum must keep half of its controllers in each step. A static one changes by one, and \
+               needs a restart. So do the default replication factors, which follow the first three brokers.",
+        check: Some(members::voters),
+    },
+    ChangeRule {
+        keys: &["formed", "strictProperties", "storage.formatEmptyDiskOf[]"],
+        kind: ChangeKind::NextStart,
+        note: "They decide what `init` refuses.",
+        check: Some(disks::formed),
+    },
+    ChangeRule {
+        keys: &["kafkaVersion"],
+        kind: ChangeKind::Restart,
+        note: "An older release starts only [until the features are finalized](../upgrade-kafka.md).",
+        check: Some(disks::kafka_version),
+    },
+    ChangeRule {
+        keys: &["properties"],
+        kind: ChangeKind::Restart,
+        note: "Kafka keeps its first [`min.insync.replicas`](kafka-configuration.md#mininsyncreplicas), and the \
+               values with which it has created its internal topics. Old and new nodes must accept each other's \
+               passwords and ciphers.",
+        check: Some(notices::properties),
+    },
+    ChangeRule {
+        keys: &["pools[].roles[]"],
+        kind: ChangeKind::Restart,
+        note: "A pool of the chart cannot lose the role `broker`: add new pools, and then remove it.",
+        check: Some(members::roles),
+    },
+    ChangeRule {
+        keys: &["pools[].rack"],
+        kind: ChangeKind::Restart,
+        note: "No replica moves.",
+        check: Some(notices::racks),
+    },
+    ChangeRule {
+        keys: &[
+            "certificates.<name>.names[]",
+            "certificates.<name>.keyAlgorithm",
+            "certificates.<name>.lifetime",
+            "certificates.<name>.renewBeforePercentage",
+            "certificates.<name>.renewAtPercent",
+        ],
+        kind: ChangeKind::Restart,
+        note: "They do not change a certificate in a Secret or a folder.",
+        check: Some(notices::certificates),
+    },
+    ChangeRule {
+        keys: &["agent.port", "agent.ordersPort", "bindHost"],
+        kind: ChangeKind::Restart,
+        note: "During the restart, NetworkPolicies must admit both values of `agent.port`. Old and new agents do not \
+               see each other, so only the webhook or the plugin keeps their stops apart.",
+        check: Some(notices::addresses),
+    },
+    ChangeRule {
+        keys: &[
+            "agent.events",
+            "agent.terminationGracePeriodSeconds",
+            "bootstrapService",
+            "certificates.<name>.crls[]",
+            "certificates.<name>.store",
+            "certificates.<name>.storePasswordFile",
+            "certificates.<name>.trust[]",
+            "listeners[].allowSuperUsers",
+            "pools[].nodeIds.last",
+            "propertiesFolder",
+            "reload",
+            "runFolder",
+        ],
+        kind: ChangeKind::Restart,
+        note: "",
+        check: None,
+    },
+    ChangeRule {
+        keys: &[
+            "listeners[].name",
+            "listeners[].for[]",
+            "listeners[].port",
+            "listeners[].advertisedPort",
+            "listeners[].securityProtocol",
+        ],
+        kind: ChangeKind::Stages,
+        note: "Between nodes: add a listener, let the nodes use it, and remove the old one \
+               ([example](../adopt/README.md#change-a-cluster-without-tls-to-tls)). A listener for clients alone may \
+               change in one step, which can lock out its clients.",
+        check: Some(connections::listeners),
+    },
+    ChangeRule {
+        keys: &["listeners[].saslMechanisms[]"],
+        kind: ChangeKind::Stages,
+        note: "Between nodes: add the new mechanism, put it first, and remove the old one.",
+        check: Some(connections::mechanisms),
+    },
+    ChangeRule {
+        keys: &["host", "clusterDomain", "namespace", "listeners[].advertisedHost"],
+        kind: ChangeKind::Stages,
+        note: "Between nodes: add both names to `names` of the certificate, make the change while both resolve, and \
+               remove them from `names`.",
+        check: Some(connections::host_names),
+    },
+    ChangeRule {
+        keys: &["certificates.<name>.source", "listeners[].certificate"],
+        kind: ChangeKind::Stages,
+        note: "Between nodes: list both CAs in `trust`, make the change, and remove them from `trust`. `signer` and \
+               `podCertificate` have the same CA, and need one step.",
+        check: Some(credentials::issuers),
+    },
+    ChangeRule {
+        keys: &["certificates.<name>.commonName", "listeners[].clientAuth", "authorizer", "superUsers[]"],
+        kind: ChangeKind::Stages,
+        note: "If the principal of the nodes changes: list both in `superUsers`, make the change, and remove the old \
+               one. Other changes need one step.",
+        check: Some(credentials::principals),
+    },
+    ChangeRule {
+        keys: &["agent.sasl"],
+        kind: ChangeKind::Stages,
+        note: "Let all nodes accept the new login, change to it, and remove the old one.",
+        check: Some(credentials::agent_login),
+    },
+    ChangeRule {
+        keys: &["storage.logDirs[]", "storage.metadataLogDir"],
+        kind: ChangeKind::Stages,
+        note: "Add a directory at the end in one step. To remove one, also by a revert, move its replicas away and \
+               accept `LogDirsChanged`. The metadata log stays where it is.",
+        check: Some(disks::log_dirs),
+    },
+    ChangeRule {
+        keys: &["quorum.type"],
+        kind: ChangeKind::Stages,
+        note: "Only [from static to dynamic](../scaling.md#change-a-static-quorum-into-a-dynamic-one).",
+        check: Some(members::quorum_type),
+    },
+    ChangeRule {
+        keys: &["scramUsers[]"],
+        kind: ChangeKind::FirstStart,
+        note: "Change the users [with Kafka's tool](../how-to/other-clients.md#users-with-passwords).",
+        check: Some(disks::scram_users),
+    },
+    ChangeRule {
+        keys: &["metadataVersion"],
+        kind: ChangeKind::FirstStart,
+        note: "[Finalize](../upgrade-kafka.md#3-finalize) the features instead.",
+        check: Some(disks::metadata_version),
+    },
+    ChangeRule {
+        keys: &["quorum.initialControllers[]"],
+        kind: ChangeKind::FirstStart,
+        note: "Change the controllers in `pools` instead.",
+        check: Some(disks::initial_controllers),
+    },
+    ChangeRule {
+        keys: &["clusterId"],
+        kind: ChangeKind::FirstStart,
+        note: "Another id is refused. The same id may move between the settings and kraftlet's state.",
+        check: Some(members::cluster_id),
+    },
+    ChangeRule { keys: &["apiVersion", "kind", "name"], kind: ChangeKind::Never, note: "", check: Some(members::name) },
+    ChangeRule {
+        keys: &["pools[].nodeIds.first", "pools[].ordinalsStart"],
+        kind: ChangeKind::Never,
+        note: "Add a pool, and then remove the old one.",
+        check: Some(members::node_ids),
+    },
+    ChangeRule {
+        keys: &["service", "pools[].service"],
+        kind: ChangeKind::Never,
+        note: "Add a pool with its own Service, and then remove the old one.",
+        check: Some(members::service),
+    },
+];
+
+impl ChangeKind {
+    /// Whether a running pod is outdated after such a change.
+    pub fn needs_restart(self) -> bool {
+        match self {
+            Self::AtOnce | Self::NextStart | Self::FirstStart => false,
+            Self::Restart | Self::Stages | Self::Never => true,
+        }
+    }
+}
+
+impl SettingsUpdate<'_> {
+    /// The refusals and warnings, beginning with the strictest rules. The first sentence of each names its settings
+    /// and the problem.
+    pub fn findings(self) -> Vec<Finding> {
+        CHANGE_RULES.iter().rev().filter_map(|rule| rule.check).flat_map(|check| check(self)).collect()
+    }
+}

@@ -1,0 +1,282 @@
+//! What the webhook says about changed settings. The stages that its refusals name are admitted, and so are their reverts.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
+
+use kraftlet::base::yaml;
+use serde_json::{Value, json};
+
+use crate::support::disruption_reviews::{replica, review};
+use crate::support::fake_api_server::FakeApiObjects;
+
+const BASE: &str = "apiVersion: kraftlet.dev/v1
+kind: KafkaCluster
+name: events
+kafkaVersion: 4.4.0
+quorum: {type: dynamic}
+pools: [{statefulSet: events, roles: [broker, controller], replicas: 3}]
+certificates: {node: {source: {signer: {}}}}";
+
+const OWN_ID: &str = "clusterId: q0vKzSbHQm6oXGrJv8mYmA\nformed: true";
+const CONTROLLER: &str = "name: CONTROLLER, port: 9093, for: [controllers]";
+const INTERNAL: &str = "name: INTERNAL, port: 9091, for: [brokers]";
+const CLIENT: &str = "name: CLIENT, port: 9092, for: [clients]";
+const OTHER_NAME: &str = "certificates: {node: {source: {signer: {}}, commonName: other}}";
+
+/// The keys in `changes` replace those of [`BASE`].
+fn config_map(changes: &str) -> Value {
+    let mut settings = yaml::parse(BASE).unwrap().unwrap().value();
+    if let Some(changes) = yaml::parse(changes).unwrap() {
+        settings.as_object_mut().unwrap().extend(changes.value().as_object().unwrap().clone());
+    }
+    json!({"metadata": {"name": "events"}, "data": {"cluster.yaml": settings.to_string()}})
+}
+
+fn listeners(entries: &[&str]) -> String {
+    format!("listeners: [{{{}}}]\n", entries.join("}, {"))
+}
+
+/// The default listeners with one replacement.
+fn listeners_with(old: &str, new: &str) -> String {
+    listeners(&[CONTROLLER, INTERNAL, CLIENT]).replace(old, new)
+}
+
+fn with_mechanisms(mechanisms: &str) -> String {
+    listeners_with("9091", &format!("9091, securityProtocol: SASL_SSL, saslMechanisms: [{mechanisms}]"))
+}
+
+fn with_replicas(replicas: u32) -> String {
+    format!("pools: [{{statefulSet: events, roles: [broker, controller], replicas: {replicas}}}]\n")
+}
+
+/// The warnings or the refusal. `formed` is that of the cluster's record, if it has one.
+async fn update(old: &Value, new: &Value, formed: Option<bool>) -> Result<Vec<String>, String> {
+    let objects = FakeApiObjects::default();
+    if let Some(formed) = formed {
+        let identity = json!({"formatVersion": 1, "clusterId": "q0vKzSbHQm6oXGrJv8mYmA", "formed": formed, "initialControllers": {}});
+        let metadata = json!({"name": "kraftlet-state", "annotations": {"kraftlet.dev/state-format": "1"}});
+        let state = json!({"metadata": metadata, "data": {"events.identity.json": identity.to_string()}});
+        objects.put("/api/v1/namespaces/prod/configmaps/kraftlet-state", state);
+    }
+    let request = json!({
+        "uid": "1", "resource": {"resource": "configmaps"}, "operation": "UPDATE", "namespace": "prod",
+        "oldObject": old, "object": new,
+    });
+    let response = review(&replica(&objects), request).await;
+    if response["allowed"] == false {
+        return Err(response["status"]["message"].as_str().unwrap().to_owned());
+    }
+    Ok(serde_json::from_value(response["warnings"].clone()).unwrap_or_default())
+}
+
+async fn commit(old: &str, new: &str) -> Result<Vec<String>, String> {
+    update(&config_map(old), &config_map(new), Some(true)).await
+}
+
+async fn assert_refused(old: &str, new: &str, want: &str) {
+    let refusal = commit(old, new).await.expect_err(new);
+    assert!(refusal.contains(want) && !refusal.contains("cluster.yaml"), "{new}: {refusal}");
+}
+
+/// The step from the first to the last is refused with `want`. Each stage is admitted, and so is its revert.
+async fn assert_stages(want: &str, stages: &[&str]) {
+    assert_refused(stages[0], stages.last().unwrap(), want).await;
+    for pair in stages.windows(2) {
+        commit(pair[0], pair[1]).await.expect(pair[1]);
+        commit(pair[1], pair[0]).await.expect(pair[0]);
+    }
+}
+
+#[tokio::test]
+async fn listener_between_nodes_does_not_change_in_place() {
+    for (old, new, key) in [
+        ("9093", "9193", "port"),
+        ("9091", "9191", "port"),
+        ("CONTROLLER", "QUORUM", "name"),
+        ("INTERNAL", "REPLICATION", "name"),
+        ("9093", "9093, securityProtocol: PLAINTEXT", "securityProtocol"),
+        ("9091", "9091, securityProtocol: SASL_SSL, saslMechanisms: [PLAIN]", "securityProtocol"),
+        ("9091", "9091, advertisedPort: '19091'", "advertisedPort"),
+        ("9093", "9093, advertisedHost: '{pod}.example.com'", "advertisedHost"),
+        ("9091", "9091, clientAuth: none", "clientAuth"),
+        ("name: CONTROLLER", "name: FIRST, port: 9193, for: [controllers]}, {name: CONTROLLER", "name"),
+    ] {
+        assert_refused("", &listeners_with(old, new), &format!("listeners[].{key}")).await;
+    }
+}
+
+#[tokio::test]
+async fn tls_is_switched_on_in_the_stages_of_the_guide() {
+    let with_tls = "authorizer: none\n".to_owned()
+        + &listeners(&[CONTROLLER, "name: PLAINTEXT, port: 9092, for: [brokers, clients]"]);
+    let plain = with_tls.replace("]}", "], securityProtocol: PLAINTEXT}");
+    assert_refused(&plain, &with_tls, "listeners[].securityProtocol").await;
+    assert_refused(&plain, &plain.replace("none", "standard"), "authorizer: some nodes would be User:ANONYMOUS").await;
+    let blocks = include_str!("../../docs/adopt/README.md").split("```yaml\n").skip(1);
+    let steps =
+        Vec::from_iter(blocks.map(|block| format!("   authorizer: none\n{}", block.split("```").next().unwrap())));
+    let authorized = steps[2].replace("authorizer: none", "authorizer: standard");
+    assert_stages("2. put it first", &[&plain, &steps[0], &steps[1], &steps[2], &authorized]).await;
+    assert_refused(&plain, &steps[1], "CONTROLLER_TLS").await;
+    assert_refused(&steps[0], &steps[2], "listener PLAINTEXT").await;
+}
+
+#[tokio::test]
+async fn mechanism_changes_in_stages() {
+    let stages = ["PLAIN", "PLAIN, SCRAM-SHA-512", "SCRAM-SHA-512, PLAIN", "SCRAM-SHA-512"].map(with_mechanisms);
+    assert_stages("listeners[].saslMechanisms", &stages.each_ref().map(String::as_str)).await;
+}
+
+#[tokio::test]
+async fn login_of_the_agent_changes_in_stages() {
+    let stages = [("a", "User:a"), ("a", "User:a, User:b"), ("b", "User:a, User:b"), ("b", "User:b")];
+    let stages = stages.map(|(user, all)| {
+        let login = format!("{{mechanism: PLAIN, username: {user}, passwordFile: /p}}");
+        format!("{}superUsers: [{all}]\nagent: {{sasl: {login}}}", with_mechanisms("PLAIN"))
+    });
+    assert_stages("agent.sasl", &stages.each_ref().map(String::as_str)).await;
+}
+
+#[tokio::test]
+async fn common_name_changes_in_stages() {
+    let both = "superUsers: ['User:CN=events-node', 'User:CN=other']";
+    let second = format!("{both}\n{OTHER_NAME}");
+    assert_stages("certificates.node.commonName", &["", both, &second, OTHER_NAME]).await;
+    assert_refused("", &second, "User:CN=other").await;
+}
+
+#[tokio::test]
+async fn source_changes_in_stages() {
+    for source in ["certManager: {issuer: {name: a}}", "secret: {name: a}"] {
+        let stages = [("signer: {}", ""), ("signer: {}", "/cas"), (source, "/cas"), (source, "")];
+        let stages =
+            stages.map(|(source, trust)| format!("certificates: {{node: {{source: {{{source}}}, trust: [{trust}]}}}}"));
+        assert_stages("certificates.node.source", &stages.each_ref().map(String::as_str)).await;
+    }
+}
+
+#[tokio::test]
+async fn agents_keep_their_ca_when_the_listener_changes() {
+    let certificates = "certificates: {node: {source: {signer: {}}}, new: {source: {secret: {name: a}}}}";
+    let second = "name: NEW, port: 9193, for: [controllers], certificate: new";
+    let added = listeners(&[CONTROLLER, second, INTERNAL]) + certificates;
+    let used = listeners(&[second, CONTROLLER, INTERNAL]) + certificates;
+    assert_refused(&added, &used, "listeners[].certificate").await;
+}
+
+#[tokio::test]
+async fn host_name_changes_in_stages() {
+    for (change, name) in [
+        ("host: '{pod}.example.com'", "{pod}.example.com"),
+        ("clusterDomain: other", "{pod}.events.prod.svc.other"),
+        ("namespace: other", "{pod}.events.other.svc.cluster.local"),
+    ] {
+        let names = format!("['{name}', '{{pod}}.events.prod.svc.cluster.local']");
+        let both = format!("certificates: {{node: {{source: {{signer: {{}}}}, names: {names}}}}}");
+        assert_stages(change.split(' ').next().unwrap(), &["", &both, &format!("{both}\n{change}"), change]).await;
+    }
+}
+
+#[tokio::test]
+async fn service_changes_with_a_new_pool() {
+    assert_refused("", "service: other", "service: pool events").await;
+    assert_refused(OWN_ID, &format!("{OWN_ID}\nname: other"), "name would change").await;
+    let pool = "{statefulSet: new, service: other, roles: [broker, controller], replicas: 3, nodeIds: {first: 1000}}";
+    let both = with_replicas(3).replace("}]", &format!("}}, {pool}]"));
+    assert_stages("add the new ones first", &["", &both, &format!("pools: [{pool}]")]).await;
+}
+
+#[tokio::test]
+async fn refusal_of_voters_names_the_next_step() {
+    assert_stages("go to 2 first", &["", &with_replicas(2), &with_replicas(1)]).await;
+    assert_refused("", &with_replicas(1), "the key events.identity.json of ConfigMap kraftlet-state").await;
+}
+
+#[tokio::test]
+async fn log_directory_is_not_left_behind() {
+    let old = "storage: {logDirs: [/a, /b]}";
+    assert_refused(
+        old,
+        "storage: {logDirs: [/a]}",
+        "storage.logDirs: the brokers would start without the replicas in /b",
+    )
+    .await;
+    assert_refused(old, "storage: {logDirs: [/b, /a]}", "metadata log in /a").await;
+    assert_refused(old, "storage: {logDirs: [/a, /b], metadataLogDir: /c}", "storage.metadataLogDir").await;
+    for new in ["storage: {logDirs: [/a/, /b, /c]}", "storage: {logDirs: [/b, /a], metadataLogDir: /a}"] {
+        assert_eq!(commit(old, new).await, Ok(Vec::new()));
+    }
+}
+
+#[tokio::test]
+async fn annotation_of_the_refusal_admits_the_change() {
+    let old = config_map("");
+    let mut new = config_map(&format!("{OTHER_NAME}\nstorage: {{logDirs: [/a]}}"));
+    new["metadata"]["annotations"] = json!({"kraftlet.dev/settings-revision": "1a"});
+    let refusal = update(&old, &new, Some(true)).await.unwrap_err();
+    let advice = refusal.split_once("kraftlet.dev/accept: ").unwrap().1;
+    let reasons = advice.strip_suffix(" in the chart's value settingsAnnotations").unwrap();
+    new["metadata"]["annotations"]["kraftlet.dev/accept"] = json!(reasons);
+    let warnings = update(&old, &new, Some(true)).await.unwrap().concat();
+    assert!(warnings.contains("commonName") && warnings.contains("storage.logDirs"), "{warnings}");
+    // The new directory may have records by now, so only that part of the revert is refused.
+    update(&new, &config_map("storage: {logDirs: [/a]}"), Some(true)).await.unwrap();
+    assert!(update(&new, &old, Some(true)).await.unwrap_err().contains("accept: LogDirsChanged on"));
+}
+
+#[tokio::test]
+async fn only_a_record_shows_that_the_cluster_is_new() {
+    let old = config_map("");
+    let new = config_map(OTHER_NAME);
+    assert!(update(&old, &new, Some(false)).await.unwrap()[0].contains("has not formed: certificates.node.commonName"));
+    update(&old, &new, None).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn admitted_change_names_what_it_does_not_do() {
+    let leaver = "scramUsers: [{name: leaver, mechanism: SCRAM-SHA-512, passwordFile: /p}]";
+    let secret = "certificates: {node: {source: {secret: {name: a}}}}";
+    let voters = "quorum: {type: dynamic, initialControllers: [{nodeId: 0, directoryId: JEXY6aqzQY-32P5TStzaFg}]}";
+    for (old, new, want) in [
+        (leaver, leaver.replace("leaver", "joiner").as_str(), "scramUsers has no effect"),
+        (leaver, "", "scramUsers has no effect"),
+        ("", "metadataVersion: '4.3'", "metadataVersion has no effect"),
+        (OWN_ID, &format!("{OWN_ID}\n{voters}"), "quorum.initialControllers has no effect"),
+        ("", "quorum: {type: static}", "quorum.type"),
+        ("", "kafkaVersion: 3.9.2", "kafkaVersion"),
+        ("", "authorizer: none", "authorizer"),
+        ("authorizer: none", "", "authorizer"),
+        ("", "agent: {port: 9650}", "agent.port"),
+        ("", "agent: {ordersPort: 9651}", "agent.ordersPort"),
+        ("", "bindHost: '{podIp}'", "bindHost"),
+        ("", &with_replicas(3).replace('3', "3, rack: a"), "pools[].rack"),
+        ("", &listeners(&[CONTROLLER, INTERNAL]), "use two commits"),
+        ("", &listeners_with("9092", "9192"), "the change of port"),
+        ("", "properties: {all: {min.insync.replicas: 1}}", "min.insync.replicas has no effect"),
+        ("", "properties: {all: {offsets.topic.num.partitions: 5}}", "offsets.topic.num.partitions has no effect"),
+        ("", "properties: {all: {listener.name.internal.ssl.enabled.protocols: TLSv1.2}}", "between old and new nodes"),
+        (secret, &secret.replace("name: a", "name: b"), "certificates.node.source"),
+        (secret, &secret.replace("source", "lifetime: 2d, source"), "lifetime cannot change"),
+        (secret, &secret.replace("node", "spare: {}, node"), "certificates.spare has no effect"),
+    ] {
+        let warnings = commit(old, new).await.expect(new);
+        // A warning that is too long loses the reason at its end.
+        assert!(warnings.iter().any(|one| one.contains(want) && one.ends_with(']')), "{new}: {warnings:?}");
+        assert_eq!(commit(new, new).await, Ok(Vec::new()), "{new}");
+    }
+}
+
+#[tokio::test]
+async fn ordinary_change_is_admitted_without_a_word() {
+    for (old, new) in [
+        ("kafkaVersion: 4.3.1", ""),
+        ("kafkaVersion: 4.3.1", "kafkaVersion: 4.3.0"),
+        ("", "namespace: prod\nservice: events\nreload: adminApi\nsuperUsers: ['User:CN=admin']"),
+        ("", "properties: {all: {log.retention.hours: 1}}"),
+        ("", "certificates: {node: {source: {podCertificate: {}}, lifetime: 2d}}"),
+        ("", &listeners(&[CLIENT, INTERNAL, CONTROLLER, "name: MORE, port: 9094, for: [clients]"])),
+        ("", &with_replicas(5)),
+        (&listeners_with("9091", "9091, clientAuth: none"), ""),
+        (&with_replicas(1), &(with_replicas(1) + &listeners_with("9091", "9191") + OTHER_NAME)),
+    ] {
+        assert_eq!(commit(old, new).await, Ok(Vec::new()), "{new}");
+    }
+}
