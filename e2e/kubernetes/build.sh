@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds programs from their Go modules if they are not in the cache, and prints their folder. `kubernetes` is the release that
 # conda-forge does not have; `cert-manager` is its controllers with their CRDs; `network-policies` enforces NetworkPolicies;
-# `flux-apply` applies manifests as Flux does.
+# `flux-apply` applies manifests as Flux does, and `argo-sync` as Argo CD does. `vet PROGRAM` runs `go vet`.
 set -euo pipefail
 # shellcheck source=../lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
@@ -10,16 +10,16 @@ KUBERNETES_DIR="$E2E_DIR/kubernetes"
 
 # Only the standard library is optimised, to shorten the build. One thread for each compiler, and garbage collection only near
 # the memory limit, save another fifth of the CPU time.
-go_build() {
+run_go() {
     CGO_ENABLED=0 GOGC=off GOMEMLIMIT=2GiB GOMAXPROCS=1 \
-        go build -p "$(nproc)" -buildvcs=false -trimpath "-gcflags=all=-N -l -dwarf=false" -gcflags=std=-dwarf=false "$@"
+        go "$1" -p "$(nproc)" -buildvcs=false -trimpath "-gcflags=all=-N -l -dwarf=false" -gcflags=std=-dwarf=false "${@:2}"
 }
 
 build_kubernetes() {
     local base=k8s.io/component-base/version k=k8s.io/kubernetes/cmd version
     version="$(sed -n 's/^.*k8s.io\/kubernetes v/v/p' go.mod)"
     retry go mod download >&2 || die 1 "the Go modules of Kubernetes $version could not be fetched"
-    go_build -ldflags "-s -w -X $base.gitVersion=$version -X $base.gitMajor=1 -X $base.gitMinor=$(cut -d. -f2 <<<"$version") -X $base.gitTreeState=archive -X $base.gitCommit=unknown" \
+    run_go build -ldflags "-s -w -X $base.gitVersion=$version -X $base.gitMajor=1 -X $base.gitMinor=$(cut -d. -f2 <<<"$version") -X $base.gitTreeState=archive -X $base.gitCommit=unknown" \
         -o "$1/" "$k/kube-apiserver" "$k/kubectl" "$k/kube-controller-manager" "$k/kube-scheduler" \
         "$k/kubelet" "$k/kube-proxy"
 }
@@ -27,14 +27,20 @@ build_kubernetes() {
 build_cert_manager() {
     local module=github.com/cert-manager/cert-manager
     retry go mod download >&2 || die 1 "the Go modules of cert-manager could not be fetched"
-    go_build -ldflags "-s -w" -o "$1/" .
+    run_go build -ldflags "-s -w" -o "$1/" .
     cp -r "$(go list -m -f '{{.Dir}}' "$module")/deploy/crds" "$1/crds"
     chmod -R u+w "$1/crds"
 }
 
 build_program() {
     retry go mod download >&2 || die 1 "the Go modules of $(basename "$PWD") could not be fetched"
-    go_build -ldflags "-s -w" -o "$1/" .
+    run_go build -ldflags "-s -w" -o "$1/" .
+}
+
+# With the flags of the build, it compiles nothing again. Its entry of the cache is empty, and records that these files have passed.
+vet_program() {
+    retry go mod download >&2 || die 1 "the Go modules of $(basename "$PWD") could not be fetched"
+    run_go vet .
 }
 
 # build_once NAME MODULE COMMAND: runs COMMAND in the folder MODULE, with a new folder that then becomes the entry of the cache.
@@ -60,6 +66,7 @@ build_once() {
 case "${1-}" in
     kubernetes) build_once kubernetes module build_kubernetes ;;
     cert-manager) build_once cert-manager cert-manager build_cert_manager ;;
-    network-policies | flux-apply) build_once "$1" "$1" build_program ;;
-    *) die 64 "usage: e2e/kubernetes/build.sh kubernetes|cert-manager|network-policies|flux-apply" ;;
+    network-policies | flux-apply | argo-sync) build_once "$1" "$1" build_program ;;
+    vet) build_once "$2-vet" "$2" vet_program ;;
+    *) die 64 "usage: e2e/kubernetes/build.sh kubernetes|cert-manager|network-policies|flux-apply|argo-sync|vet PROGRAM" ;;
 esac

@@ -17,6 +17,7 @@ import (
 	"github.com/fluxcd/pkg/ssa/normalize"
 	"github.com/fluxcd/pkg/ssa/utils"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
@@ -28,6 +29,9 @@ func main() {
 	log.SetFlags(0)
 
 	config := must(clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG")))
+	config.WarningHandler = rest.NewWarningWriter(os.Stderr, rest.WarningWriterOptions{Deduplicate: true})
+	// A negative rate turns the client's throttling off.
+	config.QPS = -1
 	kubernetes := must(client.New(config, client.Options{}))
 	poller := polling.NewStatusPoller(kubernetes, kubernetes.RESTMapper(), polling.Options{})
 	owner := ssa.Owner{Field: "kustomize-controller", Group: "kustomize.toolkit.fluxcd.io"}

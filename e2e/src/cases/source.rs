@@ -1,4 +1,4 @@
-//! Checks of the source without a cluster: tests, lints, format, shell scripts, and the tests of the SSL engine.
+//! Checks of the source without a cluster: tests, lints, format, shell scripts, Go, and the tests of the SSL engine.
 
 use std::fs;
 use std::process::Command;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, TestCase};
 use crate::machine::jdk::{JDKS, KAFKA_JAVA};
-use crate::machine::{Prerequisite, apt, jdk};
+use crate::machine::{GO, Prerequisite, apt, jdk};
 use crate::process::output_of;
 use crate::repository;
 use crate::testbed::programs::{cargo, maven};
@@ -40,6 +40,7 @@ pub fn cases() -> Vec<TestCase> {
         }),
         TestCase::standalone(CaseTag::Source, "source/shell-scripts", 1, shell_scripts)
             .needs_programs(&[apt::GIT, apt::SHELLCHECK]),
+        TestCase::standalone(CaseTag::Source, "source/go-programs", COMPILATION_WEIGHT, go_programs).needs([GO]),
     ];
     // The cases with Kafka run the engine on the JDK between these.
     for (release, _) in JDKS.into_iter().filter(|(release, _)| *release != KAFKA_JAVA) {
@@ -66,4 +67,15 @@ fn shell_scripts(context: &CaseContext<'_>) -> Result<()> {
     git.current_dir(repository()).args(["ls-files", "*.sh", ".ci/run", "tests/it/kubectl/kubectl"]);
     let scripts = output_of(&mut git)?;
     context.run(Command::new("shellcheck").current_dir(repository()).arg("-x").args(scripts.lines()))
+}
+
+/// `go vet` compiles the dependencies, so it checks only the programs that the default run builds anyway.
+fn go_programs(context: &CaseContext<'_>) -> Result<()> {
+    let folder = repository().join("e2e/kubernetes");
+    let difference = output_of(Command::new("gofmt").arg("-d").arg(&folder))?;
+    context.verify_observed("gofmt changes nothing", difference.is_empty(), &difference)?;
+    for program in ["argo-sync", "flux-apply"] {
+        context.run_in_background(Command::new(folder.join("build.sh")).args(["vet", program]))?;
+    }
+    Ok(())
 }

@@ -97,7 +97,7 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
         from_git("from-git/flux", |kafka| from_git::run(kafka, DeliveryTool::Flux)),
         from_git("from-git/helm", |kafka| from_git::run(kafka, DeliveryTool::Helm)),
-        from_git("from-git/kubectl", |kafka| from_git::run(kafka, DeliveryTool::Kubectl)),
+        from_git("from-git/argo", |kafka| from_git::run(kafka, DeliveryTool::Argo)),
         TestCase {
             name: "faults/pods".to_owned(),
             weight: WHOLE_MACHINE,

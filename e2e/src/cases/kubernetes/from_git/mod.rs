@@ -5,14 +5,13 @@ mod repository;
 mod delivery;
 mod rare_changes;
 
-pub(super) use repository::{DeliveryTool, HELM_4};
+pub(super) use repository::{DeliveryTool, GitRepository, HELM_4};
 
 use anyhow::Result;
 use serde_json::json;
 
 use crate::cases::kubernetes::COMBINED_PODS;
 use crate::cases::kubernetes::from_git::delivery::Delivery;
-use crate::cases::kubernetes::from_git::repository::GitRepository;
 use crate::cases::kubernetes::scale::expect_replicas_on;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
@@ -37,7 +36,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>, tool: DeliveryTool) -> Result<()> {
     match tool {
         DeliveryTool::Flux => rare_changes::revert_bad_commits(delivery)?,
         DeliveryTool::Helm => rare_changes::upgrade_after_plugin(delivery)?,
-        DeliveryTool::Kubectl => rare_changes::add_and_remove_pool(delivery)?,
+        DeliveryTool::Argo => rare_changes::add_and_remove_pool(delivery)?,
     }
     delivery.git.rename_config_map()?;
     delivery.commit("a renamed ConfigMap", COMBINED_PODS, |_| {})?;
@@ -46,7 +45,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>, tool: DeliveryTool) -> Result<()> {
     match tool {
         DeliveryTool::Flux => rare_changes::replace_disk(delivery),
         DeliveryTool::Helm => rare_changes::install_again(delivery),
-        DeliveryTool::Kubectl => rare_changes::lose_state(delivery),
+        DeliveryTool::Argo => rare_changes::lose_state(delivery),
     }
 }
 

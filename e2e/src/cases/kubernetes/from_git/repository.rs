@@ -25,20 +25,22 @@ pub(in crate::cases::kubernetes) enum DeliveryTool {
     Flux,
     /// `helm upgrade --install` of Helm 4.
     Helm,
-    /// `helm template`, as Argo CD renders a chart, and `kubectl apply --force`.
-    Kubectl,
+    /// `helm template`, and one sync operation of Argo CD's `gitops-engine`.
+    Argo,
 }
 
-pub(super) struct GitRepository {
+pub(in crate::cases::kubernetes) struct GitRepository {
     pub tool: DeliveryTool,
     pub values: Value,
+    /// Whether Argo CD takes every object as healthy, so that it waits for no pod between two waves.
+    pub assumes_healthy: bool,
     chart: PathBuf,
     helm: PathBuf,
     attempts: Cell<u32>,
 }
 
 impl GitRepository {
-    pub(super) fn new(kafka: &KafkaPods<'_>, tool: DeliveryTool, release: &str) -> Result<Self> {
+    pub(in crate::cases::kubernetes) fn new(kafka: &KafkaPods<'_>, tool: DeliveryTool, release: &str) -> Result<Self> {
         let chart = kafka.context.folder.join("chart");
         output_of(Command::new("cp").arg("--recursive").arg(repository().join("manifests/kafka")).arg(&chart))?;
         let helm = HELM_4.find(&kafka.context.testbed.cache).context("Helm 4 is not installed")?.join("bin/helm");
@@ -52,7 +54,7 @@ impl GitRepository {
                 "properties": {"all": {"broker.session.timeout.ms": 18000}},
             },
         });
-        Ok(Self { tool, values, chart, helm, attempts: Cell::new(0) })
+        Ok(Self { tool, values, assumes_healthy: false, chart, helm, attempts: Cell::new(0) })
     }
 
     pub(super) fn rename_config_map(&self) -> Result<()> {
@@ -62,18 +64,18 @@ impl GitRepository {
     }
 
     /// One attempt to apply the present commit. Returns any exit code.
-    pub(super) fn apply(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
+    pub(in crate::cases::kubernetes) fn apply(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
         self.attempts.set(self.attempts.get() + 1);
         let finished = match self.tool {
             DeliveryTool::Helm => run_command(&mut self.helm_with_chart(kafka, &["upgrade", "--install"])?)?,
             DeliveryTool::Flux => self.apply_with_flux(kafka)?,
-            DeliveryTool::Kubectl => self.apply_with_kubectl(kafka)?,
+            DeliveryTool::Argo => run_command_with_input(&mut self.argo(kafka)?, &self.render(kafka)?)?,
         };
         kafka.context.note(format_args!("{:?} applies the commit\n{}", self.tool, finished.output()));
         Ok(finished)
     }
 
-    pub(super) fn helm(&self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Command {
+    pub(in crate::cases::kubernetes) fn helm(&self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Command {
         let node = &kafka.cluster.node;
         let mut helm = node.in_network(&self.helm);
         helm.env("KUBECONFIG", node.kubeconfig("admin")).args(["--namespace", &kafka.namespace]).args(arguments);
@@ -88,22 +90,17 @@ impl GitRepository {
         Ok(helm)
     }
 
-    fn render(&self, kafka: &KafkaPods<'_>) -> Result<String> {
+    pub(in crate::cases::kubernetes) fn render(&self, kafka: &KafkaPods<'_>) -> Result<String> {
         output_of(&mut self.helm_with_chart(kafka, &["template"])?)
     }
 
-    /// kubectl cannot force and prune at once. Like Argo CD, this prunes only after all objects were applied.
-    fn apply_with_kubectl(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
-        let manifests = self.render(kafka)?;
-        let applied = kafka.kubectl_with(&["apply", "--force", "-f", "-"], &manifests)?;
-        if !applied.status.success() {
-            return Ok(applied);
-        }
-        let kinds = ["core/v1/ConfigMap", "apps/v1/StatefulSet", "policy/v1/PodDisruptionBudget"];
-        let kinds = kinds.map(|kind| format!("--prune-allowlist={kind}"));
-        let mut arguments = vec!["apply", "--prune", "-l", "app=events", "-f", "-"];
-        arguments.extend(kinds.iter().map(String::as_str));
-        kafka.kubectl_with(&arguments, &manifests)
+    /// The Application has the name of the namespace.
+    pub(in crate::cases::kubernetes) fn argo(&self, kafka: &KafkaPods<'_>) -> Result<Command> {
+        let node = &kafka.cluster.node;
+        let mut argo = node.in_network(&kubernetes_programs::build("argo-sync")?.join("argo-sync"));
+        argo.env("KUBECONFIG", node.kubeconfig("admin")).env("KUBECACHEDIR", self.chart.with_file_name("kube-cache"));
+        argo.args(["-namespace", &kafka.namespace]).arg(format!("-assume-healthy={}", self.assumes_healthy));
+        Ok(argo)
     }
 
     fn apply_with_flux(&self, kafka: &KafkaPods<'_>) -> Result<ProcessOutput> {
