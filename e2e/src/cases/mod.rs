@@ -45,6 +45,7 @@ pub mod install;
 pub mod release;
 pub mod installation_chart;
 pub mod kafka_chart;
+pub mod chart_revisions;
 pub mod kubernetes;
 pub mod benchmarks;
 pub mod watching_benchmark;
@@ -66,6 +67,7 @@ pub fn all() -> Vec<TestCase> {
         monitoring::cases(),
         installation_chart::cases(),
         kafka_chart::cases(),
+        chart_revisions::cases(),
         install::cases(),
         scripts::long_cases(),
         renewals::cases(),

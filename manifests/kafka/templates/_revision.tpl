@@ -1,12 +1,23 @@
-{{- /* A hash of the part of .settings that the pods of .pool must be restarted for. It is in their template. */ -}}
+{{- /*
+A hash of the part of .settings that the pods of .pool must be restarted for. It is in their template. .files is the chart's .Files.
+Any change to the form of the hashed value restarts the pods of all releases.
+*/ -}}
 {{- define "kafka.revision" }}
-{{-   $needed := omit .settings "clients" "membership" "pools" "properties" "storage" "strictProperties" }}
-{{- /* These apply only to disks that are formatted. */}}
-{{-   $needed = omit $needed "clusterId" "formed" "metadataVersion" "quorum" "scramUsers" }}
-{{-   $_ := set $needed "storage" (omit (.settings.storage | default dict) "formatEmptyDiskOf") }}
+{{-   $needed := deepCopy .settings }}
+{{-   range $needed.pools }}
+{{-     if eq .statefulSet $.pool.statefulSet }}{{ $_ := set $needed "pools" . }}{{ end }}
+{{-   end }}
+{{-   $_ := set $needed "storage" ($needed.storage | default dict) }}
+{{-   range .files.Get "settings-without-restart.yaml" | fromYamlArray }}
+{{-     $path := splitList "." . }}
+{{-     $parent := ternary $needed (get $needed (first $path) | default dict) (eq (len $path) 1) }}
+{{-     $_ := unset $parent (last $path) }}
+{{-   end }}
+{{-   $_ := set $needed "pool" $needed.pools }}
+{{- /* The chart permits only one type of quorum. */}}
+{{-   $needed = omit $needed "pools" "quorum" }}
 {{-   $group := ternary (first .pool.roles) "combined" (eq (len .pool.roles) 1) }}
 {{-   $_ := set $needed "properties" (list (dig "properties" "all" dict .settings) (dig "properties" $group dict .settings)) }}
-{{-   $_ := set $needed "pool" (pick .pool "roles" "nodeIds" "rack") }}
 {{- /* A node finds the quorum by the controllers that it was started with. Replication factors follow the first three brokers. */}}
 {{-   $controllerPools := list }}
 {{-   $brokers := 0 }}

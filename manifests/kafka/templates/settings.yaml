@@ -1,7 +1,7 @@
 {{- $settings := include "kafka.settings" . | fromJson }}
 {{- $revisions := list }}
 {{- range $settings.pools }}
-  {{- $revisions = append $revisions (include "kafka.revision" (dict "settings" $settings "pool" .)) }}
+  {{- $revisions = append $revisions (include "kafka.revision" (dict "files" $.Files "settings" $settings "pool" .)) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

@@ -45,7 +45,7 @@ spec:
         kraftlet.dev/inject: "true"
         kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
         kraftlet.dev/image-profile: {{ $image.profile }}
-        kraftlet.dev/settings-revision: {{ include "kafka.revision" (dict "settings" $settings "pool" $pool) | quote }}
+        kraftlet.dev/settings-revision: {{ include "kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) | quote }}
         {{- with $secrets }}
         kraftlet.dev/secrets: {{ join "," . | quote }}
         {{- end }}
