@@ -11,10 +11,10 @@ use crate::inject::fixed_mounts::fixed_mounts;
 use crate::inject::injection_request::AttachRequest;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::kafka_output::{LOG_VOLUME, TMP_VOLUME};
-use crate::inject::mount;
 use crate::inject::mount::AgentMounts;
 use crate::inject::pod_user::PodUser;
 use crate::inject::refusal::InjectionRefusal;
+use crate::inject::{agent_resources, mount};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
     CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, INIT_CONTAINER,
@@ -291,7 +291,7 @@ fn container(
     let mut container = json!({
         "image": config.image,
         "securityContext": restricted_security_context(),
-        "resources": resources(kafka.is_guaranteed())
+        "resources": agent_resources::with_annotation(resources(kafka.is_guaranteed()), kafka.patch.pod)?
     });
     for (key, id) in PodUser::of(kafka)?.agent_ids(kafka) {
         container["securityContext"][key] = id;

@@ -13,10 +13,11 @@ use crate::inject::pod_patch::{PodPatch, escaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::removal::RemovalPlan;
-use crate::inject::{agent_containers, injection_request};
+use crate::inject::{agent_containers, agent_resources, injection_request};
 use crate::kubernetes::{
     CLIENT_ANNOTATION, CLIENT_CONTAINERS_ANNOTATION, CLIENT_FOLDER, CLIENT_INIT_CONTAINER, CLIENT_REPORT_FOLDER,
-    CLIENT_SIDECAR_CONTAINER, INJECT_ANNOTATION, SettingsReference, annotation, has_named, list, lists, text,
+    CLIENT_SIDECAR_CONTAINER, INJECT_ANNOTATION, RESOURCES_ANNOTATION, SettingsReference, annotation, has_named, list,
+    lists, text,
 };
 
 const FILES_VOLUME: &str = "kraftlet-client";
@@ -60,15 +61,16 @@ pub(crate) fn requesting_pod(object: &Value) -> Option<(&'static str, &Value)> {
 /// An earlier injection keeps the changes of its users. It only gets the present CA of the signer, and perhaps an image.
 pub(crate) fn plan(pod: &Value, config: &InjectionConfig, reinjection: Reinjection) -> PlanResult {
     check_request(pod)?;
+    let resources = agent_resources::with_annotation(resources(pod), pod)?;
     let mut patch = PodPatch::new(pod);
     if pod.pointer("/metadata/labels").and_then(|labels| text(labels, CLIENT_ANNOTATION)).is_none() {
         patch.set("/metadata/labels", CLIENT_ANNOTATION, json!("true"));
     }
     if is_injected(pod) {
-        update(&mut patch, config, reinjection);
+        update(&mut patch, config, &resources, reinjection);
     } else {
         check_names(pod)?;
-        add(&mut patch, config);
+        add(&mut patch, config, &resources);
     }
     Ok(InjectionPlan { operations: patch.operations, warnings: injection_request::unknown_annotation_warnings(pod) })
 }
@@ -129,7 +131,7 @@ fn check_names(pod: &Value) -> Result<(), InjectionRefusal> {
     Err(InjectionRefusal::new(Reason::ClientSidecarConflict, message))
 }
 
-fn add(patch: &mut PodPatch<'_>, config: &InjectionConfig) {
+fn add(patch: &mut PodPatch<'_>, config: &InjectionConfig, resources: &Value) {
     let pod = patch.pod;
     let chosen = annotation(pod, CLIENT_CONTAINERS_ANNOTATION);
     let gets_files = |container: &Value| chosen.is_none_or(|names| lists(names, name(container)));
@@ -149,7 +151,7 @@ fn add(patch: &mut PodPatch<'_>, config: &InjectionConfig) {
             fields.insert("volumeMounts".to_owned(), all_mounts.into());
         }
     }
-    init_containers.splice(position..position, own_containers(pod, config));
+    init_containers.splice(position..position, own_containers(pod, config, resources));
     patch.set("/spec", "initContainers", init_containers.into());
     // The key is in memory. The application may run as any user, so the token keeps its default mode too.
     let in_memory = |name: &str| json!({"name": name, "emptyDir": {"medium": "Memory", "sizeLimit": "8Mi"}});
@@ -159,12 +161,17 @@ fn add(patch: &mut PodPatch<'_>, config: &InjectionConfig) {
     }
 }
 
-fn update(patch: &mut PodPatch<'_>, config: &InjectionConfig, reinjection: Reinjection) {
+fn update(patch: &mut PodPatch<'_>, config: &InjectionConfig, resources: &Value, reinjection: Reinjection) {
     let containers = spec_list(patch.pod, "initContainers").iter().enumerate();
     for (index, container) in containers.filter(|(_, container)| CONTAINERS.contains(&name(container))) {
         let pointer = format!("/spec/initContainers/{index}");
         if reinjection == Reinjection::ReplaceWithImage && text(container, "image") != Some(&config.image) {
             patch.set(&pointer, "image", json!(config.image));
+        }
+        let follows_annotation =
+            reinjection != Reinjection::Repair && annotation(patch.pod, RESOURCES_ANNOTATION).is_some();
+        if follows_annotation && container.get("resources") != Some(resources) {
+            patch.set(&pointer, "resources", resources.clone());
         }
         // Webhooks that are older than native sidecars drop this field.
         if name(container) == CLIENT_SIDECAR_CONTAINER && text(container, "restartPolicy") != Some("Always") {
@@ -181,7 +188,7 @@ fn update(patch: &mut PodPatch<'_>, config: &InjectionConfig, reinjection: Reinj
 
 /// They satisfy the Pod Security Standard `restricted`.
 #[expect(clippy::indexing_slicing, reason = "the indexed values are objects that are made here")]
-fn own_containers(pod: &Value, config: &InjectionConfig) -> [Value; 2] {
+fn own_containers(pod: &Value, config: &InjectionConfig, resources: &Value) -> [Value; 2] {
     let mut env = vec![json!({"name": "POD_UID", "valueFrom": {"fieldRef": {"fieldPath": "metadata.uid"}}})];
     env.extend(config.signer_ca.iter().map(|pem| json!({"name": SIGNER_CA, "value": pem})));
     let mut init = json!({
@@ -195,7 +202,7 @@ fn own_containers(pod: &Value, config: &InjectionConfig) -> [Value; 2] {
             mount(TOKEN_VOLUME, TOKEN_FOLDER, true)
         ],
         "securityContext": agent_containers::restricted_security_context(),
-        "resources": resources(pod)
+        "resources": resources
     });
     // Otherwise the user is that of the pod or of the image. OpenShift admits no other than the one that it assigns.
     if pod.pointer("/spec/securityContext/runAsUser").and_then(Value::as_u64) == Some(0) {

@@ -15,6 +15,7 @@ mod injection_request;
 mod repair;
 mod mount;
 mod fixed_mounts;
+mod agent_resources;
 mod agent_containers;
 mod kafka_changes;
 mod plan;

@@ -129,7 +129,7 @@ fn keep_additions(fresh: &mut Value, earlier: &Value, kafka: &KafkaContainer<'_>
     for container in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
         let name = AGENT_CONTAINERS.into_iter().find(|name| text(container, "name") == Some(name));
         let Some(found) = name.and_then(|name| agent(earlier, name)) else { continue };
-        user_additions::keep_in_agent(container, found, kafka.container);
+        user_additions::keep_in_agent(container, found, kafka);
         if keeps_image && let Some((image, found)) = container.get_mut("image").zip(found.get("image")) {
             image.clone_from(found);
         }

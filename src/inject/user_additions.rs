@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde_json::{Map, Value};
 
 use crate::certificates::SIGNER_CA;
+use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_user::ID_KEYS;
 use crate::inject::repair::{contains_injected, identity};
 use crate::inject::{agent_containers, mesh};
-use crate::kubernetes::{has_named, list, text};
+use crate::kubernetes::{RESOURCES_ANNOTATION, annotation, has_named, list, text};
 
-/// Adds the additions in `earlier` to `fresh`. Both are the same container of the agent; `kafka` is Kafka's container.
-pub(crate) fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &Value) {
+/// Adds the additions in `earlier` to `fresh`. Both are the same container of the agent.
+pub(crate) fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &KafkaContainer<'_>) {
+    let has_annotated_resources = annotation(kafka.patch.pod, RESOURCES_ANNOTATION).is_some();
     let added_variables = added_variables(fresh, earlier);
-    let added_mounts = added_mounts(fresh, earlier, kafka);
+    let added_mounts = added_mounts(fresh, earlier, kafka.container);
     let Some(fresh) = fresh.as_object_mut() else { return };
     for (key, value) in earlier.as_object().into_iter().flatten() {
         let items = value.as_array().into_iter().flatten();
@@ -21,8 +23,8 @@ pub(crate) fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &Value) {
             "env" => append_missing(fresh, key, added_variables.iter().copied()),
             "volumeMounts" => append_missing(fresh, key, added_mounts.iter().copied()),
             "ports" => append_missing(fresh, key, items),
-            "envFrom" => append_missing(fresh, key, items.filter(|one| !list(Some(kafka), key).contains(one))),
-            "resources" if agent_containers::is_injected_resources(value) => {}
+            "envFrom" => append_missing(fresh, key, items.filter(|one| !kafka.list(key).contains(one))),
+            "resources" if has_annotated_resources || agent_containers::is_injected_resources(value) => {}
             "resources" => drop(fresh.insert(key.clone(), value.clone())),
             "securityContext" => add_missing_keys(fresh.get_mut(key), value),
             "livenessProbe" if mesh::is_rewritten_probe(value) => drop(fresh.insert(key.clone(), value.clone())),

@@ -20,6 +20,9 @@ pub const IMAGE_PROFILE_ANNOTATION: &str = "kraftlet.dev/image-profile";
 /// `assigned` if the platform sets the pod's user and group, so that the injection must write none.
 pub const USER_ANNOTATION: &str = "kraftlet.dev/user";
 
+/// Requests and limits of kraftlet's containers, as JSON. They are merged into the defaults.
+pub const RESOURCES_ANNOTATION: &str = "kraftlet.dev/resources";
+
 /// The variable with the image profile for `init`, which cannot see the image.
 pub const IMAGE_PROFILE_VARIABLE: &str = "KRAFTLET_IMAGE_PROFILE";
 
@@ -66,7 +69,7 @@ pub const REFUSED_ANNOTATION: &str = "kraftlet.dev/refused";
 pub const REVISION_ANNOTATION: &str = "kraftlet.dev/settings-revision";
 
 /// The annotations that kraftlet reads or sets on a pod.
-pub const POD_ANNOTATIONS: [&str; 18] = [
+pub const POD_ANNOTATIONS: [&str; 19] = [
     INJECT_ANNOTATION,
     ZONE_ANNOTATION,
     CLUSTER_ANNOTATION,
@@ -76,6 +79,7 @@ pub const POD_ANNOTATIONS: [&str; 18] = [
     CONTAINER_ANNOTATION,
     IMAGE_PROFILE_ANNOTATION,
     USER_ANNOTATION,
+    RESOURCES_ANNOTATION,
     SECRETS_ANNOTATION,
     ACCEPT_ANNOTATION,
     SERVER_PROPERTIES_ANNOTATION,

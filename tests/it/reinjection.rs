@@ -216,3 +216,17 @@ fn injected_stateful_set_gets_no_policy() {
     let (changes, warnings) = inject::plan_policies(&[&fixture("managed.3f19185")], &inputs).remove(0).unwrap();
     assert!(changes.is_empty() && warnings.concat().contains("no policy is created"), "{warnings:?}");
 }
+
+#[test]
+fn changed_annotation_of_resources_replaces_the_former() {
+    let request = r#"kraftlet.dev/inject: "true""#;
+    let annotated = format!("{request}\n        kraftlet.dev/resources: '{}'", json!({"limits": {"cpu": "300m"}}));
+    let first = injected(&replaced(&fixture("managed"), request, &annotated));
+    let second = injected(&replaced(&first, r#"{"cpu":"300m"}"#, r#"{"cpu":"400m"}"#));
+    for (manifest, want) in [(first, "300m"), (second, "400m")] {
+        for index in 0..2 {
+            let limits = &template(&manifest)["spec"]["initContainers"][index]["resources"]["limits"];
+            assert_eq!(*limits, json!({"cpu": want, "memory": "64Mi"}));
+        }
+    }
+}
