@@ -4,7 +4,8 @@ set -euo pipefail
 # shellcheck source=lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-MAX_BYTES=$((25 * 1000 * 1000))
+# The JMX exporter has 3 MB of these.
+MAX_BYTES=$((30 * 1000 * 1000))
 
 usage() {
     cat <<'TEXT'
@@ -12,10 +13,10 @@ usage: images/build.sh OUT.tar [NAME:TAG [--push]]
        images/build.sh --load
 
 Writes an image archive for `ctr images import` or `docker load`, and the list of its components OUT.tar.sbom.json
-(CycloneDX). The image contains the release binary and a copy of its jar of the SSL engine. The variables KRAFTLET and
-KRAFTLET_ENGINE_JAR name other files; without the first, the binary is built. The default name is that in manifests/install:
-docker.io/library/kraftlet with the version. --push uploads the image with crane. With KRAFTLET_MACHINE=aarch64 or
-x86_64, it is for that processor; this needs a cross compiler.
+(CycloneDX). The image contains the release binary, a copy of its jar of the SSL engine, and the Prometheus JMX exporter,
+which Maven fetches. The variables KRAFTLET and KRAFTLET_ENGINE_JAR name other files; without the first, the binary is
+built. The default name is that in manifests/install: docker.io/library/kraftlet with the version. --push uploads the
+image with crane. With KRAFTLET_MACHINE=aarch64 or x86_64, it is for that processor; this needs a cross compiler.
 
 --load writes target/kraftlet.tar, and loads it into the cluster of kubectl's current context: kind, k3d or minikube.
 TEXT
@@ -29,6 +30,7 @@ print_sbom() {
         --prefix none --format '{p}|{l}' |
         python3 images/sbom.py "$(getconf GNU_LIBC_VERSION)|LGPL-2.1-or-later" \
             "libgcc $(gcc -dumpfullversion)|GPL-3.0-or-later WITH GCC-exception-3.1" \
+            "jmx_prometheus_javaagent $EXPORTER_VERSION|Apache-2.0" \
             "rust-std $(rustc --version | cut -d ' ' -f 2)|MIT OR Apache-2.0"
 }
 
@@ -52,12 +54,13 @@ main() {
     [[ "${3---push}" == --push && "${2-}" != -* ]] || die 64 "want OUT.tar [NAME:TAG [--push]]; found $*"
     version="$(sed -n 's/^version = "\(.*\)"/\1/p' "$REPO_DIR/Cargo.toml" | head -n 1)"
     name="${2-docker.io/library/kraftlet:$version}"
+    CONTEXT="$(mktemp -d)"
+    trap 'rm -rf "$CONTEXT"' EXIT
+    EXPORTER_VERSION="$("$REPO_DIR/images/jmx-exporter.sh" "$CONTEXT")"
     if [[ -z "${KRAFTLET-}" ]]; then
         KRAFTLET="$("$REPO_DIR/images/binary.sh")"
     fi
     check_build_paths
-    CONTEXT="$(mktemp -d)"
-    trap 'rm -rf "$CONTEXT"' EXIT
     cp "$KRAFTLET" "$CONTEXT/kraftlet"
     cp "${KRAFTLET_ENGINE_JAR:-$REPO_DIR/images/ssl-engine/ssl-engine.jar}" "$CONTEXT/ssl-engine.jar"
     mkdir -p "$(dirname "$out")"

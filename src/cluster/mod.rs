@@ -19,6 +19,7 @@ mod model;
 mod certificate_names;
 mod property_line;
 mod ssl_engine;
+mod jmx_exporter;
 mod principal_mapping;
 mod derived_properties;
 mod plugin_clients;
@@ -55,6 +56,7 @@ pub use image::entry_point::{
 };
 pub use image::profile::ImageProfile;
 pub use input_files::{random_identity, read_file, read_folder, read_no_follow, read_standard_input};
+pub use jmx_exporter::{JMX_EXPORTER_VARIABLE, JMX_FILES, JMX_IMAGE_FOLDER, names_jmx_file};
 pub use kafka_rules::{ignored_properties, rejected_properties};
 pub use listener::Listener;
 pub use listener_settings::{ClientAuth, SecurityProtocol};

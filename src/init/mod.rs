@@ -6,6 +6,7 @@ mod peers;
 mod broker_queries;
 mod storage;
 mod explain;
+mod jmx_exporter;
 
 pub use explain::{ExplainArgs, explain, lines_to_json, render_ignored_lines, render_lines};
 
@@ -45,6 +46,10 @@ pub struct InitArgs {
     /// not exist, the built-in jar is used [default: /usr/share/kraftlet/ssl-engine.jar]
     #[arg(long, env = "KRAFTLET_ENGINE_JAR", value_name = "FILE")]
     engine_jar: Option<PathBuf>,
+    /// Copy jmx-agent.jar and jmx-rules.yaml from this folder to the run folder. The injection sets it if a variable of
+    /// Kafka's container names one of them there
+    #[arg(long, env = cluster::JMX_EXPORTER_VARIABLE, value_name = "FOLDER")]
+    jmx_exporter: Option<PathBuf>,
 }
 
 struct InitPlan {
@@ -146,6 +151,7 @@ fn plan(
     args: &InitArgs,
     recovery: &NodeRecovery,
 ) -> Result<InitPlan, CommandError> {
+    let exporter_steps = jmx_exporter::copy_steps(args.jmx_exporter.as_deref(), &inputs.run_folder)?;
     let wanted = recovery.adjust(crate::node::required_storage(inputs)?);
     let found = crate::node::observe_storage(&wanted);
     let mut errors = Vec::new();
@@ -178,6 +184,7 @@ fn plan(
     let bundles = certificates.iter().map(|checked| (checked.name.clone(), checked.bundle.clone())).collect();
     let (revocation_steps, revocation_notes) = access::plan_revocations(inputs, &args.inputs.settings, &bundles)?;
     steps.extend(revocation_steps);
+    steps.extend(exporter_steps);
     steps.push(accepted_settings_step(inputs, settings));
     steps.extend(property_file_steps(inputs));
     let log_file_step = |(name, content)| DiskStep::replace(inputs.run_folder.join(name), content, PROPERTIES_MODE);

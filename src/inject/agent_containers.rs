@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use crate::base::Reason;
 use crate::certificates::{SIGNER_CA, TOKEN_AUDIENCE, TOKEN_FILE, TOKEN_FOLDER};
 use crate::cluster::{
-    AgentSettings, CertificateConfig, Cluster, ConfiguredSource, ImageProfile, default_run_folder, mounted_folder,
+    AgentSettings, CertificateConfig, Cluster, ConfiguredSource, ImageProfile, JMX_EXPORTER_VARIABLE, JMX_IMAGE_FOLDER,
+    default_run_folder, mounted_folder,
 };
 use crate::inject::fixed_mounts::fixed_mounts;
 use crate::inject::injection_request::AttachRequest;
@@ -37,7 +38,7 @@ pub(crate) const SIGNER_VOLUME: &str = "kraftlet-signer";
 const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
 
 /// The variables that the injection sets only for some pods. In an earlier injection they may be outdated.
-pub(crate) const DERIVED_VARIABLES: [&str; 9] = [
+pub(crate) const DERIVED_VARIABLES: [&str; 10] = [
     "KRAFTLET_ATTACH",
     "KRAFTLET_FIXED_MOUNTS",
     "KRAFTLET_KAFKA_VERSION",
@@ -46,6 +47,7 @@ pub(crate) const DERIVED_VARIABLES: [&str; 9] = [
     "KRAFTLET_TERMINATION_GRACE_PERIOD_SECONDS",
     IMAGE_PROFILE_VARIABLE,
     IMAGE_RELEASE_VARIABLE,
+    JMX_EXPORTER_VARIABLE,
     RUN_FOLDER_VARIABLE,
 ];
 
@@ -116,7 +118,7 @@ pub(crate) fn is_own_volume(name: &str) -> bool {
 
 /// The volume of the run folder. It contains keys, so it is in memory. An attached agent keeps its state there.
 fn run_volume() -> Value {
-    // Keystores, truststores, the engine's jar and its report: at most 1 MB, and twice that while they are written.
+    // Keystores, truststores, the jars and the engine's report: at most 4 MB, and twice that while they are written.
     json!({"name": RUN_VOLUME, "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}})
 }
 
@@ -145,11 +147,16 @@ pub(crate) fn init_and_sidecar(
         image.release < cluster.kafka_version.release || (!image.is_known() && cluster.kafka_version.is_known())
     });
     let other_release = other_release.map(|one| json!({"name": IMAGE_RELEASE_VARIABLE, "value": one.to_string()}));
-    let mut init = container(kafka, config, env.iter().cloned().chain(other_release).collect(), for_init)?;
+    let run_folder = cluster.templates.run_folder.to_string();
+    let mut init_env = Vec::from_iter(env.iter().cloned().chain(other_release));
+    let mut kafka_values = kafka.list("env").iter().filter_map(|variable| text(variable, "value"));
+    if kafka_values.any(|value| cluster::names_jmx_file(value, &run_folder)) {
+        init_env.push(json!({"name": JMX_EXPORTER_VARIABLE, "value": JMX_IMAGE_FOLDER}));
+    }
+    let mut init = container(kafka, config, init_env, for_init)?;
     init["name"] = json!(INIT_CONTAINER);
     init["args"] = json!(["init"]);
     // A restarted sidecar has to find the folder although the settings may have changed.
-    let run_folder = cluster.templates.run_folder.to_string();
     if run_folder != default_run_folder() {
         env.push(json!({"name": RUN_FOLDER_VARIABLE, "value": run_folder}));
     }

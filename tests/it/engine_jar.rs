@@ -111,3 +111,20 @@ fn engine_jar_handles_each_kind_of_output() {
     let want = ["the jar is not printed to a terminal", "kraftlet engine-jar > ssl-engine.jar"];
     assert_exit(&print_to(open("/dev/ptmx").into()), 64, &want);
 }
+
+#[test]
+fn init_copies_the_jmx_exporter_only_if_asked() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    let asked = [POD_VARIABLE, ("KRAFTLET_JMX_EXPORTER", ".")];
+    assert_exit(&cluster.init(&asked), 2, &["jmx-agent.jar for Kafka's own metrics"]);
+    assert!(cluster.files("pods").is_empty());
+    let names = ["jmx-agent.jar", "jmx-rules.yaml"];
+    for name in names {
+        fs::write(cluster.path(name), name).unwrap();
+    }
+    let run_folder = cluster.path("pods/demo-0/run");
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    assert!(!run_folder.join("jmx-agent.jar").exists());
+    assert_exit(&cluster.init(&asked), 0, &[]);
+    assert_eq!(names.map(|name| fs::read_to_string(run_folder.join(name)).unwrap()), names);
+}

@@ -379,7 +379,7 @@ fn both_dockerfiles_give_the_same_image() {
     let last_stage = |text: &str| text.split_once("FROM scratch").unwrap().1.to_owned();
     let version = format!("ARG VERSION={}", env!("CARGO_PKG_VERSION"));
     assert_eq!(
-        last_stage(&compiling).replace("--from=build /built/", ""),
+        last_stage(&compiling).replace("--from=build /built/", "").replace("--from=exporter /built/", ""),
         last_stage(&packing).replace("ARG VERSION", &version)
     );
     let toolchain = std::fs::read_to_string("rust-toolchain.toml").unwrap();

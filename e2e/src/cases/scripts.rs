@@ -43,7 +43,7 @@ pub fn long_cases() -> Vec<TestCase> {
         }),
         TestCase::background(CaseTag::Source, "source/simulations", simulations),
         TestCase::background(CaseTag::Source, "source/bans-licences", deny),
-        TestCase::background(CaseTag::Source, "source/arm64", arm64).needs_programs(&[apt::GCC_ARM64]),
+        TestCase::background(CaseTag::Source, "source/arm64", arm64).needs_programs(&[apt::GCC_ARM64, apt::MAVEN]),
         TestCase::background(CaseTag::Source, "source/macos", macos).needs([ZIG]),
         // libFuzzer has a timeout for each input, so only its build can run in the background.
         TestCase::background(CaseTag::Build, "build/fuzz-targets", |context| {

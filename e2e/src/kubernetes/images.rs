@@ -10,7 +10,7 @@ use anyhow::Result;
 
 use crate::cache::hash_of;
 use crate::cluster::files::walk;
-use crate::process::output_of;
+use crate::process::{output_of, retried};
 use crate::repository;
 use crate::testbed::context::CaseContext;
 use crate::testbed::release::{CONSOLE_LOG_2, KafkaRelease};
@@ -67,6 +67,7 @@ pub fn of_dev_binary(context: &CaseContext<'_>, name: &str, binary: &Path, jar: 
     let folder = &context.folder;
     context.run(Command::new("strip").arg(binary).arg("-o").arg(folder.join("kraftlet")))?;
     fs::copy(jar, folder.join("ssl-engine.jar"))?;
+    retried(|| context.run(Command::new(repository().join("images/jmx-exporter.sh")).arg(folder)))?;
     let image = folder.join("kraftlet.tar");
     let mut archive = archive_command(&image, name);
     archive.arg("--dockerfile").arg(repository().join("images/Dockerfile"));

@@ -2,8 +2,6 @@
 //! of a running node.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -13,8 +11,8 @@ use serde_json::json;
 use crate::cases::kubernetes::combined::create_volume;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::without_claims;
-use crate::process::{output_of, retried};
-use crate::{repository, wait};
+use crate::process::output_of;
+use crate::wait;
 
 pub(super) const PODS: &[&str] = &["events-0"];
 
@@ -96,13 +94,9 @@ fn disks_on_one_machine(kafka: &KafkaPods<'_>) -> Result<()> {
 }
 
 fn running_node(kafka: &KafkaPods<'_>) -> Result<()> {
-    // The disk stands in for the image of the guide.
     create_volume(kafka, "events-0")?;
-    let disk = kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join("events-0");
-    fs::copy(jmx_agent(kafka)?, disk.join("jmx-agent.jar"))?;
-    fs::copy(repository().join("manifests/monitoring/jmx-rules.yaml"), disk.join("jmx-rules.yaml"))?;
     let variable = GUIDE.lines().find(|line| line.contains("name: KAFKA_OPTS")).context("the guide has no variable")?;
-    let variable = variable.trim().replace("/opt/", "/var/lib/kafka/data/");
+    let variable = variable.trim();
     let manifests = new_cluster(kafka, "--name events --replicas 1 --memory 1Gi")?;
     kafka.apply(&manifests.replace("        env:\n", &format!("        env:\n        {variable}\n")))?;
     kafka.expect_ready()?;
@@ -126,20 +120,4 @@ fn running_node(kafka: &KafkaPods<'_>) -> Result<()> {
     let share = heap.context("the metrics have no heap")?.parse::<f64>()? / f64::from(1 << 30);
     // The JVM does not count one of its survivor spaces.
     kafka.context.verify_observed("the heap is half of the memory limit", (0.47..=0.5).contains(&share), share)
-}
-
-/// The jar that the guide names, with the guide's checksum.
-fn jmx_agent(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
-    let found = Regex::new(r"(?s)sha256:(\w+).*/(jmx_prometheus_javaagent-([0-9.]+)\.jar)")?.captures(GUIDE);
-    let (_, [checksum, file, version]) = found.context("the guide names no jar")?.extract();
-    let folder = kafka.context.testbed.cache.entry(&format!("jmx-agent-{version}"), |folder| {
-        let mut maven = Command::new("mvn");
-        maven.args(["--batch-mode", "-f"]).arg(repository().join("e2e/java/pom.xml")).arg("dependency:copy");
-        maven.arg(format!("-Dartifact=io.prometheus.jmx:jmx_prometheus_javaagent:{version}"));
-        maven.arg(format!("-DoutputDirectory={}", folder.display()));
-        retried(|| output_of(&mut maven).map(drop))
-    })?;
-    let found = output_of(Command::new("sha256sum").arg(folder.join(file)))?;
-    kafka.context.verify_observed("the jar has the checksum of the guide", found.starts_with(checksum), &found)?;
-    Ok(folder.join(file))
 }
