@@ -109,6 +109,8 @@ fn volume_that_cannot_hold_the_logs_is_reported() {
     check(&with_volume("persistentVolumeClaim: {claimName: a, readOnly: true}"), &["is a read-only persistent"]);
     check_inject(&with_volume("persistentVolumeClaim: "), &["an emptyDir: they are deleted with the pod"]);
     check(&with_volume("hostPath: {path: /mnt/kafka}").replace(NO_CLAIM.1, NO_CLAIM.0), &[]);
+    let hidden = with_volume("persistentVolumeClaim: {claimName: restored}").replace(NO_CLAIM.1, NO_CLAIM.0);
+    check(&hidden, &["names a claim that is not used"]);
 }
 
 #[test]

@@ -33,6 +33,9 @@ pub(crate) fn warnings(set: &Value, kafka: &KafkaContainer<'_>, pool: &Pool, clu
     for (name, (mount, is_same_dir)) in disks {
         let problem = match (claim_template(set, name), volume(kafka, name)) {
             _ if is_read_only(mount) => Some("is mounted with readOnly, so Kafka cannot write to it".to_owned()),
+            (Some(_), Some(volume)) if names_other_claim(volume, name) => {
+                Some("names a claim that is not used, because volumeClaimTemplates has the same name".to_owned())
+            }
             (Some(template), _) => claim_template_problem(template),
             (None, Some(volume)) => volume_problem(volume, has_several_pods && is_same_dir),
             (None, None) => {
@@ -78,6 +81,12 @@ pub(crate) fn volume<'a>(kafka: &KafkaContainer<'a>, name: &str) -> Option<&'a V
 /// It takes precedence over a volume with the same name.
 fn claim_template<'a>(set: &'a Value, name: &str) -> Option<&'a Value> {
     list(set.get("spec"), "volumeClaimTemplates").iter().find(|template| object_name(template) == name)
+}
+
+/// Many manifests repeat a claim template as a volume, with the template's name for the claim.
+fn names_other_claim(volume: &Value, template: &str) -> bool {
+    let claim = volume.pointer("/persistentVolumeClaim/claimName").and_then(Value::as_str);
+    claim.is_some_and(|claim| !claim.starts_with(template))
 }
 
 fn root_warning(set: &Value, kafka: &KafkaContainer<'_>, mount: &Value, log_dir: &Template) -> Option<String> {
