@@ -10,6 +10,7 @@ use crate::cluster::{Cluster, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set};
+use crate::inject::claims::check_claims;
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
@@ -57,6 +58,7 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     if request.resource.resource == "pods" {
         return plan_pod(object, namespace, cluster, config);
     }
+    check_claims(request)?;
     // Missing settings may follow in the same file, or exist only in the same dry run. But if the pods already used
     // settings before, the next pod would be refused.
     let before = request.old_object.pointer("/spec/template").map(injection_request::parse);
@@ -88,7 +90,8 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
 pub fn admit_dry_run(request: &AdmissionRequest, outcome: PlanResult) -> PlanResult {
     let is_in_commit =
         request.dry_run && request.resource.resource == "statefulsets" && request.sub_resource.is_empty();
-    let needs_no_settings = |reason| matches!(reason, Reason::AnnotationInvalid | Reason::ContainerNotFound);
+    let needs_no_settings =
+        |reason| matches!(reason, Reason::AnnotationInvalid | Reason::ClaimsChanged | Reason::ContainerNotFound);
     match outcome {
         Err(refusal) if is_in_commit && !needs_no_settings(refusal.reason()) => {
             let warning = format!("with the stored settings, this would be refused now: {refusal}");

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
+use crate::inject::companions::CompanionDeletion;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::NodeId;
 use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists, is_dns_name, lists, object_name};
@@ -56,6 +57,7 @@ pub struct ManagedStatefulSet {
     pub config_map: String,
     service: String,
     first_ordinal: u32,
+    replicas: u32,
     accepts_undrained: bool,
 }
 
@@ -73,6 +75,7 @@ impl ManagedStatefulSet {
             config_map: set.config_map().filter(|name| is_dns_name(name))?.to_owned(),
             service: Some(set.spec.service_name.clone()).filter(|name| is_dns_name(name)).unwrap_or_default(),
             first_ordinal: set.first_ordinal(),
+            replicas: set.spec.replicas,
             accepts_undrained: lists(accepted, Reason::NodeNotDrained.name()),
         })
     }
@@ -96,6 +99,23 @@ impl ScaleDown {
             is_dry_run: request.dry_run,
             is_deletion,
         })
+    }
+
+    /// The removal of the pods that the deleted object serves. It is a dry run, because it must not start a drain.
+    pub fn of_companion(deletion: &CompanionDeletion, set: &ManagedStatefulSet) -> Self {
+        let indexes = match deletion.ordinal.map(|ordinal| ordinal.checked_sub(set.first_ordinal)) {
+            None => 0..set.replicas,
+            Some(Some(index)) if index < set.replicas => index..index + 1,
+            Some(_) => 0..0,
+        };
+        Self {
+            stateful_set: deletion.stateful_set.clone(),
+            before: indexes.end,
+            after: indexes.start,
+            accepts_undrained: false,
+            is_dry_run: true,
+            is_deletion: true,
+        }
     }
 
     /// Whether the StatefulSet is deleted while its pool stays. Then the whole cluster is being removed, or the StatefulSet
@@ -152,12 +172,14 @@ impl ScaleDown {
         }))
     }
 
-    /// A sentence about how the drain of optional brokers begins; empty for other pools, where the settings start it.
+    /// A sentence about the drain. The settings have started it, except for optional brokers.
     pub fn drain_advice(&self, cluster: &Cluster) -> String {
         let Self { stateful_set: name, after, .. } = self;
         let command = format!("kubectl kraftlet scale {name} --replicas {after}");
         match cluster.membership.scale_down {
-            _ if !self.has_optional_brokers(cluster) => String::new(),
+            _ if !self.has_optional_brokers(cluster) => {
+                ". Repeat this until the drain has ended, which takes minutes".to_owned()
+            }
             MembershipMode::Auto => format!(". The drain runs while this request is repeated, as by {command}"),
             MembershipMode::Manual => format!(". To drain the pods and remove them: {command}"),
         }
@@ -165,9 +187,14 @@ impl ScaleDown {
 
     /// The refusal if a pod is not known to be drained.
     pub fn undrained_refusal(&self, cause: &str) -> InjectionRefusal {
-        let (name, command) = (&self.stateful_set, self.accept_command(Reason::NodeNotDrained));
+        self.refusal_of(&format!("StatefulSet {}", self.stateful_set), cause)
+    }
+
+    /// The same for an object that these pods need.
+    pub fn refusal_of(&self, object: &str, cause: &str) -> InjectionRefusal {
+        let command = self.accept_command(Reason::NodeNotDrained);
         let change = if self.is_deletion { "deleted" } else { "scaled down" };
-        let message = format!("StatefulSet {name} cannot be {change} yet: {cause}. To do it anyway: {command}");
+        let message = format!("{object} cannot be {change} yet: {cause}. To do it anyway: {command}");
         InjectionRefusal::new(Reason::NodeNotDrained, message)
     }
 
@@ -273,6 +300,7 @@ mod tests {
             config_map: String::new(),
             service: String::new(),
             first_ordinal: 0,
+            replicas: 5,
             accepts_undrained: false,
         };
         for (limit, mode, is_dry_run, want) in [
@@ -302,6 +330,7 @@ mod tests {
             config_map: String::new(),
             service: String::new(),
             first_ordinal: 0,
+            replicas: 5,
             accepts_undrained: false,
         };
         let stateful_set = "removed".to_owned();

@@ -64,9 +64,18 @@ pub const ZONE_ANNOTATION: &str = "kraftlet.dev/zone";
 /// Set by the webhook on a pod in attach mode that it has admitted without the sidecar: the cause.
 pub const REFUSED_ANNOTATION: &str = "kraftlet.dev/refused";
 
-/// On a pod template: a hash of the settings that its pods must be restarted for. On the ConfigMap: those of all pools,
-/// separated by commas.
+/// On a pod template: a hash of the settings that its pods must be restarted for. On the ConfigMap, and on objects with
+/// its ports: those of all pools, separated by commas.
 pub const REVISION_ANNOTATION: &str = "kraftlet.dev/settings-revision";
+
+/// On an object that a node needs until it is drained: `pod/<name>` or `statefulset/<name>`.
+pub const SERVES_ANNOTATION: &str = "kraftlet.dev/serves";
+
+/// On a ConfigMap that only tries settings: the ConfigMap that will get them.
+pub const REPLACES_ANNOTATION: &str = "kraftlet.dev/replaces";
+
+/// On the chart's ConfigMap: `<release>/<chart>`, where a dependency has its alias as the name of the chart.
+pub const CHART_ANNOTATION: &str = "kraftlet.dev/chart";
 
 /// The annotations that kraftlet reads or sets on a pod.
 pub const POD_ANNOTATIONS: [&str; 19] = [

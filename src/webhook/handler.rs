@@ -16,10 +16,12 @@ use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIME
 use crate::base::{HasReason, error_chain, lock, steady_now};
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{
-    AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, PlanResult, ScaleDown,
+    AdmissionRequest, CompanionDeletion, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest,
+    PlanResult, ScaleDown,
 };
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
 use crate::program::{response, text_response};
+use crate::webhook::companion_deletions::CompanionDeletions;
 use crate::webhook::disruptions::checks::{DisruptionChecks, InjectionInputs};
 use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::identities::FormingClusters;
@@ -31,7 +33,7 @@ use crate::webhook::review_paths::{
 use crate::webhook::settings_changes::SettingsChange;
 use crate::webhook::settings_reader::{SettingsReader, caller_limit};
 use crate::webhook::zones::{ZoneCopier, is_binding};
-use crate::webhook::{memory_estimate, refused_scale_down, state_keeper};
+use crate::webhook::{chart_settings, memory_estimate, refused_scale_down, state_keeper};
 use crate::{inject, pki};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
@@ -62,6 +64,7 @@ pub struct Webhook {
     /// Per caller. A message has up to 4 KiB, and without `--client-ca` any pod can cause them.
     refusal_logs: Mutex<RateLimiter>,
     removal_checks: RemovalChecks,
+    companion_deletions: CompanionDeletions,
     disruption_checks: DisruptionChecks,
     zone_copier: ZoneCopier,
     forming_clusters: FormingClusters,
@@ -80,6 +83,7 @@ impl Webhook {
             requires_certificate: false,
             refusal_logs: Mutex::new(caller_limit(256, 100)),
             removal_checks: RemovalChecks::default(),
+            companion_deletions: CompanionDeletions::default(),
             forming_clusters: FormingClusters::default(),
             metrics: WebhookMetrics::default(),
         }
@@ -172,7 +176,9 @@ impl Webhook {
             self.metrics.count_disruption(&outcome, started_at.elapsed());
             return response(StatusCode::OK, "application/json", inject::render_review(&uid, &outcome));
         }
-        let mut outcome = match inject::requested_injection(&question) {
+        let is_trial = chart_settings::tried_config_map(&question).is_some();
+        let in_commit = self.check_place_in_commit(&mut question, from).await;
+        let mut outcome = match in_commit.and_then(|()| inject::requested_injection(&question)) {
             _ if is_binding(&question) => Ok(self.review_binding(&question, from).await),
             _ if question.resource.resource == "pods" && inject::requests_client_sidecar(&question.object) => {
                 self.ensure_signer_ca(&question.namespace, from).await;
@@ -194,6 +200,15 @@ impl Webhook {
             (question.object, question.old_object) = (Value::Null, Value::Null);
             drop(permit);
             outcome = self.review_scale_down(&change, &question.namespace, from, plan).await;
+        } else if let Some(deletion) = CompanionDeletion::of(&question) {
+            question.old_object = Value::Null;
+            drop(permit);
+            outcome =
+                self.companion_deletions.review(&deletion, &self.reader, &question.namespace, from).await.and(outcome);
+        }
+        if is_trial && let Ok(plan) = &mut outcome {
+            // The real change follows, with the same warnings.
+            plan.warnings.clear();
         }
         let outcome = inject::admit_dry_run(&question, outcome);
         if let Err(refusal) = &outcome
@@ -207,6 +222,26 @@ impl Webhook {
         self.metrics.count_review(&question, &outcome, started_at.elapsed());
         let outcome = inject::admit_without_sidecar(&question, outcome);
         response(StatusCode::OK, "application/json", inject::render_review(&question.uid, &outcome))
+    }
+
+    /// Refuses an object that must not be applied before the rest of its commit. A trial of settings becomes the
+    /// request that it stands for.
+    async fn check_place_in_commit(
+        &self,
+        request: &mut AdmissionRequest,
+        from: IpAddr,
+    ) -> Result<(), InjectionRefusal> {
+        let namespace = request.namespace.clone();
+        let count_read = || self.reader.count_read(&namespace, from);
+        if let Some(name) = chart_settings::tried_config_map(request) {
+            let stored = SettingsChange { api: &self.api, request, count_read }.read(&name).await?;
+            chart_settings::turn_into_change(request, &name, stored);
+        }
+        let change = SettingsChange { api: &self.api, request, count_read };
+        if let Some(name) = inject::followed_settings(request) {
+            inject::check_followed_settings(request, &change.read(name).await?)?;
+        }
+        chart_settings::check_name(&change).await
     }
 
     async fn review_managed(&self, request: &AdmissionRequest, config_map: &str, from: IpAddr) -> PlanResult {

@@ -15,6 +15,8 @@ mod identities;
 mod state_keeper;
 mod settings_changes;
 mod settings_reader;
+mod chart_settings;
+mod companion_deletions;
 mod handler;
 mod serving_issuer;
 

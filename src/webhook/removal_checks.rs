@@ -11,7 +11,7 @@ use crate::base::HasReason;
 use crate::inject::{AbsentAgent, RemovedPod};
 use crate::webhook::check_slots::CheckSlots;
 
-/// Each namespace has at most one check in progress.
+/// By default, each namespace has at most one check in progress.
 #[derive(Debug)]
 pub(crate) struct RemovalChecks(CheckSlots);
 
@@ -20,11 +20,15 @@ pub(crate) const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Default for RemovalChecks {
     fn default() -> Self {
-        Self(CheckSlots::new(1))
+        Self::new(1)
     }
 }
 
 impl RemovalChecks {
+    pub(crate) fn new(per_namespace: usize) -> Self {
+        Self(CheckSlots::new(per_namespace))
+    }
+
     /// The error is why the pods must remain.
     pub(crate) async fn check(
         &self,
@@ -32,7 +36,7 @@ impl RemovalChecks {
         pods: impl Iterator<Item = RemovedPod>,
         timeout: Duration,
     ) -> Result<(), String> {
-        let _running = self.0.start(namespace).ok_or("other StatefulSets are being checked; try again")?;
+        let _running = self.0.start(namespace).ok_or("other removals are being checked; try again")?;
         let deadline = Instant::now() + timeout;
         let mut result = Ok(());
         for pod in pods {

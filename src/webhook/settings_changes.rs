@@ -92,7 +92,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     }
 
     /// Null if the ConfigMap does not exist.
-    async fn read(&self, name: &str) -> Result<Value, InjectionRefusal> {
+    pub(crate) async fn read(&self, name: &str) -> Result<Value, InjectionRefusal> {
         (self.count_read)()?;
         let find = async { self.api.find(&ApiResource::CONFIG_MAPS.named(&self.request.namespace, name)?).await };
         find.await.map(Option::unwrap_or_default).map_err(|error| unreadable(name, &error))

@@ -40,7 +40,7 @@ struct WebhookCachedSettings {
 const MAX_CONCURRENT_READS: usize = 4;
 
 /// How long settings are cached. The pods of a StatefulSet are created within this time.
-const CACHED_FOR: Duration = Duration::from_secs(1);
+pub(crate) const CACHED_FOR: Duration = Duration::from_secs(1);
 
 /// The memory of all cached settings.
 const MAX_CACHED_BYTES: usize = 2 * 1024 * 1024;
@@ -73,29 +73,37 @@ impl SettingsReader {
         lock(&self.settings).remove(&(namespace.to_owned(), name.to_owned()));
     }
 
-    /// `None` if its replicas need no check.
+    /// `None` if its replicas need no check. The settings are not from the cache, because the same commit has changed them.
     pub(crate) async fn settings_of_stateful_set(
         &self,
         namespace: &str,
         name: &str,
         from: IpAddr,
     ) -> Result<Option<(ManagedStatefulSet, Arc<Cluster>)>, InjectionRefusal> {
-        let set = {
-            let _permit = self.settings_reads.acquire().await;
-            // One read for any size: nearly all of its bytes are skipped.
-            self.count_read(namespace, from)?;
-            let set = async { self.api.get(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await };
-            // One message for all lasting errors, so that a caller does not learn which names exist.
-            let unreadable = |error: ApiError| {
-                let is_retryable = error.is_retryable() && !error.is_forbidden() && !error.is_not_found();
-                let reason = if is_retryable { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
-                InjectionRefusal::new(reason, "the StatefulSet cannot be read".to_owned())
-            };
-            set.await.map(|set| ManagedStatefulSet::of(&set)).map_err(unreadable)?
-        };
-        let Some(set) = set else { return Ok(None) };
+        let Some(set) = self.stateful_set(namespace, name, from).await? else { return Ok(None) };
+        self.forget(namespace, &set.config_map);
         let cluster = self.settings(namespace, &set.config_map, from).await?;
         Ok(Some((set, cluster)))
+    }
+
+    /// `None` if its replicas need no check.
+    pub(crate) async fn stateful_set(
+        &self,
+        namespace: &str,
+        name: &str,
+        from: IpAddr,
+    ) -> Result<Option<ManagedStatefulSet>, InjectionRefusal> {
+        let _permit = self.settings_reads.acquire().await;
+        // One read for any size: nearly all of its bytes are skipped.
+        self.count_read(namespace, from)?;
+        let set = async { self.api.get(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await };
+        // One message for all lasting errors, so that a caller does not learn which names exist.
+        let unreadable = |error: ApiError| {
+            let is_retryable = error.is_retryable() && !error.is_forbidden() && !error.is_not_found();
+            let reason = if is_retryable { Reason::SettingsUnreadable } else { Reason::SettingsMissing };
+            InjectionRefusal::new(reason, "the StatefulSet cannot be read".to_owned())
+        };
+        set.await.map(|set| ManagedStatefulSet::of(&set)).map_err(unreadable)
     }
 
     /// The settings of a ConfigMap, from the cache or from the API server.

@@ -29,6 +29,7 @@ mod doctor;
 #[cfg(test)]
 mod certificates;
 #[cfg(test)]
+mod commit_order;
 mod corporate_pki;
 #[cfg(test)]
 mod storage;

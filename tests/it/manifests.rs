@@ -311,7 +311,7 @@ fn webhook_ignores_pods_that_opt_out() {
             }
         }
     }
-    assert_eq!(found, 3);
+    assert_eq!(found, 4);
 }
 
 #[test]

@@ -29,6 +29,29 @@ webhooks:
     expression: >-
       object.metadata.?annotations[?'kraftlet.dev/client'].orValue('false') != 'false' ||
       object.metadata.?annotations[?'kraftlet.dev/inject'].orValue('false') != 'false'
+# It changes nothing. But only a mutating webhook can refuse other claim templates before Kubernetes does, whose refusal a tool with a
+# "force" option answers by deleting the StatefulSet.
+- name: claims.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Fail
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit}
+  rules:
+  - apiGroups: [apps]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [statefulsets]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+  matchConditions:
+  - name: asks-for-kraftlet
+    expression: "object.spec.template.metadata.?annotations[?'kraftlet.dev/inject'].orValue('false') != 'false'"
+  - name: changes-the-claims
+    expression: "object.spec.?volumeClaimTemplates != oldObject.spec.?volumeClaimTemplates"
 # Copies the zone of its machine to a Kafka pod. A Binding does not have the labels of its pod, so this webhook gets those of other
 # workloads too. Therefore they are admitted while it is unavailable.
 - name: zones.kraftlet.dev

@@ -153,3 +153,71 @@ webhooks:
     expression: "object.metadata.?name.orValue('') != 'kraftlet-trust'"
   - name: changes-the-data
     expression: "request.operation == 'CREATE' || object.?data != oldObject.?data"
+# The ports of a cluster of the chart change only after its settings, which are also refused while the webhook is unavailable.
+- name: ports.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Fail
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [services]
+    scope: Namespaced
+  - apiGroups: [networking.k8s.io]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [networkpolicies]
+    scope: Namespaced
+  - apiGroups: [gateway.networking.k8s.io]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [tlsroutes]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+  matchConditions:
+  - name: follows-other-settings
+    expression: >-
+      [object, oldObject].all(one, one.metadata.?annotations[?'kraftlet.dev/settings-revision'].hasValue()) &&
+      object.metadata.?annotations[?'kraftlet.dev/settings-revision'] != oldObject.metadata.?annotations[?'kraftlet.dev/settings-revision']
+  # In the output of helm template, a NetworkPolicy comes before the settings. So it may open further ports at any time.
+  - name: may-close-a-port
+    expression: >-
+      request.resource.resource != 'networkpolicies' ? object.spec != oldObject.spec :
+      oldObject.spec.?ingress.orValue([]).exists(old, old.?ports.orValue([]).exists(port,
+      !object.spec.?ingress.orValue([]).exists(rule, port in rule.?ports.orValue([]))))
+# The deletion of an object that a node needs until it is drained. It is admitted while the webhook is unavailable, as that of a pool is.
+- name: companions.kraftlet.dev
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 10
+  clientConfig:
+    service: {name: kraftlet-webhook, namespace: kraftlet-system, path: /admit}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [DELETE]
+    resources: [services]
+    scope: Namespaced
+  - apiGroups: [policy]
+    apiVersions: [v1]
+    operations: [DELETE]
+    resources: [poddisruptionbudgets]
+    scope: Namespaced
+  - apiGroups: [gateway.networking.k8s.io]
+    apiVersions: [v1]
+    operations: [DELETE]
+    resources: [tlsroutes]
+    scope: Namespaced
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
+  matchConditions:
+  - name: serves-a-node
+    expression: "has(request.name) && oldObject.metadata.?annotations[?'kraftlet.dev/serves'].hasValue()"

@@ -24,6 +24,13 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The message says what to do instead.
     ChangeWithoutEffect,
 
+    /// The change would give a StatefulSet other `volumeClaimTemplates`. Kubernetes refuses that too, but tools with a
+    /// "force" option answer its refusal by deleting all pods.
+    ///
+    /// [Enlarge the disks](../how-to/restart-nodes.md#enlarge-the-disks), or move the nodes to a new pool. To leave the
+    /// decision to Kubernetes, set `kraftlet.dev/accept: ClaimsChanged` on the StatefulSet.
+    ClaimsChanged,
+
     /// The variable `CLASSPATH` of the Kafka container uses `valueFrom`, so kraftlet cannot add its jar.
     ///
     /// Give the variable a plain `value`, or set `reload: adminApi` in the settings.
@@ -41,7 +48,7 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The change would give a running cluster another id.
     ///
-    /// Restore the old `clusterId`.
+    /// Restore the old `clusterId`, or the old name of the cluster.
     ClusterIdChanged,
 
     /// The command of the Kafka container does not use the `server.properties` of kraftlet.

@@ -1,0 +1,139 @@
+//! What the webhook answers when the objects of a commit arrive in an unlucky order, or only some of them.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
+
+use std::sync::Arc;
+
+use kraftlet::webhook::Webhook;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use crate::support::disruption_reviews::{example, replica, review};
+use crate::support::fake_api_server::FakeApiObjects;
+use crate::support::injected_manifests::replaced;
+
+const SETTINGS: &str = "/api/v1/namespaces/prod/configmaps/events";
+
+/// The example has a static quorum of three.
+fn cluster() -> (FakeApiObjects, Arc<Webhook>) {
+    let objects = FakeApiObjects::default();
+    objects.put(SETTINGS, settings_with("replicas: 3", "replicas: 3"));
+    objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", example("StatefulSet"));
+    let webhook = replica(&objects);
+    (objects, webhook)
+}
+
+fn settings_with(from: &str, to: &str) -> Value {
+    let mut settings = example("ConfigMap");
+    settings["data"]["cluster.yaml"] = json!(replaced(settings["data"]["cluster.yaml"].as_str().unwrap(), from, to));
+    settings["metadata"]["annotations"] =
+        json!({"kraftlet.dev/settings-revision": "1a", "kraftlet.dev/chart": "shop/a"});
+    settings
+}
+
+fn request(operation: &str, resource: &str, before: &Value, after: &Value) -> Value {
+    json!({
+        "uid": "1", "resource": {"resource": resource}, "operation": operation, "namespace": "prod",
+        "oldObject": before, "object": after,
+    })
+}
+
+fn service(key: &str, value: &str) -> Value {
+    json!({"metadata": {"name": "outside", "annotations": {"kraftlet.dev/cluster": "events", key: value}}})
+}
+
+/// The reason of the refusal, or null.
+async fn refusal(webhook: &Arc<Webhook>, request: Value) -> Value {
+    review(webhook, request).await["status"]["reason"].clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn scale_down_is_not_judged_by_cached_settings() {
+    let (objects, webhook) = cluster();
+    let scale = |replicas: u32| json!({"metadata": {"name": "events"}, "spec": {"replicas": replicas}});
+    let to_one = request("UPDATE", "statefulsets", &scale(3), &scale(1));
+    assert_eq!(refusal(&webhook, to_one.clone()).await, "ReplicasBelowSettings");
+    objects.put(SETTINGS, settings_with("replicas: 3", "replicas: 1"));
+    assert_eq!(refusal(&webhook, to_one).await, "NodeNotDrained");
+}
+
+#[tokio::test]
+async fn ports_change_only_after_the_settings() {
+    let (_, webhook) = cluster();
+    let key = "kraftlet.dev/settings-revision";
+    for resource in ["services", "networkpolicies", "tlsroutes"] {
+        for (revision, dry_run, want) in
+            [("1a", false, None), ("2b", false, Some("SettingsMissing")), ("2b", true, None)]
+        {
+            let mut update = request("UPDATE", resource, &service(key, "0"), &service(key, revision));
+            update["dryRun"] = json!(dry_run);
+            assert_eq!(refusal(&webhook, update).await, json!(want), "{resource} {revision} {dry_run}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn uninstallation_of_many_brokers_is_not_limited() {
+    let (_, webhook) = cluster();
+    let deletion = request("DELETE", "services", &service("kraftlet.dev/serves", "pod/events-1"), &Value::Null);
+    for _ in 0..64 {
+        assert_eq!(refusal(&webhook, deletion.clone()).await, Value::Null);
+    }
+    let mut reviews = JoinSet::new();
+    for _ in 0..100 {
+        let webhook = Arc::clone(&webhook);
+        let deletion = deletion.clone();
+        reviews.spawn(async move { refusal(&webhook, deletion).await });
+    }
+    assert_eq!(reviews.join_all().await, vec![Value::Null; 100]);
+}
+
+#[tokio::test]
+async fn service_without_its_pod_can_be_deleted() {
+    let (_, webhook) = cluster();
+    for served in ["pod/events-3", "pod/gone-0", "statefulset/gone"] {
+        let deletion = request("DELETE", "services", &service("kraftlet.dev/serves", served), &Value::Null);
+        assert_eq!(refusal(&webhook, deletion).await, Value::Null, "{served}");
+    }
+}
+
+#[tokio::test]
+async fn trial_is_judged_as_a_change_of_the_stored_settings() {
+    let (_, webhook) = cluster();
+    for (replicas, want) in [("replicas: 4", None), ("replicas: 5", Some("VotersChanged"))] {
+        let mut trial = settings_with("replicas: 3", replicas);
+        trial["metadata"]["name"] = json!("events.check");
+        trial["metadata"]["annotations"]["kraftlet.dev/replaces"] = json!("events");
+        assert_eq!(refusal(&webhook, request("CREATE", "configmaps", &Value::Null, &trial)).await, json!(want));
+    }
+}
+
+#[tokio::test]
+async fn release_gets_a_second_cluster_but_no_new_name() {
+    let (objects, webhook) = cluster();
+    let labels = json!({"kraftlet.dev/cluster": "events", "app.kubernetes.io/instance": "shop"});
+    let annotations = json!({"kraftlet.dev/cluster": "events", "kraftlet.dev/inject": "true"});
+    let metadata = json!({"name": "events-0", "labels": labels, "annotations": annotations});
+    objects.put("/api/v1/namespaces/prod/pods/events-0", json!({"metadata": metadata}));
+    for (chart, accepted, want) in
+        [("shop/a", "", Some("ClusterIdChanged")), ("shop/a", "ClusterIdChanged", None), ("shop/b", "", None)]
+    {
+        let mut settings = settings_with("name: events", "name: orders");
+        settings["metadata"] =
+            json!({"name": "orders", "annotations": {"kraftlet.dev/chart": chart, "kraftlet.dev/accept": accepted}});
+        let found = refusal(&webhook, request("CREATE", "configmaps", &Value::Null, &settings)).await;
+        assert_eq!(found, json!(want), "{chart} {accepted}");
+    }
+}
+
+#[tokio::test]
+async fn other_claims_are_refused_with_400_also_in_a_dry_run() {
+    let (_, webhook) = cluster();
+    let mut larger = example("StatefulSet");
+    larger["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"] = json!("1Ti");
+    let mut update = request("UPDATE", "statefulsets", &example("StatefulSet"), &larger);
+    update["dryRun"] = json!(true);
+    let status = review(&webhook, update.clone()).await["status"].take();
+    assert_eq!([&status["code"], &status["reason"]], [&json!(400), &json!("ClaimsChanged")]);
+    update["object"]["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "ClaimsChanged"});
+    assert_eq!(refusal(&webhook, update).await, Value::Null);
+}
