@@ -8,19 +8,48 @@ settings:
   - {name: INTERNAL, port: 9091, for: [brokers]}
   - {name: CLIENT, port: 9092, for: [clients]}
 
-image:
-  repository: apache/kafka
-  # By default settings.kafkaVersion.
-  tag: ""
-  pullPolicy: IfNotPresent
-  # Whose layout the image has: apache, confluent, bitnami, kubedb or strimzi.
-  profile: apache
+# Listeners beside those, such as [{name: PARTNERS, port: 9094, for: [clients]}].
+extraListeners: []
 
-# Such as [{name: registry}], for the images of Kafka and of kraftlet.
+# The name of the cluster and of its objects is fullnameOverride, or that of the release followed by nameOverride. It cannot change later.
+# As a dependency, the chart also takes `enabled` for its condition, global.imageRegistry and global.imagePullSecrets.
+nameOverride: ""
+fullnameOverride: ""
+
+# For all objects. The labels also go on the pods.
+commonLabels: {}
+commonAnnotations: {}
+# For the ConfigMap with the settings, such as kraftlet.dev/accept.
+settingsAnnotations: {}
+
+image:
+  registry: ""
+  repository: apache/kafka
+  # Without a digest, by default settings.kafkaVersion.
+  tag: ""
+  digest: ""
+  pullPolicy: IfNotPresent
+  # Whose layout the image has: apache, confluent, bitnami, kubedb or strimzi. By default the vendor in its name, or else apache.
+  profile: ""
+
+# Such as [{name: registry}], for the images of Kafka and of kraftlet. image.pullSecrets means the same.
 imagePullSecrets: []
 
-# Each pool is a StatefulSet. It has the name of the release, followed by the pool's `name` if it has one. A pool can also have
-# `nodeIds` and `rack` as in the settings, and its own value for each key from `replicas` to `volumeMounts`.
+serviceAccount:
+  create: true
+  # By default the name of the cluster.
+  name: ""
+  annotations: {}
+  # Whether the containers get a token for the API server. kraftlet does not need that.
+  automount: false
+
+# Requests and limits of kraftlet's init container and sidecar, merged into their defaults: docs/reference/annotations.md.
+agentResources: {}
+
+# Each pool is a StatefulSet. It has the name of the cluster, followed by the pool's `name` if it has one. A pool can also have
+# `nodeIds` and `rack` as in the settings, and its own value for each key from `replicas` to `extraContainers`.
+# Its resources, nodeSelector, labels, annotations, security contexts, env, volumes and volumeMounts are merged into the common ones.
+# Its other values replace them, and so do {} and [].
 pools:
 - roles: [broker, controller]
 
@@ -28,9 +57,13 @@ replicas: 3
 cpu: 500m
 # The request and the limit. Half of it is the heap.
 memory: 4Gi
-# Kubernetes cannot change these two in an existing StatefulSet: docs/how-to/restart-nodes.md.
+# Requests and limits of Kafka's container, in place of `cpu` and `memory` or beside them. One amount of memory counts for both.
+resources: {}
+# Kubernetes cannot change these three in an existing StatefulSet: docs/how-to/restart-nodes.md. The class "-" means none.
 storage: 10Gi
 storageClassName: ""
+# Further disks, as in examples/two-disks.yaml.
+extraVolumeClaimTemplates: []
 
 nodeSelector: {}
 tolerations: []
@@ -47,30 +80,45 @@ podSecurityContext: {}
 securityContext: {}
 # For Kafka's container. kraftlet's containers get the variables and mounts that the settings need.
 env: []
+envFrom: []
 volumes: []
 volumeMounts: []
+# They run before kraftlet's init container.
+initContainers: []
+extraContainers: []
 
 networkPolicy:
   enabled: true
   # The peers that may connect to the listeners for clients; by default all. They also need a certificate or a login.
   clients: []
+  # Further rules, as for the ports of extraContainers.
+  extraIngress: []
 
 # A Service for each broker, for clients outside Kubernetes.
 external:
-  # The name of a listener in the settings; by default there are no such Services.
+  # The name of a listener with an advertisedHost; by default there are no such Services.
   listener: ""
-  # NodePort or LoadBalancer.
+  # NodePort, LoadBalancer, or ClusterIP behind a gateway.
   type: NodePort
-  # The node port of a broker is this number plus its node id.
+  # The node port of a broker is this number plus its node id. If your Kubernetes has node ports above 32767, set lastNodePort too.
   firstNodePort: 30100
-  # {pod} in a value is replaced by the name of the pod.
+  # {pod}, {ordinal} and {nodeId} in a value are replaced.
   annotations: {}
+  # As in a Service.
+  externalTrafficPolicy: ""
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
+  # With ClusterIP: the Gateways to which a TLSRoute for each broker is attached.
+  parentRefs: []
 
 metrics:
-  # The namespace from which Prometheus may connect.
+  # The namespace from which the NetworkPolicy lets Prometheus connect.
   namespace: monitoring
-  # Whether Kafka serves its own metrics on port 9404. The image needs the JMX agent: docs/how-to/monitoring.md.
+  # Whether Kafka serves its own metrics on port 9404, with the Prometheus JMX exporter.
   jmx: false
+  # `kraftlet` brings the exporter, or the `image` has /opt/jmx-agent.jar and /opt/jmx-rules.yaml. By default kraftlet for a vendor's
+  # image. Rules that are mounted at /opt/jmx-rules.yaml are always used.
+  jmxFrom: ""
   # For the Prometheus operator, which selects it by `labels`.
   podMonitor:
     enabled: false

@@ -89,6 +89,7 @@ fn chart_has_the_schema_of_the_reference() {
     // It is also the tag of the image.
     keys["kafkaVersion"]["pattern"] = json!(r"^[0-9]+\.[0-9]+\.[0-9]+$");
     definitions["QuorumKind"] = json!({"enum": ["dynamic"]});
+    definitions["ListenerSettings"]["properties"]["advertisedPort"]["type"] = json!(["string", "integer", "null"]);
     // Helm reads numbers as floats, which change 1.10 and whole numbers beyond these limits.
     let limit = (1_i64 << 53) - 1;
     let value = json!({"type": ["string", "boolean", "integer"], "minimum": -limit, "maximum": limit});

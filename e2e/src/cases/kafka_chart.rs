@@ -1,13 +1,18 @@
 //! What the chart `manifests/kafka` renders, without a Kubernetes.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
 use regex::Regex;
+use serde::Deserialize;
+use serde_json::Value;
 
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::kubernetes::manifests::parse_objects;
+use crate::kubernetes::stand_ins::read_yaml;
 use crate::machine::Prerequisite;
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::{output_of, run_command_with_input};
@@ -69,6 +74,14 @@ const TEXT_VALUES: &str = r#"settings: {properties: {all: {
 const TEXT_PROPERTIES: [&str; 7] =
     ["a=604800000", "b=1.10", "c=on", "d={{ .Release.Name }}", r"e=x\nkind: Secret", "f=007", "g=a: b #c"];
 
+/// An entry of `e2e/kubernetes/kafka-chart-values.yaml`.
+#[derive(Deserialize)]
+#[serde(untagged, deny_unknown_fields)]
+enum ValuesCase {
+    Rendered { values: Value, want: BTreeMap<String, Value> },
+    Refused { values: Value, refusal: String },
+}
+
 struct KafkaChart<'a> {
     context: &'a CaseContext<'a>,
     helm: PathBuf,
@@ -87,8 +100,13 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
         chart.verify_example(&file.display().to_string(), &fs::read_to_string(&file)?)?;
     }
     for (values, want) in REFUSED {
-        let error = chart.render(values).err().map(|error| format!("{error:#}")).unwrap_or_default();
-        context.verify_observed(&format!("{values} is refused with {want}"), error.contains(want), &error)?;
+        chart.verify_refusal(values, want)?;
+    }
+    for case in Vec::deserialize(read_yaml("e2e/kubernetes/kafka-chart-values.yaml")?)? {
+        match case {
+            ValuesCase::Rendered { values, want } => chart.verify_fields(&values.to_string(), &want)?,
+            ValuesCase::Refused { values, refusal } => chart.verify_refusal(&values.to_string(), &refusal)?,
+        }
     }
     let before = chart.pod_templates("]")?;
     for (values, want) in CHANGES {
@@ -130,13 +148,31 @@ impl KafkaChart<'_> {
         self.context.verify_observed(&format!("{name} causes no warning"), others.is_empty(), others.join("\n"))
     }
 
+    fn verify_refusal(&self, values: &str, want: &str) -> Result<()> {
+        let error = self.render(values).err().map(|error| format!("{error:#}")).unwrap_or_default();
+        self.context.verify_observed(&format!("{values} is refused with {want}"), error.contains(want), &error)
+    }
+
+    fn verify_fields(&self, values: &str, fields: &BTreeMap<String, Value>) -> Result<()> {
+        let mut inject = self.context.testbed.programs()?.command(&["inject", "-f", "-"]);
+        let injected = run_command_with_input(&mut inject, &self.render(values)?)?.require_success("inject")?.stdout;
+        let objects = parse_objects(&injected)?;
+        for (path, want) in fields {
+            let path = path.replace("POD", "StatefulSet/events/spec/template");
+            let found = objects.iter().find_map(|(key, object)| object.pointer(path.strip_prefix(key)?));
+            let found = found.unwrap_or(&Value::Null);
+            self.context.verify_observed(&format!("{values} gives {path}: {want}"), found == want, found)?;
+        }
+        Ok(())
+    }
+
     /// Those of the controllers and of the brokers.
     fn pod_templates(&self, values: &str) -> Result<Vec<String>> {
         let manifests = self.render(&format!("{DEDICATED}{values}"))?;
         let pattern = Regex::new(r"(?s)\n  template:\n.*?\n  updateStrategy:")?;
         let templates = Vec::from_iter(pattern.find_iter(&manifests).map(|found| found.as_str()));
         let of_pool = |label: &str| templates.iter().copied().filter(|text| text.contains(label)).collect();
-        Ok(vec![of_pool("pool: events-c\n"), of_pool("pool: events-b\n")])
+        Ok(vec![of_pool("pool: \"events-c\""), of_pool("pool: \"events-b\"")])
     }
 
     fn kraftlet(&self, arguments: &str, input: &str) -> Result<String> {

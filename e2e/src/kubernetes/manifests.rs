@@ -2,7 +2,10 @@
 //! temporary volumes. Everything that kraftlet reads is unchanged. The input must be the output of `kubectl kustomize`,
 //! because the replacements depend on its formatting.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context, Result};
+use kraftlet::base::yaml;
 use regex::Regex;
 use serde_json::{Value, json};
 
@@ -24,6 +27,21 @@ pub enum KafkaVolumes {
     EmptyDir,
     /// PersistentVolumes, which outlive the pods.
     Persistent,
+}
+
+/// By [`object_key`].
+pub fn parse_objects(manifests: &str) -> Result<BTreeMap<String, Value>> {
+    let mut objects = BTreeMap::new();
+    for document in yaml::split_documents(manifests) {
+        let Some(object) = yaml::parse(document)?.map(|node| node.value()) else { continue };
+        objects.insert(object_key(&object), object);
+    }
+    Ok(objects)
+}
+
+/// Kind and name, such as `Service/events`.
+pub fn object_key(object: &Value) -> String {
+    [&object["kind"], &object["metadata"]["name"]].map(|part| part.as_str().unwrap_or_default()).join("/")
 }
 
 pub fn adapt_to_small_machine(manifests: &str, volumes: KafkaVolumes) -> Result<String> {

@@ -1,6 +1,4 @@
-# Kafka's own metrics, for the Prometheus operator. Build the image as docs/how-to/monitoring.md describes.
-image:
-  repository: registry.example.com/kafka-with-jmx
+# Kafka's own metrics, for the Prometheus operator.
 metrics:
   namespace: monitoring
   jmx: true

@@ -1,56 +1,79 @@
-{{- /* What the other templates derive from the values. A template can only return text, so these return JSON. */ -}}
+{{- /* What the other templates derive from the values. A template can only return text, so most of these return JSON.
+After helm upgrade --reuse-values, any value that an earlier chart did not have is missing. */ -}}
 
-{{- /* The pools as JSON. Each has all values, and the name of its StatefulSet. */ -}}
-{{- define "kafka.pools" }}
-{{-   if not (regexMatch "^[a-z][-a-z0-9]*$" .Release.Name) }}
-{{-     fail (printf "%s cannot be the name of a Service; want a release name that begins with a letter and has no dots" .Release.Name) }}
-{{-   end }}
-{{-   $pools := list }}
-{{-   range .Values.pools }}
-{{-     $pool := omit $.Values "settings" "pools" }}
-{{-     range $key, $value := . }}{{ $_ := set $pool $key $value }}{{ end }}
-{{-     $_ := set $pool "statefulSet" (list $.Release.Name .name | compact | join "-") }}
-{{- /*  Kubernetes adds 11 characters to this name in a label of each pod, which can have 63. */}}
-{{-     if gt (len $pool.statefulSet) 52 }}
-{{-       fail (printf "the StatefulSet %s has more than 52 characters; want a shorter name for the release or the pool" $pool.statefulSet) }}
-{{-     end }}
-{{-     $pools = append $pools $pool }}
-{{-   end }}
-{{-   toJson $pools }}
-{{- end }}
-
-{{- /* The whole settings as JSON. */ -}}
+{{- /* The whole settings. */ -}}
 {{- define "kafka.settings" }}
-{{-   $settings := deepCopy .Values.settings }}
-{{-   $pools := list }}
-{{-   range include "kafka.pools" . | fromJsonArray }}
-{{-     $pools = append $pools (pick . "statefulSet" "roles" "replicas" "nodeIds" "rack") }}
-{{-   end }}
-{{-   $_ := merge $settings (dict "certificates" (dict "node" dict) "quorum" (dict "type" "dynamic")) }}
-{{-   range $settings.certificates }}
-{{-     if not .source }}{{ $_ := set . "source" (dict "signer" dict) }}{{ end }}
-{{-   end }}
-{{-   $own := dict "apiVersion" "kraftlet.dev/v1" "kind" "KafkaCluster" "name" .Release.Name "pools" $pools }}
-{{-   $_ := set $own "bootstrapService" (print .Release.Name "-bootstrap") }}
-{{-   merge $own $settings | toJson }}
+  {{- $name := include "kafka.fullname" . }}
+  {{- $pools := list }}
+  {{- range include "kafka.pools" . | fromJsonArray }}
+    {{- $pools = append $pools (pick . "statefulSet" "roles" "replicas" "nodeIds" "rack") }}
+  {{- end }}
+  {{- $settings := merge (deepCopy .Values.settings) (fromYaml "{certificates: {node: {}}, quorum: {type: dynamic}}") }}
+  {{- range $settings.certificates }}
+    {{- if not .source }}{{ $_ := set . "source" (dict "signer" dict) }}{{ end }}
+  {{- end }}
+  {{- $_ := set $settings "apiVersion" "kraftlet.dev/v1" }}
+  {{- $_ := set $settings "kind" "KafkaCluster" }}
+  {{- $_ := set $settings "name" $name }}
+  {{- $_ := set $settings "bootstrapService" (print $name "-bootstrap") }}
+  {{- $_ := set $settings "pools" $pools }}
+  {{- $_ := set $settings "listeners" (include "kafka.listeners" . | fromJsonArray) }}
+  {{- toJson $settings }}
 {{- end }}
 
-{{- /* The listeners for clients, as the ports of a Service in JSON. */ -}}
+{{- /* The revisions of all pools, separated by commas. */ -}}
+{{- define "kafka.revisions" }}
+  {{- $settings := include "kafka.settings" . | fromJson }}
+  {{- range $index, $pool := $settings.pools }}
+    {{- if $index }},{{ end }}
+    {{- include "kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) }}
+  {{- end }}
+{{- end }}
+
+{{- define "kafka.listeners" }}
+  {{- concat .Values.settings.listeners (.Values.extraListeners | default list) | default list | toJson }}
+{{- end }}
+
+{{- /* The listeners for clients, as the ports of a Service. */ -}}
 {{- define "kafka.clientPorts" }}
-{{-   $ports := list }}
-{{-   range .Values.settings.listeners }}
-{{-     if has "clients" .for }}{{ $ports = append $ports (dict "name" (lower .name | replace "_" "-") "port" .port) }}{{ end }}
-{{-   end }}
-{{-   if not $ports }}{{ fail "settings.listeners has no listener for clients; want one" }}{{ end }}
-{{-   toJson $ports }}
+  {{- $ports := list }}
+  {{- range include "kafka.listeners" . | fromJsonArray }}
+    {{- if has "clients" .for }}
+      {{- $ports = append $ports (dict "name" (include "kafka.portName" .name) "port" .port) }}
+    {{- end }}
+  {{- end }}
+  {{- toJson $ports }}
 {{- end }}
 
 {{- /* The listener that external.listener names. It is empty if there is none. */ -}}
 {{- define "kafka.externalListener" }}
-{{-   $found := dict }}
-{{-   range .Values.settings.listeners }}
-{{-     $isNamed := eq (lower .name | replace "_" "-") (lower $.Values.external.listener | replace "_" "-") }}
-{{-     if and $isNamed (has "clients" .for) }}{{ $found = . }}{{ end }}
-{{-   end }}
-{{-   toJson $found }}
+  {{- $wanted := include "kafka.portName" (.Values.external.listener | default "") }}
+  {{- $found := dict }}
+  {{- range include "kafka.listeners" . | fromJsonArray }}
+    {{- if and (eq (include "kafka.portName" .name) $wanted) (has "clients" .for) }}{{ $found = . }}{{ end }}
+  {{- end }}
+  {{- toJson $found }}
+{{- end }}
+
+{{- /* The brokers that get an external Service. The keys of each are variables of the settings' templates. */ -}}
+{{- define "kafka.externalBrokers" }}
+  {{- $brokers := list }}
+  {{- range $pool := include "kafka.pools" . | fromJsonArray }}
+    {{- if and $.Values.external.listener (has "broker" .roles) }}
+      {{- range $ordinal := until (int .replicas) }}
+        {{- $pod := print $pool.statefulSet "-" $ordinal }}
+        {{- $nodeId := add (dig "nodeIds" "first" 0 $pool) $ordinal | toString }}
+        {{- $broker := dict "pod" $pod "statefulSet" $pool.statefulSet "ordinal" (toString $ordinal) "nodeId" $nodeId }}
+        {{- $brokers = append $brokers (merge $broker (dict "name" (include "kafka.fullname" $) "namespace" $.Release.Namespace)) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- toJson $brokers }}
+{{- end }}
+
+{{- /* .text, in which the variables of .broker are replaced. */ -}}
+{{- define "kafka.expand" }}
+  {{- $text := .text }}
+  {{- range $variable, $value := .broker }}{{ $text = replace (printf "{%s}" $variable) $value $text }}{{ end }}
+  {{- $text }}
 {{- end }}

@@ -1,8 +1,24 @@
 {{- /* The name of the cluster, with which the names of all objects begin. */ -}}
-{{- define "kafka.fullname" }}{{ .Release.Name }}{{ end }}
+{{- define "kafka.fullname" }}
+  {{- $suffix := .Values.nameOverride | default "" }}
+  {{- if .Values.fullnameOverride }}
+    {{- .Values.fullnameOverride }}
+  {{- else if contains $suffix .Release.Name }}
+    {{- .Release.Name }}
+  {{- else }}
+    {{- .Release.Name }}-{{ $suffix }}
+  {{- end }}
+{{- end }}
 
 {{- /* The name of the ConfigMap with the settings. */ -}}
-{{- define "kafka.configMap" }}{{ .Release.Name }}{{ end }}
+{{- define "kafka.configMap" }}{{ include "kafka.fullname" . }}{{ end }}
+
+{{- define "kafka.serviceAccountName" }}
+  {{- (.Values.serviceAccount).name | default (include "kafka.fullname" .) }}
+{{- end }}
+
+{{- /* The name of a listener, as that of a port. */ -}}
+{{- define "kafka.portName" }}{{ lower . | replace "_" "-" }}{{ end }}
 
 {{- /* Selects all Kafka pods. An application in the namespace may have the same label `app`. */ -}}
 {{- define "kafka.selectorLabels" -}}
@@ -14,6 +30,19 @@ app.kubernetes.io/name: kafka
 {{ include "kafka.selectorLabels" . }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- /* The annotations of all objects. The argument is a list: the root, and further annotations, of which the last count.
+Without PruneLast, Argo CD would delete the objects of a pool before the settings have started its drain. */ -}}
+{{- define "kafka.annotations" }}
+  {{- $annotations := deepCopy ((first .).Values.commonAnnotations | default dict) }}
+  {{- range compact (rest .) }}{{ $annotations = mergeOverwrite $annotations . }}{{ end }}
+  {{- $key := "argocd.argoproj.io/sync-options" }}
+  {{- $options := append (get $annotations $key | splitList ",") "PruneLast=true" }}
+  {{- set $annotations $key (compact $options | uniq | join ",") | toYaml }}
 {{- end }}
 
 {{- /* The defaults of the security contexts, which meet the Pod Security Standard "restricted". */ -}}

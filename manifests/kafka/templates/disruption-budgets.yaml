@@ -7,6 +7,12 @@ metadata:
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" $ | nindent 4 }}
+    pool: {{ .statefulSet | quote }}
+  annotations:
+    kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
+    # If the pool is removed, the webhook keeps this until the pool is drained.
+    kraftlet.dev/serves: statefulset/{{ .statefulSet }}
+    {{- include "kafka.annotations" (list $) | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -1,33 +1,51 @@
 {{- $external := .Values.external }}
 {{- $listener := include "kafka.externalListener" . | fromJson }}
-{{- range $pool := include "kafka.pools" . | fromJsonArray }}
-{{- if and $listener (has "broker" .roles) }}
-{{- range $ordinal := until (int .replicas) }}
-{{- $pod := print $pool.statefulSet "-" $ordinal }}
+{{- $revisions := include "kafka.revisions" . }}
+{{- range $broker := include "kafka.externalBrokers" . | fromJsonArray }}
+{{- $annotations := dict }}
+{{- range $key, $text := $external.annotations }}
+  {{- $_ := set $annotations $key (include "kafka.expand" (dict "text" $text "broker" $broker)) }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ print $pod "-external" | quote }}
+  name: {{ .pod }}-external
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" $ | nindent 4 }}
+    pool: {{ .statefulSet | quote }}
   annotations:
-    # A broker that is being drained still needs its Service.
-    argocd.argoproj.io/sync-options: PruneLast=true
-    {{- range $key, $value := $external.annotations }}
-    {{ quote $key }}: {{ replace "{pod}" $pod $value | quote }}
-    {{- end }}
+    kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
+    kraftlet.dev/settings-revision: {{ $revisions | quote }}
+    # If the broker is removed, the webhook keeps this until the broker is drained.
+    kraftlet.dev/serves: pod/{{ .pod }}
+    {{- include "kafka.annotations" (list $ $annotations) | nindent 4 }}
 spec:
   type: {{ $external.type }}
+  # A broker leads its partitions also while its pod is not ready, as during a restart of the sidecar.
+  publishNotReadyAddresses: true
+  {{- with $external.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
+  {{- with $external.loadBalancerClass }}
+  loadBalancerClass: {{ quote . }}
+  {{- end }}
+  {{- with $external.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges:
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   selector:
-    statefulset.kubernetes.io/pod-name: {{ $pod }}
+    statefulset.kubernetes.io/pod-name: {{ .pod }}
   ports:
-  - name: {{ lower $listener.name | replace "_" "-" | quote }}
+  - name: {{ include "kafka.portName" $listener.name | quote }}
+    targetPort: {{ $listener.port }}
+    {{- if eq $external.type "LoadBalancer" }}
+    port: {{ $listener.advertisedPort | default $listener.port | int }}
+    {{- else }}
     port: {{ $listener.port }}
-    {{- if eq $external.type "NodePort" }}
-    nodePort: {{ add $external.firstNodePort (dig "nodeIds" "first" 0 $pool) $ordinal }}
     {{- end }}
-{{- end }}
-{{- end }}
+    {{- if eq $external.type "NodePort" }}
+    nodePort: {{ add $external.firstNodePort .nodeId }}
+    {{- end }}
 {{- end }}

@@ -8,6 +8,13 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    {{- /* Helm applies a NetworkPolicy before the settings. In an upgrade, settings-check.yaml has tried them. */}}
+    {{- if not .Release.IsUpgrade }}
+    kraftlet.dev/cluster: {{ include "kafka.configMap" . | quote }}
+    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    {{- end }}
+    {{- include "kafka.annotations" (list .) | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
@@ -22,15 +29,11 @@ spec:
     from:
     {{- toYaml . | nindent 4 }}
     {{- end }}
+  # All ports, because nodes with the former settings run until a rolling update ends.
   - from:
     - podSelector:
         matchLabels:
           {{- include "kafka.selectorLabels" . | nindent 10 }}
-    ports:
-    - port: {{ $agentPort }}
-    {{- range .Values.settings.listeners }}
-    - port: {{ .port }}
-    {{- end }}
   # The webhook queries the agents before a pod is evicted, updated or removed.
   - from:
     - namespaceSelector:
@@ -47,4 +50,7 @@ spec:
     {{- if .Values.metrics.jmx }}
     - port: 9404
     {{- end }}
+  {{- with .Values.networkPolicy.extraIngress }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
 {{- end }}

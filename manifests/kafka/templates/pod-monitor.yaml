@@ -1,12 +1,14 @@
 {{- /* For Kafka's own metrics. The chart kraftlet has a PodMonitor for the agents of all clusters. */ -}}
-{{- if .Values.metrics.podMonitor.enabled }}
+{{- if (.Values.metrics.podMonitor).enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "kafka.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- merge (include "kafka.labels" . | fromYaml) (.Values.metrics.podMonitor.labels | default dict) | toYaml | nindent 4 }}
+    {{- mergeOverwrite (include "kafka.labels" . | fromYaml) (.Values.metrics.podMonitor.labels | default dict) | toYaml | nindent 4 }}
+  annotations:
+    {{- include "kafka.annotations" (list .) | nindent 4 }}
 spec:
   selector:
     matchLabels:

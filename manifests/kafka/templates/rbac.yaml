@@ -13,6 +13,8 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    {{- include "kafka.annotations" (list .) | nindent 4 }}
 rules:
 {{- if $usesCertManager }}
 - apiGroups: [cert-manager.io]
@@ -32,12 +34,14 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    {{- include "kafka.annotations" (list .) | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: {{ include "kafka.fullname" . | quote }}
 subjects:
 - kind: ServiceAccount
-  name: {{ include "kafka.fullname" . | quote }}
+  name: {{ include "kafka.serviceAccountName" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}

@@ -1,7 +1,11 @@
+{{- if ne (toString (.Values.serviceAccount).create) "false" }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "kafka.fullname" . | quote }}
+  name: {{ include "kafka.serviceAccountName" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    {{- include "kafka.annotations" (list . (.Values.serviceAccount).annotations) | nindent 4 }}
+{{- end }}

@@ -5,6 +5,10 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    kraftlet.dev/cluster: {{ include "kafka.configMap" . | quote }}
+    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    {{- include "kafka.annotations" (list .) | nindent 4 }}
 spec:
   clusterIP: None
   # The nodes must resolve each other's names before they are ready.
@@ -21,6 +25,10 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    kraftlet.dev/cluster: {{ include "kafka.configMap" . | quote }}
+    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    {{- include "kafka.annotations" (list .) | nindent 4 }}
 spec:
   selector:
     app: {{ include "kafka.fullname" . | quote }}

@@ -1,8 +1,6 @@
-{{- $settings := include "kafka.settings" . | fromJson }}
-{{- $revisions := list }}
-{{- range $settings.pools }}
-  {{- $revisions = append $revisions (include "kafka.revision" (dict "files" $.Files "settings" $settings "pool" .)) }}
-{{- end }}
+{{- /* Argo CD applies the settings one wave before the other objects, so that their refusal ends the sync. */ -}}
+{{- $waveKey := "argocd.argoproj.io/sync-wave" }}
+{{- $wave := sub (get (.Values.commonAnnotations | default dict) $waveKey | atoi) 1 }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -11,8 +9,11 @@ metadata:
   labels:
     {{- include "kafka.labels" . | nindent 4 }}
   annotations:
-    # The webhook admits a new pod template only after the settings that it is for.
-    kraftlet.dev/settings-revision: {{ join "," $revisions | quote }}
+    # The webhook admits new pod templates and ports only after the settings that they are for.
+    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    # By this, the webhook tells a second cluster in the release from a new name for the first.
+    kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
+    {{- include "kafka.annotations" (list . (dict $waveKey (toString $wave)) .Values.settingsAnnotations) | nindent 4 }}
 data:
   cluster.yaml: |
-    {{- toYaml $settings | nindent 4 }}
+    {{- include "kafka.settings" . | fromJson | toYaml | nindent 4 }}

@@ -1,12 +1,13 @@
 {{- /* A StatefulSet for each pool. The webhook adds kraftlet's containers, Kafka's command and the probes to its pods. */ -}}
 {{- $name := include "kafka.fullname" . }}
 {{- $settings := include "kafka.settings" . | fromJson }}
-{{- $image := .Values.image }}
+{{- $profile := include "kafka.imageProfile" . }}
 {{- $secrets := list }}
 {{- range $settings.certificates }}
   {{- with .source.secret }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- end }}
 {{- range $pool := include "kafka.pools" . | fromJsonArray }}
+{{- $jmxOption := include "kafka.jmxOption" (dict "root" $ "pool" $pool) }}
 {{- $ownVariables := list }}
 {{- range .env }}{{ $ownVariables = append $ownVariables .name }}{{ end }}
 ---
@@ -17,10 +18,9 @@ metadata:
   namespace: {{ $.Release.Namespace | quote }}
   labels:
     {{- include "kafka.labels" $ | nindent 4 }}
-  {{- with .annotations }}
+    pool: {{ .statefulSet | quote }}
   annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- include "kafka.annotations" (list $ .annotations) | nindent 4 }}
 spec:
   serviceName: {{ $name | quote }}
   replicas: {{ .replicas }}
@@ -34,44 +34,47 @@ spec:
       labels:
         {{- include "kafka.selectorLabels" $ | nindent 8 }}
         app.kubernetes.io/instance: {{ $.Release.Name | quote }}
-        pool: {{ .statefulSet | toYaml }}
+        pool: {{ .statefulSet | quote }}
         {{- range .roles }}
         {{ . }}: "true"
         {{- end }}
-        {{- with .podLabels }}
+        {{- with mergeOverwrite (.commonLabels | default dict) .podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
         kraftlet.dev/inject: "true"
         kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
-        kraftlet.dev/image-profile: {{ $image.profile }}
+        kraftlet.dev/image-profile: {{ $profile }}
         kraftlet.dev/settings-revision: {{ include "kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) | quote }}
         {{- with $secrets }}
         kraftlet.dev/secrets: {{ join "," . | quote }}
+        {{- end }}
+        {{- with .agentResources }}
+        kraftlet.dev/resources: {{ toJson . | quote }}
         {{- end }}
         {{- with .podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      serviceAccountName: {{ $name | quote }}
-      automountServiceAccountToken: false
+      serviceAccountName: {{ include "kafka.serviceAccountName" $ | quote }}
+      automountServiceAccountToken: {{ ($.Values.serviceAccount).automount | default false }}
       securityContext:
-        {{- $defaults := include "kafka.podSecurityContext" (dict "pool" $pool "profile" $image.profile) | fromYaml }}
+        {{- $defaults := include "kafka.podSecurityContext" (dict "pool" $pool "profile" $profile) | fromYaml }}
         {{- mergeOverwrite $defaults .podSecurityContext | toYaml | nindent 8 }}
-      {{- with $.Values.imagePullSecrets }}
+      {{- with include "kafka.imagePullSecrets" $ }}
       imagePullSecrets:
+      {{- . | nindent 6 }}
+      {{- end }}
+      {{- with .initContainers }}
+      initContainers:
       {{- toYaml . | nindent 6 }}
       {{- end }}
       containers:
       - name: kafka
-        image: {{ print $image.repository ":" ($image.tag | default $settings.kafkaVersion) | quote }}
-        imagePullPolicy: {{ $image.pullPolicy }}
+        image: {{ include "kafka.image" $ | quote }}
+        imagePullPolicy: {{ $.Values.image.pullPolicy }}
         resources:
-          requests:
-            cpu: {{ .cpu | quote }}
-            memory: {{ .memory }}
-          limits:
-            memory: {{ .memory }}
+          {{- toYaml .resources | nindent 10 }}
         securityContext:
           {{- mergeOverwrite (include "kafka.securityContext" . | fromYaml) .securityContext | toYaml | nindent 10 }}
         {{- if $.Values.metrics.jmx }}
@@ -87,9 +90,18 @@ spec:
         {{- end }}
         {{- if and $.Values.metrics.jmx (not (has "KAFKA_OPTS" $ownVariables)) }}
         - name: KAFKA_OPTS
-          value: -javaagent:/opt/jmx-agent.jar=9404:/opt/jmx-rules.yaml
+          value: {{ $jmxOption | quote }}
         {{- end }}
-        {{- with .env }}
+        {{- range .env }}
+        {{- if and $.Values.metrics.jmx (eq .name "KAFKA_OPTS") (not (regexMatch "-javaagent:[^ ]*9404" (.value | default ""))) }}
+        - name: KAFKA_OPTS
+          value: {{ list .value $jmxOption | compact | join " " | quote }}
+        {{- else }}
+        {{- list . | toYaml | nindent 8 }}
+        {{- end }}
+        {{- end }}
+        {{- with .envFrom }}
+        envFrom:
         {{- toYaml . | nindent 8 }}
         {{- end }}
         volumeMounts:
@@ -98,6 +110,9 @@ spec:
         {{- with .volumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+      {{- with .extraContainers }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       {{- with .volumes }}
       volumes:
       {{- toYaml . | nindent 6 }}
@@ -158,6 +173,11 @@ spec:
         requests:
           storage: {{ .storage }}
       {{- with .storageClassName }}
-      storageClassName: {{ quote . }}
+      storageClassName: {{ eq . "-" | ternary "" . | quote }}
       {{- end }}
+  {{- range .extraVolumeClaimTemplates }}
+  - apiVersion: v1
+    kind: PersistentVolumeClaim
+    {{- pick . "metadata" "spec" | toYaml | nindent 4 }}
+  {{- end }}
 {{- end }}

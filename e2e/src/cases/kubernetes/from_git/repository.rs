@@ -59,7 +59,7 @@ impl GitRepository {
 
     pub(super) fn rename_config_map(&self) -> Result<()> {
         let file = self.chart.join("templates/_helpers.tpl");
-        let definition = r#"define "kafka.configMap" }}{{ .Release.Name }}"#;
+        let definition = r#"define "kafka.configMap" }}{{ include "kafka.fullname" . }}"#;
         Ok(fs::write(&file, fs::read_to_string(&file)?.replace(definition, &format!("{definition}-renamed")))?)
     }
 

@@ -1,0 +1,118 @@
+# What people write into the values of manifests/kafka, for the release `events`. `refusal` is a text in Helm's error. `want` has values
+# in the objects after `kraftlet inject`, by kind, name and JSON pointer. POD stands for StatefulSet/events/spec/template.
+
+# Images
+- values: {image: {repository: bitnamilegacy/kafka, tag: 4.4.0-debian-12-r1}}
+  want: {POD/spec/containers/0/command/0: /opt/bitnami/kafka/bin/kafka-server-start.sh, POD/spec/securityContext/runAsUser: 1001}
+- values: {image: {repository: mirror.example.com/cp-kafka, tag: 8.4.0}}
+  want: {POD/spec/containers/0/command/0: /usr/bin/kafka-server-start}
+- values: {image: {repository: gcp-project/own}}
+  want: {POD/spec/containers/0/command/0: /opt/kafka/bin/kafka-server-start.sh}
+- values: {image: {registry: "[2001:db8::1]:5000", digest: "sha256:0a"}}
+  want: {POD/spec/containers/0/image: "[2001:db8::1]:5000/apache/kafka@sha256:0a"}
+- values:
+    global: {imageRegistry: mirror.example.com/, imagePullSecrets: [a]}
+    image: {repository: other.example.com/apache/kafka, pullSecrets: [{name: a}, b]}
+  want: {POD/spec/containers/0/image: "mirror.example.com/apache/kafka:4.4.0", POD/spec/imagePullSecrets: [{name: a}, {name: b}]}
+- {values: {image: {repository: confluentinc/cp-kafka}}, refusal: want image.tag}
+- {values: {image: {repository: confluentinc/confluent-local}}, refusal: want image.profile}
+- {values: {image: {repository: apache/kafka-native}}, refusal: neither a JVM}
+- {values: {image: {profile: confluent}}, refusal: want image.repository}
+- {values: {image: {tag: "sha256:0a"}}, refusal: /image/tag}
+- {values: {image: "apache/kafka:4.4.0"}, refusal: "want image: {repository: apache/kafka, tag: \"4.4.0\"}"}
+
+# Names and metadata
+- values: {fullnameOverride: orders}
+  want: {StatefulSet/orders/spec/serviceName: orders, Service/events/kind: null, ServiceAccount/events/kind: null}
+- values: {nameOverride: kafka, enabled: true}
+  want: {Service/events-kafka-bootstrap/spec/selector/app: events-kafka}
+- values: {fullnameOverride: "no"}
+  want: {StatefulSet/no/spec/selector/matchLabels: {app: "no", pool: "no"}}
+- {values: {enabled: false}, refusal: "condition: kraftlet-kafka.enabled"}
+- values: {commonLabels: {team: "1"}, commonAnnotations: {note: "a\n---\nkind: Secret", argocd.argoproj.io/sync-wave: "3"}}
+  want:
+    POD/metadata/labels/team: "1"
+    PodDisruptionBudget/events/metadata/labels/team: "1"
+    StatefulSet/events/spec/volumeClaimTemplates/0/metadata: {name: data}
+    Service/events/metadata/annotations/note: "a\n---\nkind: Secret"
+    ConfigMap/events/metadata/annotations/argocd.argoproj.io~1sync-wave: "2"
+- values: {annotations: {argocd.argoproj.io/sync-options: Delete=false}}
+  want: {StatefulSet/events/metadata/annotations/argocd.argoproj.io~1sync-options: "Delete=false,PruneLast=true"}
+- {values: {commonLabels: {app: shop}}, refusal: commonLabels.app has no effect}
+- {values: {podLabels: {team: two words}}, refusal: /podLabels/team}
+
+# The service account
+- values: {serviceAccount: {annotations: {role: tiering}}}
+  want: {ServiceAccount/events/metadata/annotations/role: tiering}
+- values: {serviceAccount: {create: false, name: own}, settings: {agent: {events: true}}}
+  want: {POD/spec/serviceAccountName: own, RoleBinding/events/subjects/0/name: own, ServiceAccount/own/kind: null}
+- {values: {serviceAccount: {create: false}}, refusal: want serviceAccount.name}
+
+# Resources
+- values: {resources: {limits: {cpu: 2, memory: 2Gi}}, agentResources: {requests: {cpu: 50m, memory: 32Mi}, limits: {cpu: 1}}}
+  want:
+    POD/spec/containers/0/resources: {requests: {cpu: 500m, memory: 2Gi}, limits: {cpu: 2, memory: 2Gi}}
+    POD/spec/initContainers/0/resources: {requests: {cpu: 50m, memory: 32Mi}, limits: {cpu: 1, memory: 64Mi}}
+- values: {resources: {limits: {memory: 8Gi}}, pools: [{roles: [broker, controller], memory: 2Gi}]}
+  want: {POD/spec/containers/0/resources/limits/memory: 2Gi}
+- {values: {resources: {limits: {cpu: 0.4}}}, refusal: requests 500m of cpu}
+- {values: {resources: {requests: {memory: 1Gi}, limits: {memory: 1G}}}, refusal: requests 1Gi of memory}
+- {values: {memory: 2Gi, resources: {limits: {memory: 3Gi}}}, refusal: memory has no effect}
+
+# Pools, containers and disks
+- values:
+    podAnnotations: {kraftlet.dev/user: assigned}
+    nodeSelector: {disk: fast}
+    env: [{name: A, value: common}, {name: B, value: common}]
+    pools: [{roles: [broker, controller], podAnnotations: {a: b}, nodeSelector: {}, env: [{name: A, value: own}]}]
+  want:
+    POD/spec/securityContext/runAsUser: null
+    POD/spec/nodeSelector: null
+    POD/spec/containers/0/env/1: {name: B, value: common}
+    POD/spec/containers/0/env/2: {name: A, value: own}
+- values: {initContainers: [{name: first, image: a}], extraContainers: [{name: logs, image: b}], envFrom: [{secretRef: {name: c}}]}
+  want: {POD/spec/initContainers/0/name: first, POD/spec/containers/1/name: logs, POD/spec/containers/0/envFrom/0/secretRef/name: c}
+- values: {storageClassName: "-"}
+  want: {StatefulSet/events/spec/volumeClaimTemplates/0/spec/storageClassName: ""}
+- {values: {volumes: [{name: data, persistentVolumeClaim: {claimName: restored}}]}, refusal: a claim with the name data-events-0}
+- {values: {volumeMounts: [{name: typo, mountPath: /a}]}, refusal: volumeMounts names typo}
+- {values: {extraContainers: [{name: kraftlet, image: a}]}, refusal: a second container kraftlet}
+- values: {extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [], resources: {}}}]}
+  refusal: no container mounts the claim b
+
+# External access
+- values:
+    external: {listener: OUT, type: ClusterIP, parentRefs: [{name: kafka}]}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "b{nodeId}.example.com", advertisedPort: 443}]
+  want:
+    Service/events-1-external/spec/type: ClusterIP
+    Service/events-1-external/spec/publishNotReadyAddresses: true
+    TLSRoute/events-1/spec/hostnames: [b1.example.com]
+    TLSRoute/events-1/spec/rules/0/backendRefs: [{name: events-1-external, port: 9094}]
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  want: {Service/events-2-external/spec/ports: [{name: out, port: 443, targetPort: 9094}]}
+- {values: {external: {listener: CLIENT, type: LoadBalancer}}, refusal: want an advertisedHost}
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com}]
+  refusal: two brokers would advertise kafka.example.com
+- values:
+    external: {listener: OUT}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{30100+nodeId}"}]
+    pools: [{roles: [broker, controller], nodeIds: {first: 3000}}]
+  refusal: the node port 33100
+- values:
+    external: {listener: OUT, firstNodePort: 27100}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{27100+nodeId}"}]
+    pools: [{roles: [broker, controller], nodeIds: {first: 3000}}]
+  want: {Service/events-1-external/spec/ports/0/nodePort: 30101}
+
+# Kafka's own metrics
+- values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: -Da=b}]}
+  want:
+    POD/spec/containers/0/env/1/value: -Da=b -javaagent:/run/kraftlet/jmx-agent.jar=9404:/run/kraftlet/jmx-rules.yaml
+    POD/spec/initContainers/0/env/8: {name: KRAFTLET_JMX_EXPORTER, value: /usr/share/kraftlet}
+- values: {metrics: {jmx: true}, image: {repository: team/kafka-with-jmx}}
+  want: {POD/spec/containers/0/env/1/value: "-javaagent:/opt/jmx-agent.jar=9404:/opt/jmx-rules.yaml", POD/spec/initContainers/0/env/8: null}

@@ -1,0 +1,29 @@
+{{- /* The files of this folder refuse values that the schema cannot judge. They render no object. */ -}}
+
+{{- if eq (toString .Values.enabled) "false" }}
+  {{- fail (printf "enabled has no effect; want \"condition: %s.enabled\" in the dependencies of the parent chart" .Chart.Name) }}
+{{- end }}
+
+{{- $name := include "kafka.fullname" . }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
+  {{- fail (printf "%s cannot be the name of a Service; want a release name that begins with a letter and has no dots, or fullnameOverride" $name) }}
+{{- end }}
+
+{{- $peers := list }}
+{{- range include "kafka.listeners" . | fromJsonArray }}{{ $peers = concat $peers .for | default list }}{{ end }}
+{{- range list "controllers" "brokers" "clients" }}
+  {{- if not (has . $peers) }}
+    {{- fail (printf "settings.listeners has no listener for %s; that list replaces the default one, and extraListeners adds to it" .) }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.serviceAccount }}
+  {{- if eq (toString .create) "false" }}
+    {{- if not .name }}{{ fail "serviceAccount.create is false; want serviceAccount.name of an existing one" }}{{ end }}
+    {{- if .annotations }}{{ fail "serviceAccount.annotations has no effect, because serviceAccount.create is false" }}{{ end }}
+  {{- end }}
+{{- end }}
+
+{{- if and (.Values.metrics.podMonitor).enabled (not .Values.metrics.jmx) }}
+  {{- fail "metrics.podMonitor has no effect without metrics.jmx; the chart kraftlet has one for the agents" }}
+{{- end }}

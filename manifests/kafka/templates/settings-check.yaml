@@ -1,0 +1,21 @@
+{{- /* After a refused object, Helm applies the others. So this hook first shows the new settings to the webhook, which judges them as a
+change of the stored ones. If it refuses, Helm has changed nothing. */ -}}
+{{- if .Release.IsUpgrade }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "kafka.configMap" . }}.check
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "kafka.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    kraftlet.dev/replaces: {{ include "kafka.configMap" . | quote }}
+    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
+    {{- include "kafka.annotations" (list . .Values.settingsAnnotations) | nindent 4 }}
+data:
+  cluster.yaml: |
+    {{- include "kafka.settings" . | fromJson | toYaml | nindent 4 }}
+{{- end }}
