@@ -84,6 +84,13 @@ pub(crate) fn next_step(
     if has_old_expired { CaReplacementStep::RemoveOld } else { CaReplacementStep::Wait }
 }
 
+/// Whether the next CA was created at a time at which the current one was not valid. It then signs at once, although
+/// the cause may be a wrong clock.
+pub(crate) fn is_abrupt(state: &CaReplacementState) -> bool {
+    let lifetime = state.signing.not_before..state.signing.not_after;
+    state.next.is_some_and(|next| !lifetime.contains(&next.validity.not_before))
+}
+
 /// The new value of `leaves_until` for a leaf that expires at `not_after`; `None` if the old one covers it.
 ///
 /// Each change is a write to the API server, so the new value is later by half of the leaf's lifetime, and by at most

@@ -6,8 +6,9 @@
 //! | `ca.crt` | the trust anchors, if they are not `tls.crt`; only with a user's own CA |
 //! | `client-roots.crt` | the CAs above the trust anchors, which only clients get; only with a user's own CA |
 //! | `next.crt`, `next.key` | the CA that will replace it |
-//! | `old.crt` | earlier CAs, until their last leaf has expired |
-//! | `former.crt`, `former.key` | the CA of the last tenant with these names, which is not used ([`TENANT`]) |
+//! | `old.crt`, `old.key` | earlier CAs, until their last leaf has expired |
+//! | `earlier-cluster-ids` | the clusters for which the CA has signed before that of [`TENANT`], the latest first |
+//! | `former.crt`, `former.key` | a CA that 0.3.0 has set aside; the signer moves it to a Secret of its own |
 //!
 //! Secrets that the signer creates have the annotation [`CA_ANNOTATION`]. All others are CAs that users provide:
 //! they are used as they are and never written. To replace such a CA, a user keeps both in `ca.crt` for a while.
@@ -81,6 +82,12 @@ pub(crate) const OLD_UNTIL: &str = "kraftlet.dev/old-until";
 /// The `clusterId` and the uid of the namespace for which the CA signs, with a space between them.
 pub(crate) const TENANT: &str = "kraftlet.dev/tenant";
 
+/// It is a key and no annotation, because 0.3.0 would pass an unknown annotation on to the next tenant.
+pub(crate) const EARLIER_CLUSTER_IDS: &str = "earlier-cluster-ids";
+
+/// Set by a person: the Secret of a CA that was set aside, and shall sign again. The signer removes it.
+pub(crate) const RESTORE: &str = "kraftlet.dev/restore";
+
 pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
     check_format(secret)?;
     let SecretMetadata { name, labels, annotations, .. } = &secret.metadata;
@@ -146,6 +153,14 @@ pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
     })
 }
 
+/// The ids of the clusters for which the CA has signed, the latest first. Empty if no tenant is recorded.
+pub(crate) fn cluster_ids(secret: &CaSecret) -> Vec<&str> {
+    let tenant = secret.metadata.annotations.get(TENANT).and_then(|tenant| tenant.split_once(' '));
+    let Some((latest, _)) = tenant else { return Vec::new() };
+    let earlier = secret.data.get(EARLIER_CLUSTER_IDS).and_then(|ids| str::from_utf8(ids.expose()).ok());
+    std::iter::once(latest).chain(earlier.unwrap_or_default().lines()).collect()
+}
+
 /// Refuses a format of a newer release: its keys and annotations may have another meaning.
 pub(crate) fn check_format(secret: &CaSecret) -> Result<(), ReportedError> {
     match secret.metadata.annotations.get(FORMAT) {
@@ -198,11 +213,20 @@ pub(crate) fn with_next_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> C
     secret
 }
 
-/// Lets the next CA sign. The current one stays trusted until its last leaf has expired.
+pub(crate) fn without_next_ca(mut secret: CaSecret) -> CaSecret {
+    secret.data.remove("next.crt");
+    secret.data.remove("next.key");
+    secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
+    secret
+}
+
+/// Lets the next CA sign. The current one stays trusted, and keeps its key, until its last leaf has expired.
 pub(crate) fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementState, now: SystemTime) -> CaSecret {
-    let mut old = secret.data.remove("tls.crt").map(|pem| pem.expose().to_vec()).unwrap_or_default();
-    old.extend_from_slice(secret.data.remove("old.crt").unwrap_or_default().expose());
-    secret.data.insert("old.crt".to_owned(), SecretBytes::new(old));
+    for (from, to) in [("tls.crt", "old.crt"), ("tls.key", "old.key")] {
+        let current = secret.data.remove(from).unwrap_or_default();
+        let earlier = secret.data.remove(to).unwrap_or_default();
+        secret.data.insert(to.to_owned(), SecretBytes::new([current.expose(), earlier.expose()].concat()));
+    }
     for (from, to) in [("next.crt", "tls.crt"), ("next.key", "tls.key")] {
         if let Some(value) = secret.data.remove(from) {
             secret.data.insert(to.to_owned(), value);
@@ -216,6 +240,7 @@ pub(crate) fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementSt
 
 pub(crate) fn without_old_cas(mut secret: CaSecret) -> CaSecret {
     secret.data.remove("old.crt");
+    secret.data.remove("old.key");
     secret.metadata.annotations.remove(OLD_UNTIL);
     secret
 }
@@ -247,7 +272,7 @@ fn next_certificate(secret: &CaSecret) -> Option<Certificate> {
     CertificateAuthority::new(certificate.clone(), key).is_ok().then_some(certificate)
 }
 
-fn certificates(secret: &CaSecret, key: &str) -> Result<Vec<Certificate>, ReportedError> {
+pub(crate) fn certificates(secret: &CaSecret, key: &str) -> Result<Vec<Certificate>, ReportedError> {
     Ok(parse_value(secret, key, "certificate", pki::parse_public_pem)?.unwrap_or_default())
 }
 
@@ -265,6 +290,11 @@ impl IssuingCa {
     /// The signer records stages only for CAs that it has created.
     pub fn origin(&self) -> CaOrigin {
         if self.replacement_state.is_some() { CaOrigin::OfOneCluster } else { CaOrigin::Brought }
+    }
+
+    /// The uid of the namespace for which the CA signs, if that is recorded.
+    pub(crate) fn namespace_uid(&self) -> Option<&str> {
+        self.tenant.split_once(' ').map(|(_, uid)| uid)
     }
 
     pub fn chain_pem(&self, leaf: &Certificate) -> String {
@@ -346,13 +376,16 @@ mod tests {
         assert_eq!(subjects(&both), ["CN=CA 1", "CN=CA 2"]);
         let mut both = both;
         both.metadata.annotations.insert(ALLOWED_NAMES.to_owned(), ".example.com".to_owned());
+        let first_key = both.data["tls.key"].clone();
         // As the API server returns it.
         let text = serde_json::to_string(&with_next_ca_signing(both, &state, now)).unwrap();
         let new: CaSecret = serde_json::from_str(&text).unwrap();
         assert_eq!(subjects(&new), ["CN=CA 2", "CN=CA 1"]);
         let state = parse_ca_secret(&new).unwrap().replacement_state.unwrap();
         assert_eq!((state.leaves_until, state.next, state.old_until), (None, None, Some(later)));
+        assert_eq!(new.data["old.key"], first_key);
         let last = without_old_cas(new);
+        assert!(last.data.keys().eq(["tls.crt", "tls.key"]));
         assert_eq!(subjects(&last), ["CN=CA 2"]);
         assert_eq!(parse_ca_secret(&last).unwrap().replacement_state.unwrap().old_until, None);
         assert_eq!(parse_ca_secret(&last).unwrap().allowed_names, ".example.com");

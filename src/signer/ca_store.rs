@@ -19,15 +19,17 @@ use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePat
 use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, generate_key, random_serial};
 use crate::program::{InvolvedObject, NewEvent, ServingCertificate};
 use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
-use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE};
-use crate::signer::ca_tenant::{CaTenant, TenantStep, with_ca_of_new_tenant};
+use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, RESTORE};
+use crate::signer::ca_tenant::CaTenant;
+use crate::signer::former_ca::FormerCa;
+use crate::signer::former_ca_store::FormerCaStore;
 use crate::signer::lost_cas::LostCas;
 use crate::signer::objects::{CaOwner, CaSecret, NamespaceObject, SecretKeys};
-use crate::signer::policy::ClusterSigningPolicy;
+use crate::signer::policy::{CaOrigin, ClusterSigningPolicy};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
 use crate::signer::trust_publisher::TrustPublisher;
-use crate::signer::{ca_recovery, ca_replacement, ca_secret};
+use crate::signer::{ca_recovery, ca_replacement, ca_secret, former_ca};
 
 #[derive(Debug)]
 pub struct CaStore {
@@ -50,6 +52,7 @@ pub struct CaStore {
     /// When a namespace was found to have the maximum number of CAs: to count them, all have to be listed.
     full_namespaces: Mutex<BTreeMap<String, Instant>>,
     publisher: TrustPublisher,
+    former_cas: FormerCaStore,
     lost: Mutex<LostCas>,
     /// PEM: the trust anchors of the signer's own CA, as they were read last.
     serving_anchors: Mutex<Option<String>>,
@@ -75,6 +78,8 @@ const SERVING_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 const CA_SECRET: &str = "the Secret with the CA";
 
+const UNKNOWN_TENANT: &str = "an earlier CA is set aside, and its cluster is unknown";
+
 impl CaStore {
     /// `api` has the signer's own namespace; the Secrets are in `namespace`. Completed steps are sent to `events`.
     pub fn new(
@@ -87,6 +92,7 @@ impl CaStore {
     ) -> Self {
         Self {
             publisher: TrustPublisher::new(api.clone(), signer_name, namespace),
+            former_cas: FormerCaStore(api.with_namespace(namespace)),
             api,
             signer_name: signer_name.to_owned(),
             namespace: namespace.to_owned(),
@@ -171,31 +177,29 @@ impl CaStore {
     /// To be called before [`Self::issuing_ca`] for a pod. Afterwards the CA is not that of a former tenant.
     pub async fn admit_tenant(&self, owner: &CaOwner, cluster_id: &str) -> Result<(), SignerRefusal> {
         let CaOwner::Cluster { namespace, .. } = owner else { return Ok(()) };
-        let read = async { self.api.get::<NamespaceObject>(&ApiResource::NAMESPACES.cluster_scoped(namespace)?).await };
-        let read = read.await.map_err(SignerRefusal::api_error("the namespace"));
-        let tenant =
-            CaTenant { cluster_id, namespace_uid: read.as_ref().ok().map(|found| found.metadata.uid.as_str()) };
-        let is_known = |(ca, read_at): &(Arc<IssuingCa>, Instant)| {
-            read_at.elapsed() < CACHE_TTL && tenant.next_step(ca) == TenantStep::Keep
-        };
+        let uid = self.namespace_uid(namespace).await;
+        let tenant = CaTenant { cluster_id, namespace_uid: uid.as_deref().ok() };
+        let is_known =
+            |(ca, read_at): &(Arc<IssuingCa>, Instant)| read_at.elapsed() < CACHE_TTL && tenant.is_admitted(ca);
         if lock(&self.cache).get(owner).is_some_and(is_known) {
             return Ok(());
         }
         let _lock = self.lock_owner(owner).await;
-        let (secret, issuer) = self.read_or_create(owner).await?;
-        match tenant.next_step(&issuer) {
-            TenantStep::Keep => return Ok(()),
-            TenantStep::Refuse => return read.map(drop),
-            TenantStep::Record => drop(self.replace(&tenant.recorded_in(secret)).await?),
-            TenantStep::ReplaceCa => {
-                self.replace(&tenant.recorded_in(with_ca_of_new_tenant(secret, &self.new_ca(owner)?))).await?;
-                let message = "the CA was that of another cluster in a former namespace; this one has a new CA";
-                tracing::warn!(reason = Reason::CaReplaced.name(), ca = %owner, "CA {owner}: {message}");
-                self.queue_ca_event(owner, EventType::Warning, Reason::CaReplaced, message);
-            }
+        let (secret, issuer) = self.read_for_tenant(owner, &tenant).await?;
+        if tenant.is_admitted(&issuer) {
+            // The cache may still have the CA of the tenant before a restore of the Secret.
+            lock(&self.cache).retain(|cached, (ca, _)| cached != owner || tenant.is_admitted(ca));
+            return Ok(());
         }
+        if tenant.namespace_uid.is_none() {
+            return uid.map(drop);
+        }
+        // A write can take effect although it fails.
         lock(&self.cache).remove(owner);
-        Ok(())
+        if tenant.owns(&secret) {
+            return self.replace(&tenant.recorded_in(secret)).await.map(drop);
+        }
+        self.admit_other_cluster(owner, &tenant, (secret, issuer)).await
     }
 
     /// Refuses if there is no such CA. [`Self::issuing_ca`] would create one, which no node trusts.
@@ -226,7 +230,10 @@ impl CaStore {
         // A user may have deleted the published objects.
         lock(&self.cache).remove(owner);
         let apply = async {
-            if let Some(found) = self.find(owner).await? {
+            let Some(found) = self.find(owner).await? else { return Ok(()) };
+            let found = self.restore_on_order(owner, found).await?;
+            let found = self.move_embedded_ca(owner, found).await?;
+            if !self.awaits_tenant(owner, &found.1).await? {
                 let (_, issuer) = self.apply_due_steps(owner, found).await?;
                 self.insert_cached(owner, issuer);
             }
@@ -296,6 +303,10 @@ impl CaStore {
             let (changed, reason, message) = match ca_replacement::next_step(&state, &self.schedule, now) {
                 CaReplacementStep::Wait => break,
                 CaReplacementStep::CreateNext => {
+                    if secret.data.contains_key("next.key") {
+                        self.keep_copy(owner, &secret, "the next CA is damaged or not valid yet, and is replaced")
+                            .await?;
+                    }
                     let message = "a new CA has been created, and will be trusted beside the current one";
                     (ca_secret::with_next_ca(secret, &self.new_ca(owner)?), Reason::NextCaCreated, message.to_owned())
                 }
@@ -307,6 +318,11 @@ impl CaStore {
                     (ca_secret::with_time(secret, NEXT_TRUSTED_SINCE, now), Reason::NextCaTrusted, message)
                 }
                 CaReplacementStep::SignWithNext => {
+                    if ca_replacement::is_abrupt(&state) {
+                        let current = ca_secret::without_next_ca(secret.clone());
+                        self.keep_copy(owner, &current, "it is not valid by the signer's clock, and is replaced")
+                            .await?;
+                    }
                     let message = "the new CA signs; the old one is trusted until its last leaf has expired";
                     (ca_secret::with_next_ca_signing(secret, &state, now), Reason::NextCaActive, message.to_owned())
                 }
@@ -540,6 +556,173 @@ impl CaStore {
         known.insert(owner.clone(), (Arc::clone(&ca), Instant::now()));
         ca
     }
+}
+
+/// The steps that set a CA aside, or let it return. The caller holds the lock of the owner.
+impl CaStore {
+    /// [`Self::read_or_create`], except that a missing Secret gets the CA that was set aside for this tenant.
+    async fn read_for_tenant(&self, owner: &CaOwner, tenant: &CaTenant<'_>) -> Result<StoredCa, SignerRefusal> {
+        let loss = match self.find(owner).await {
+            Ok(Some(found)) => return Ok(found),
+            Ok(None) => None,
+            Err(refusal) if refusal.reason() == Reason::CaLost => Some(refusal),
+            Err(refusal) => return Err(refusal),
+        };
+        let former = self.former_cas.list(owner).await?;
+        let published = self.publisher.observe_in_namespace(owner).await?;
+        let own = tenant.find_own(&former, published.as_ref());
+        // If the cluster trusts another CA, that one is lost, and an earlier one is no substitute.
+        let Some(own) = own.filter(|ca| published.is_none_or(|published| ca.is_in(&published))) else {
+            return match loss {
+                Some(refusal) => Err(refusal),
+                None => self.read_or_create(owner).await,
+            };
+        };
+        let empty = ca_secret::in_current_format(CaSecret::empty(&self.namespace, &owner.to_string()));
+        let secret = own.returned_to(empty);
+        check_usable(own, &secret)?;
+        let created = parse(self.api.create(&self.secret_path(&secret.metadata.name)?.collection(), &secret).await)?;
+        self.finish_return(owner, own).await;
+        Ok(created)
+    }
+
+    /// Admits a cluster for which the present CA has not signed, by the table of [`crate::signer::ca_tenant`].
+    async fn admit_other_cluster(
+        &self,
+        owner: &CaOwner,
+        tenant: &CaTenant<'_>,
+        found: StoredCa,
+    ) -> Result<(), SignerRefusal> {
+        let (secret, issuer) = self.move_embedded_ca(owner, found).await?;
+        let former = self.former_cas.list(owner).await?;
+        let published = self.publisher.observe_in_namespace(owner).await?;
+        // The signer itself may have published the present CA there, so that shows nothing.
+        let published = published.filter(|published| !published.has_any_of(&issuer.anchors));
+        if let Some(own) = tenant.find_own(&former, published.as_ref()) {
+            let changed = tenant.recorded_in(own.returned_to(secret.clone()));
+            return self.exchange(owner, &secret, own, &changed).await.map(drop);
+        }
+        if issuer.namespace_uid() == tenant.namespace_uid {
+            self.replace(&tenant.recorded_in(secret)).await?;
+        } else {
+            let copy = FormerCa::copy_of(owner, &secret, SystemTime::now());
+            former_ca::check_room(owner, &former, &copy)?;
+            self.former_cas.store(&copy).await?;
+            let changed = ca_secret::with_first_ca(former_ca::without_ca(secret), &self.new_ca(owner)?);
+            self.replace(&tenant.recorded_in(changed)).await?;
+            let message = format!(
+                "the CA was that of another cluster in a former namespace; this one has a new CA, and Secret {} keeps \
+                 the earlier one until its clusterId returns",
+                copy.name()
+            );
+            self.warn(owner, Reason::CaReplaced, &message);
+        }
+        if let Some(unclaimed) = former.iter().find(|ca| ca.cluster_ids().is_empty()) {
+            self.report_set_aside(owner, unclaimed, UNKNOWN_TENANT);
+        }
+        Ok(())
+    }
+
+    /// Carries out the annotation [`RESTORE`]. A wrong one is removed too, or it could take effect for a later tenant.
+    async fn restore_on_order(&self, owner: &CaOwner, found: StoredCa) -> Result<StoredCa, SignerRefusal> {
+        if found.1.origin() == CaOrigin::Brought || !found.0.metadata.annotations.contains_key(RESTORE) {
+            return Ok(found);
+        }
+        let (mut secret, _) = self.move_embedded_ca(owner, found).await?;
+        let name = secret.metadata.annotations.remove(RESTORE).unwrap_or_default();
+        let former = self.former_cas.list(owner).await?;
+        if let Some(ordered) = former.iter().find(|ca| ca.name() == name) {
+            return self.exchange(owner, &secret, ordered, &ordered.ordered_into(&secret)).await;
+        }
+        let message = format!("{RESTORE} is ignored, because Secret {name:.64} has no earlier CA of {owner}");
+        self.warn(owner, Reason::CaOrderMismatch, &message);
+        self.replace(&secret).await
+    }
+
+    /// Sets the `present` CA aside, and writes the `changed` Secret, which has the `returning` one. That needs no room.
+    async fn exchange(
+        &self,
+        owner: &CaOwner,
+        present: &CaSecret,
+        returning: &FormerCa,
+        changed: &CaSecret,
+    ) -> Result<StoredCa, SignerRefusal> {
+        check_usable(returning, changed)?;
+        self.former_cas.store(&FormerCa::copy_of(owner, present, SystemTime::now())).await?;
+        let stored = self.replace(changed).await?;
+        self.finish_return(owner, returning).await;
+        Ok(stored)
+    }
+
+    async fn finish_return(&self, owner: &CaOwner, returned: &FormerCa) {
+        self.former_cas.release(returned).await;
+        let message = format!("the CA that was set aside in Secret {} signs again", returned.name());
+        tracing::info!(reason = Reason::CaRestored.name(), ca = %owner, "CA {owner}: {message}");
+        self.queue_ca_event(owner, EventType::Normal, Reason::CaRestored, &message);
+    }
+
+    /// Moves `former.key` to a Secret of its own, where a signer of 0.3.0 does not overwrite it after a rollback.
+    async fn move_embedded_ca(
+        &self,
+        owner: &CaOwner,
+        (mut secret, issuer): StoredCa,
+    ) -> Result<StoredCa, SignerRefusal> {
+        if issuer.origin() == CaOrigin::Brought {
+            return Ok((secret, issuer));
+        }
+        let Some(embedded) = FormerCa::take_embedded(owner, &mut secret, SystemTime::now()) else {
+            return Ok((secret, issuer));
+        };
+        // A copy that exists already may have the tenant.
+        if self.former_cas.list(owner).await?.iter().all(|ca| ca.name() != embedded.name()) {
+            self.former_cas.store(&embedded).await?;
+            self.report_set_aside(owner, &embedded, UNKNOWN_TENANT);
+        }
+        self.replace(&secret).await
+    }
+
+    /// To be called before a step that removes a key without a regular rotation.
+    async fn keep_copy(&self, owner: &CaOwner, secret: &CaSecret, cause: &str) -> Result<(), SignerRefusal> {
+        let copy = FormerCa::copy_of(owner, secret, SystemTime::now());
+        former_ca::check_room(owner, &self.former_cas.list(owner).await?, &copy)?;
+        self.former_cas.store(&copy).await?;
+        self.report_set_aside(owner, &copy, cause);
+        Ok(())
+    }
+
+    /// Whether the namespace was created again, with the trust anchors of another CA. These show which cluster has
+    /// returned, so they are not overwritten before its first request.
+    async fn awaits_tenant(&self, owner: &CaOwner, issuer: &IssuingCa) -> Result<bool, SignerRefusal> {
+        let CaOwner::Cluster { namespace, .. } = owner else { return Ok(false) };
+        let Some(recorded) = issuer.namespace_uid() else { return Ok(false) };
+        if issuer.origin() == CaOrigin::Brought || !self.namespace_uid(namespace).await.is_ok_and(|uid| uid != recorded)
+        {
+            return Ok(false);
+        }
+        let published = self.publisher.observe_in_namespace(owner).await?;
+        Ok(published.is_some_and(|published| !published.has_any_of(&issuer.anchors)))
+    }
+
+    async fn namespace_uid(&self, namespace: &str) -> Result<String, SignerRefusal> {
+        let read = async { self.api.get::<NamespaceObject>(&ApiResource::NAMESPACES.cluster_scoped(namespace)?).await };
+        Ok(read.await.map_err(SignerRefusal::api_error("the namespace"))?.metadata.uid)
+    }
+
+    fn report_set_aside(&self, owner: &CaOwner, ca: &FormerCa, cause: &str) {
+        let message = format!("{cause}; only if this cluster needs that CA again, run: {}", ca.restore_command(owner));
+        self.warn(owner, Reason::CaSetAside, &message);
+    }
+
+    fn warn(&self, owner: &CaOwner, reason: Reason, message: &str) {
+        tracing::warn!(reason = reason.name(), ca = %owner, "CA {owner}: {message}");
+        self.queue_ca_event(owner, EventType::Warning, reason, message);
+    }
+}
+
+/// Refuses to write a Secret in which the `returning` CA could not sign.
+fn check_usable(returning: &FormerCa, changed: &CaSecret) -> Result<(), SignerRefusal> {
+    let message = format!("the CA in Secret {} cannot return; restore that Secret, or delete it", returning.name());
+    ca_secret::parse_ca_secret(changed).map(drop).map_err(|error| SignerRefusal::unusable_ca(error.context(message)))
 }
 
 fn ca_selector() -> String {

@@ -1,21 +1,24 @@
 //! Which cluster a CA was made for.
 //!
 //! The Secret of a CA has the names of a namespace and a cluster, and outlives both. Whoever gets these names next must
-//! not get that CA: the former tenant may have certificates of it that are super users.
+//! not get that CA: the former tenant may have certificates of it that are super users. The first row that fits applies:
 //!
-//! | `clusterId` | uid of the namespace | it is | the CA |
-//! |---|---|---|---|
-//! | the same | any | the same cluster, perhaps restored from a backup | stays |
-//! | another | the same | a new cluster of the same tenant | stays |
-//! | another | another | another tenant | is replaced |
+//! | the cluster has | it is | it gets |
+//! |---|---|---|
+//! | an id for which the CA has signed | the same cluster, perhaps restored | the CA |
+//! | an id for which a [`FormerCa`] has signed | an earlier cluster that has returned | that CA |
+//! | the trust anchors of a [`FormerCa`] without a tenant | the same, restored with `kraftlet-trust` | that CA |
+//! | the uid of the CA's namespace | a new cluster of the same tenant | the CA |
+//! | none of these | another tenant | a new CA |
 
 use std::fmt;
 
-use crate::pki::CertificateAuthority;
 use crate::signer::ca_secret;
-use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE, TENANT};
-use crate::signer::objects::CaSecret;
-use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};
+use crate::signer::ca_secret::{EARLIER_CLUSTER_IDS, IssuingCa, TENANT};
+use crate::signer::former_ca::FormerCa;
+use crate::signer::objects::{CaSecret, SecretBytes};
+use crate::signer::policy::CaOrigin;
+use crate::signer::trust::PublishedTrust;
 
 #[derive(Debug)]
 pub(crate) struct CaTenant<'a> {
@@ -24,33 +27,49 @@ pub(crate) struct CaTenant<'a> {
     pub namespace_uid: Option<&'a str>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TenantStep {
-    Keep,
-    Record,
-    ReplaceCa,
-    /// It is another cluster, and it is unknown whether its namespace is another one too.
-    Refuse,
-}
+/// A tenant can change its id at will. If an older one returns in another namespace, a person restores its CA.
+const MAX_EARLIER_IDS: usize = 32;
 
 impl CaTenant<'_> {
-    /// A CA that a user has provided is for whoever has the names.
-    pub(crate) fn next_step(&self, issuer: &IssuingCa) -> TenantStep {
+    /// Whether the CA signs for this tenant without a change of its Secret. A CA that a user has provided is for whoever
+    /// has the names.
+    pub(crate) fn is_admitted(&self, issuer: &IssuingCa) -> bool {
         if issuer.origin() == CaOrigin::Brought {
-            return TenantStep::Keep;
+            return true;
         }
-        let recorded = issuer.tenant.split_once(' ');
-        let is_other_cluster = recorded.is_some_and(|(cluster_id, _)| cluster_id != self.cluster_id);
-        let is_same_namespace = recorded.map(|(_, uid)| uid) == self.namespace_uid;
-        match (self.namespace_uid, is_other_cluster, is_same_namespace) {
-            (None, true, _) => TenantStep::Refuse,
-            (None, false, _) | (Some(_), false, true) => TenantStep::Keep,
-            (Some(_), true, false) => TenantStep::ReplaceCa,
-            (Some(_), true, true) | (Some(_), false, false) => TenantStep::Record,
+        match self.namespace_uid {
+            Some(_) => issuer.tenant == self.to_string(),
+            None => issuer.tenant.split_once(' ').is_none_or(|(cluster_id, _)| cluster_id == self.cluster_id),
         }
     }
 
+    /// A CA without a tenant is new, was ordered, or is older than 0.3.0. It is for the first cluster that asks.
+    pub(crate) fn owns(&self, secret: &CaSecret) -> bool {
+        let known = ca_secret::cluster_ids(secret);
+        known.is_empty() || known.contains(&self.cluster_id)
+    }
+
+    /// The CA that was set aside for this cluster. `former` has the latest first, and `published` is in its namespace.
+    pub(crate) fn find_own<'a>(
+        &self,
+        former: &'a [FormerCa],
+        published: Option<&PublishedTrust>,
+    ) -> Option<&'a FormerCa> {
+        if let Some(own) = former.iter().find(|ca| ca.cluster_ids().contains(&self.cluster_id)) {
+            return Some(own);
+        }
+        let published = published?;
+        former.iter().find(|ca| ca.cluster_ids().is_empty() && ca.is_in(published))
+    }
+
     pub(crate) fn recorded_in(&self, mut secret: CaSecret) -> CaSecret {
+        let mut earlier = ca_secret::cluster_ids(&secret);
+        earlier.retain(|cluster_id| *cluster_id != self.cluster_id);
+        earlier.truncate(MAX_EARLIER_IDS);
+        let earlier = earlier.join("\n");
+        if !earlier.is_empty() {
+            secret.data.insert(EARLIER_CLUSTER_IDS.to_owned(), SecretBytes::new(earlier));
+        }
         secret.metadata.annotations.insert(TENANT.to_owned(), self.to_string());
         secret
     }
@@ -60,16 +79,4 @@ impl fmt::Display for CaTenant<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.cluster_id, self.namespace_uid.unwrap_or_default())
     }
-}
-
-/// Nothing of the former tenant stays in force, not even the names that it was allowed. Its CA is kept for a restore.
-pub(crate) fn with_ca_of_new_tenant(secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
-    let former =
-        ["crt", "key"].map(|kind| (format!("former.{kind}"), secret.data.get(&format!("tls.{kind}")).cloned()));
-    let mut secret = ca_secret::with_first_ca(secret, ca);
-    secret.data.extend(former.into_iter().filter_map(|(key, value)| Some((key, value?))));
-    for annotation in [ALLOWED_NAMES, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE] {
-        secret.metadata.annotations.remove(annotation);
-    }
-    secret
 }

@@ -78,11 +78,16 @@ impl TrustPublisher {
 
     /// What the ConfigMap has, or else the ClusterTrustBundle. `None` only if both were read and have no anchors.
     pub(crate) async fn observe(&self, owner: &CaOwner) -> Result<Option<PublishedTrust>, SignerRefusal> {
-        let published = self.observe_config_map(owner).await.map_err(SignerRefusal::api_error(CONFIG_MAP))?;
+        let published = self.observe_in_namespace(owner).await?;
         match (published, self.bundle_name(owner)) {
             (None, Some(name)) => self.observe_trust_bundle(&name).await.map_err(SignerRefusal::api_error(BUNDLE)),
             (published, _) => Ok(published),
         }
+    }
+
+    /// What the ConfigMap has. Unlike a ClusterTrustBundle, it ends with its namespace.
+    pub(crate) async fn observe_in_namespace(&self, owner: &CaOwner) -> Result<Option<PublishedTrust>, SignerRefusal> {
+        self.observe_config_map(owner).await.map_err(SignerRefusal::api_error(CONFIG_MAP))
     }
 
     async fn observe_config_map(&self, owner: &CaOwner) -> ApiResult<Option<PublishedTrust>> {

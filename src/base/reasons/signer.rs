@@ -9,7 +9,8 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// a backup at once, because clients do not trust the new CA.
     CaCreated,
 
-    /// A namespace has too many CAs.
+    /// A namespace has too many CAs, or too many are [set aside](../how-to/back-up-ca.md#cas-that-are-set-aside) for
+    /// one cluster.
     ///
     /// Delete the Secrets of clusters that no longer exist, in the namespace `kraftlet-ca`.
     CaLimitExceeded,
@@ -26,7 +27,8 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Back up the copy, then [delete the former Secret](../how-to/upgrade-kraftlet.md#cas-in-kraftlet-system).
     CaMigrated,
 
-    /// The order of a new CA is for other trust anchors than the published ones.
+    /// The order of a new CA is for other trust anchors than the published ones, or `kraftlet.dev/restore` names no CA
+    /// that is set aside for this cluster.
     ///
     /// Restore the CA. To replace it, [order again](../how-to/back-up-ca.md#order-a-new-ca). Remove the order from
     /// manifests that a tool applies.
@@ -35,8 +37,14 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The signer has created a new CA: as a person has ordered, or for [a new cluster with the names of an earlier
     /// one](../how-to/back-up-ca.md#a-new-cluster-with-the-same-names).
     ///
-    /// [Give each client](../how-to/back-up-ca.md#order-a-new-ca) the new CA and a new certificate.
+    /// If the cluster was restored, [give it its former id](../how-to/back-up-ca.md#restore-a-cluster), and its CA
+    /// returns. Otherwise [give each client](../how-to/back-up-ca.md#order-a-new-ca) the new CA and a new certificate.
     CaReplaced,
+
+    /// A CA that was set aside signs again, because its cluster has returned or a person has ordered it.
+    ///
+    /// [Back up the CAs](../how-to/back-up-ca.md#back-up).
+    CaRestored,
 
     /// A cluster has two CAs, and the published one is in the namespace of an earlier installation.
     ///
@@ -69,6 +77,11 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     ///
     /// Set the label `kraftlet.dev/component: signer-ca`, if it is the right Secret.
     CaSecretNotLabeled,
+
+    /// The signer keeps a CA that it does not use, and cannot tell whether this cluster needs it.
+    ///
+    /// If the clients of the cluster trust that CA, [bring it back](../how-to/back-up-ca.md#cas-that-are-set-aside).
+    CaSetAside,
 
     /// The signer has issued a certificate.
     ///
