@@ -19,7 +19,7 @@ use crate::base::disk::DiskStep;
 use crate::base::reporting::rfc3339;
 use crate::base::yaml::YamlNode;
 use crate::base::{Finding, Reason, Severity, disk};
-use crate::cluster::{PropertyLine, SECRETS_FILE};
+use crate::cluster::{ConfiguredSource, PropertyLine, SECRETS_FILE};
 use crate::node::{
     ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs, lock,
 };
@@ -144,7 +144,8 @@ fn plan_and_apply(
 
 /// Observes the node and plans all steps. It writes at most: a missing local CA, but only if nothing is refused;
 /// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
-/// cannot be taken back; and notes on what other nodes have reported.
+/// cannot be taken back; and notes on what other nodes have reported. The signer and cert-manager get a request only
+/// after all checks that need no certificate.
 fn plan(
     inputs: &NodeInputs,
     settings: &YamlNode,
@@ -155,18 +156,30 @@ fn plan(
     let wanted = recovery.adjust(crate::node::required_storage(inputs)?);
     let found = crate::node::observe_storage(&wanted);
     let mut errors = Vec::new();
-    let needed = inputs.cluster.certificates_of(&inputs.node).into_iter();
-    let provisioners = needed.map(|certificate| CertificateProvisioner::new(inputs, certificate));
+    let (remote, local): (Vec<_>, Vec<_>) = inputs
+        .cluster
+        .certificates_of(&inputs.node)
+        .into_iter()
+        .partition(|one| matches!(one.source, ConfiguredSource::Signer(_) | ConfiguredSource::CertManager(_)));
+    let remote = successes(remote.into_iter().map(|one| CertificateProvisioner::new(inputs, one)), &mut errors);
+    let provisioners = local.into_iter().map(|one| CertificateProvisioner::new(inputs, one));
     let (creating_ca, existing_ca): (Vec<_>, Vec<_>) =
         successes(provisioners, &mut errors).into_iter().partition(|provisioner| provisioner.source.would_create_ca());
     let mut certificates = successes(existing_ca.iter().map(CertificateProvisioner::fetch_and_check), &mut errors);
+    let engine_steps = successes([crate::node::engine_steps(inputs, args.engine_jar.as_deref())], &mut errors);
+    if !remote.is_empty() {
+        // A request cannot be taken back: the signer may create a CA for it.
+        errors.extend(storage::check_without_peers(inputs, &wanted, &found).err());
+        errors.extend(access::check_revocation_lists(inputs, &args.inputs.settings).err());
+        errors.drain(..).reduce(CommandError::combine).map_or(Ok(()), Err)?;
+        certificates.extend(successes(remote.iter().map(CertificateProvisioner::fetch_and_check), &mut errors));
+    }
     // The certificate for queries to other controllers.
     let name = inputs.cluster.controller_listener().and_then(|listener| listener.certificate.as_ref());
     let installed = certificates.iter().find(|checked| Some(&checked.name) == name);
     let client = installed.map(|checked| crate::node::tls_client(&checked.bundle)).transpose()?;
     let is_ca_missing = creating_ca.iter().any(|provisioner| Some(&provisioner.name) == name);
     let client = if is_ca_missing { Err("the local CA does not exist yet") } else { Ok(client.as_ref()) };
-    let engine_steps = successes([crate::node::engine_steps(inputs, args.engine_jar.as_deref())], &mut errors);
     let plan = storage::plan(inputs, &wanted, &found, client, &certificates);
     if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
         return Err(plan.err().into_iter().fold(error, CommandError::combine));

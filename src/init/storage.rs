@@ -37,6 +37,25 @@ pub(crate) fn check_unlocked(inputs: &NodeInputs) -> Result<(), CommandError> {
     Err(CommandError::new(Exit::Retryable, Reason::LogDirLocked, message))
 }
 
+/// Returns the refusals that no response of another node could lift. A query of those nodes needs a certificate.
+pub(crate) fn check_without_peers(
+    inputs: &NodeInputs,
+    wanted: &DesiredStorage,
+    found: &ObservedStorage,
+) -> Result<(), CommandError> {
+    let ids = random_ids(found)?;
+    if !wanted.has_other_controllers || !needs_peers(wanted, found) {
+        return node::check_first_start(inputs, &plan_with_responses(wanted, found, &[], &ids)?);
+    }
+    // An accepted loss waives the checks that depend on the other nodes. This plan is never applied.
+    let lenient = DesiredStorage { formation: ClusterFormation::FormedAndLossAccepted, ..wanted.clone() };
+    match node::check_first_start(inputs, &plan_with_responses(&lenient, found, &[], &ids)?) {
+        // This only applies to a new cluster, and a leader may show that the cluster has run.
+        Err(error) if error.reasons().all(|reason| reason == Reason::UnsignedTokensAccepted) => Ok(()),
+        checked => checked,
+    }
+}
+
 /// Plans the formatting. Queries the other nodes first if the plan depends on them.
 ///
 /// `client` has the leaf and the trust anchors that this run installs for the controllers, if there are any. It is an
@@ -48,8 +67,7 @@ pub(crate) fn plan(
     client: Result<Option<&TlsClient>, &str>,
     certificates: &[CheckedCertificate],
 ) -> Result<StoragePlan, CommandError> {
-    let has_empty_log_dir = !storage::empty_log_dirs(found, wanted).is_empty();
-    if !has_empty_log_dir && !storage::needs_quorum_query(found, wanted) {
+    if !needs_peers(wanted, found) {
         return plan_with_responses(wanted, found, &[], &random_ids(found)?);
     }
     let peers = Peers::new(inputs, client, certificates)?;
@@ -78,6 +96,10 @@ pub(crate) fn plan(
         plan.steps.insert(0, DiskStep::replace(inputs.run_folder.join(UNREGISTERED_FILE), "", NOTE_MODE));
     }
     Ok(plan)
+}
+
+fn needs_peers(wanted: &DesiredStorage, found: &ObservedStorage) -> bool {
+    !storage::empty_log_dirs(found, wanted).is_empty() || storage::needs_quorum_query(found, wanted)
 }
 
 /// Whether the cluster has formed, with the evidence of the other nodes, and the responses of the controllers.

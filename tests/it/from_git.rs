@@ -65,6 +65,31 @@ fn disk_of_a_lost_record_is_kept_and_its_id_named() {
     assert_eq!(text(&output.stdout), "");
 }
 
+/// The pod has no token, so each attempt to call the signer ends with an error that names it.
+#[test]
+fn signer_is_not_called_if_the_node_is_refused_anyway() {
+    for (case, replicas, want) in [
+        ("foreign disk", "3", "LogDirClusterIdMismatch"),
+        ("empty disk", "1", "EmptyDiskOtherControllersMissing"),
+        ("damaged revocations", "3", "RevocationListInvalid"),
+        ("empty disk", "3", "signer"),
+    ] {
+        let cluster = LocalCluster::new(&["--replicas", replicas]);
+        cluster.edit("formed: false", "formed: true");
+        cluster.edit("localCa:\n        folder:", "signer: {address: \"localhost:1\"} #");
+        if case == "foreign disk" {
+            fs::create_dir_all(cluster.path("pods/demo-0/data")).unwrap();
+            let meta = format!("version=1\nnode.id=0\ncluster.id={CLUSTER_ID}\n");
+            fs::write(cluster.path("pods/demo-0/data/meta.properties"), meta).unwrap();
+        } else if case == "damaged revocations" {
+            fs::write(cluster.path("revoked-certificates.json"), "{").unwrap();
+        }
+        let errors = text(&cluster.init(&[POD_VARIABLE]).stderr);
+        assert!(errors.contains(want), "{case}: {errors}");
+        assert_eq!(errors.contains("signer"), want == "signer", "{case}: {errors}");
+    }
+}
+
 #[test]
 fn other_issuers_get_only_the_name_that_the_settings_ask_for() {
     let bootstrap = "in.prod.svc.cluster.local";

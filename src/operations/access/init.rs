@@ -23,7 +23,21 @@ pub fn plan_revocations(
     settings: &Path,
     bundles: &InstalledBundles,
 ) -> Result<(Vec<DiskStep>, Vec<String>), CommandError> {
-    let files = RevocationFiles::new(settings, &inputs.cluster, &inputs.node);
+    plan_from_files(inputs, &RevocationFiles::new(settings, &inputs.cluster, &inputs.node), bundles)
+}
+
+/// The refusals of [`plan_revocations`] that need no certificate. A CRL is verified with the trust anchors.
+pub fn check_revocation_lists(inputs: &NodeInputs, settings: &Path) -> Result<(), CommandError> {
+    let mut files = RevocationFiles::new(settings, &inputs.cluster, &inputs.node);
+    files.crls.clear();
+    plan_from_files(inputs, &files, &InstalledBundles::new()).map(drop)
+}
+
+fn plan_from_files(
+    inputs: &NodeInputs,
+    files: &RevocationFiles,
+    bundles: &InstalledBundles,
+) -> Result<(Vec<DiskStep>, Vec<String>), CommandError> {
     if !cluster::is_engine_configured(&inputs.server_properties.lines) {
         let unused =
             Finding::warning(Reason::EngineNotUsed, "the setting `crls` has no effect without `reload: engine`");
