@@ -26,7 +26,6 @@ use crate::node::{
 use crate::operations::access;
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
-use crate::state::STATE_CONFIG_MAP;
 use crate::storage::{LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
 use crate::{certificates, cluster, node, state};
 
@@ -102,12 +101,7 @@ fn disk_advice(inputs: &NodeInputs, error: &CommandError) -> Option<String> {
         return None;
     }
     let remedy = match cluster.identity {
-        Some(_) => {
-            let key = state::identity_key(&cluster.name);
-            format!(
-                "uninstall it, delete its claims and the key {key} of ConfigMap {STATE_CONFIG_MAP}, and install it again"
-            )
-        }
+        Some(_) => state::steps_to_start_anew(inputs.node.namespace.as_deref(), &cluster.name),
         None => "set `formed: false`".to_owned(),
     };
     Some(

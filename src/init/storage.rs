@@ -87,8 +87,13 @@ pub(crate) fn plan(
     };
     plan.notes.extend(broker_note?);
     if formation == ClusterFormation::NeverFormed && !is_shown_by_peer && !has_records(found) {
-        let message = "the cluster is taken for a new one: the settings have `formed: false`, and no other node has \
-                       shown committed metadata; set `formed: true` when it runs";
+        let message = if inputs.cluster.identity.is_some() {
+            "the cluster is taken for a new one: it is not recorded as formed, and no other node has shown committed \
+             metadata; the webhook records that when the quorum has a leader"
+        } else {
+            "the cluster is taken for a new one: the settings have `formed: false`, and no other node has shown \
+             committed metadata; set `formed: true` when it runs"
+        };
         plan.notes.push(Finding::note(Reason::ClusterNotMarkedFormed, message));
     }
     if has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id) {

@@ -78,7 +78,14 @@ pub fn read_inputs(args: &InputArgs) -> Result<NodeInputs, CommandError> {
 /// Like [`read_inputs`], and also returns the settings as YAML, without the manifests that they may be in.
 pub fn read_with_settings(args: &InputArgs) -> Result<(NodeInputs, YamlNode), CommandError> {
     let bytes = read_settings_file(&args.settings)?;
-    let inputs = read_for_pod(parse_settings_file(&args.settings, &bytes)?, args)?;
+    let cluster = parse_settings_or_manifests(&args.settings, &bytes)?;
+    let name = cluster.name.clone();
+    let cluster = with_mounted_identity(&args.settings, cluster).map_err(|error| {
+        let namespace = read_pod_inputs(args).ok().and_then(|pod| pod.facts.namespace);
+        let steps = state::steps_to_start_anew(namespace.as_deref(), &name);
+        error.with_notes(vec![Severity::Note.label(format_args!("only if the cluster has never run: {steps}"))])
+    })?;
+    let inputs = read_for_pod(cluster, args)?;
     let in_manifests = inject::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
     let text = in_manifests.as_ref().map_or(bytes.as_slice(), |text| text.as_bytes());
     let settings = cluster::parse_settings_tree(text)
@@ -280,7 +287,10 @@ fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
 
 /// The settings, with the mounted identity if they need one.
 fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
-    let cluster = parse_settings_or_manifests(path, bytes)?;
+    with_mounted_identity(path, parse_settings_or_manifests(path, bytes)?)
+}
+
+fn with_mounted_identity(path: &Path, cluster: Cluster) -> Result<Cluster, CommandError> {
     let file = state::identity_file(path);
     if cluster.cluster_id.is_some() || !file.exists() {
         return Ok(cluster);

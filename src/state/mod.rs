@@ -23,7 +23,8 @@ pub(crate) mod testing;
 
 pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use records::{
-    ConfigMapData, STATE_CONFIG_MAP, StateRecord, identity_file, identity_key, lost_records, volume_source,
+    ConfigMapData, STATE_CONFIG_MAP, StateRecord, identity_file, identity_key, lost_records, steps_to_start_anew,
+    volume_source,
 };
 pub use recovery_record::{LogPosition, MAX_RECORD_BYTES, RECOVERY_KEY, RecoveryRecord};
 pub(crate) use recovery_record::{RecoveryPreparation, RecoveryStage, SeedPlan, StartedRecovery};

@@ -36,7 +36,11 @@ fn init_formats_with_the_ids_of_the_record() {
     assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["`clusterId` is missing", "demo.identity.json"]);
     assert!(cluster.files("pods").is_empty());
     record(&cluster, CLUSTER_ID, false);
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    let output = cluster.init(&[POD_VARIABLE]);
+    assert_exit(&output, 0, &[]);
+    // The webhook refuses `formed` in settings without an id.
+    let printed = text(&output.stdout) + &text(&output.stderr);
+    assert!(printed.contains("the webhook records that") && !printed.contains("formed: true"), "{printed}");
     let meta = fs::read_to_string(cluster.path("pods/demo-0/data/meta.properties")).unwrap();
     assert!(meta.contains(CLUSTER_ID) && meta.contains(DIRECTORY_ID), "{meta}");
     assert!(fs::read_to_string(cluster.path("pods/demo-0/run/accepted-settings.json")).unwrap().contains(CLUSTER_ID));
@@ -46,12 +50,26 @@ fn init_formats_with_the_ids_of_the_record() {
 fn empty_disk_of_a_formed_cluster_is_not_taken_for_new() {
     let cluster = without_ids();
     record(&cluster, CLUSTER_ID, true);
-    let advice =
-        "all its disks were deleted on purpose: uninstall it, delete its claims and the key demo.identity.json";
+    let advice = "all its disks were deleted on purpose: uninstall it, delete its claims, run `kubectl patch";
     assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["EmptyDiskOtherControllersMissing", advice]);
     let flipped = LocalCluster::new(&["--replicas", "1"]);
     flipped.edit("formed: false", "formed: true");
     assert_exit(&flipped.init(&[POD_VARIABLE]), 2, &["only if the cluster is new", "set `formed: false`"]);
+}
+
+#[test]
+fn record_of_other_controllers_is_refused_with_a_command() {
+    let cluster = without_ids();
+    record(&cluster, CLUSTER_ID, false);
+    let file = cluster.path("kraftlet-state/identity.json");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("\"0\"", "\"2\"")).unwrap();
+    let command =
+        r#"kubectl patch configmap kraftlet-state -n prod --type merge -p '{"data":{"demo.identity.json":null}}'"#;
+    assert_exit(
+        &cluster.init(&[POD_VARIABLE, ("POD_NAMESPACE", "prod")]),
+        64,
+        &["lack one of the controllers", command],
+    );
 }
 
 #[test]

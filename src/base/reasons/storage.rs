@@ -39,7 +39,8 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// leader. After a stop of all nodes, it would take the cluster for a new one. `doctor` warns when an agent has run
     /// for a day.
     ///
-    /// When the cluster runs, set `formed: true` in the settings. This needs no restart.
+    /// When the cluster runs, set `formed: true` in the settings. This needs no restart. For settings without a
+    /// `clusterId`, do nothing: the webhook records it.
     ClusterNotMarkedFormed,
 
     /// The disk of this controller was formatted without a vote, because the cluster exists already.
