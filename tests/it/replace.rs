@@ -125,6 +125,36 @@ fn disk_is_kept_while_no_agent_reports_the_copies() {
 }
 
 #[test]
+fn node_that_has_lost_the_role_broker_keeps_a_last_replica() {
+    let proxied = with_silent_machine();
+    proxied.objects.remove(MACHINE);
+    let pools =
+        "[controller], replicas: 3}\n- {statefulSet: more, roles: [broker], replicas: 1, nodeIds: {first: 1000}}";
+    let settings = SETTINGS.replace("[broker, controller], replicas: 3}", pools);
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": settings}}));
+    let mut report = copies(false);
+    report["copies"]["partitions"] = Value::Null;
+    set_copies(&proxied, 200, report);
+    assert!(replace(&proxied, "events-1 --confirm --timeout 1s", 1).contains("start a broker"));
+    let mut broker = proxied.objects.get(POD).unwrap();
+    broker["metadata"]["name"] = json!("more-0");
+    proxied.objects.put(&POD.replace("events-1", "more-0"), broker);
+    let set_broker_report = |report| {
+        proxied.agents.lock().unwrap().insert("more-0".to_owned(), [("/v1/recovery", (200, report))].into());
+    };
+    let mut report = copies(false);
+    report["copies"]["partitions"]["singleReplica"] = json!({"first": ["solo-0"], "count": 1});
+    set_broker_report(report);
+    assert!(replace(&proxied, "events-1 --confirm", 2).contains("has the only replica of"));
+    assert_eq!(*proxied.deletions.lock().unwrap(), []);
+    let mut report = copies(false);
+    report["copies"]["partitions"]["count"] = json!(0);
+    set_broker_report(report);
+    assert!(replace(&proxied, "events-1 --confirm --timeout 1s", 1).contains("The node has no replicas"));
+    assert!(proxied.objects.get(CLAIM).is_none());
+}
+
+#[test]
 fn running_pod_that_would_not_start_again_keeps_its_disk() {
     let proxied = with_running_machine();
     proxied.objects.edit(POD, |pod| pod["metadata"]["ownerReferences"] = json!([]));

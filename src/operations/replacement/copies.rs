@@ -14,7 +14,7 @@ use crate::storage::{Holders, NameSummary};
 #[serde(rename_all = "camelCase")]
 pub struct CopyQuery {
     pub node_id: NodeId,
-    /// Whether the node can have partitions. Only the agent of a broker can read them.
+    /// Whether the partitions of the node are wanted. Only the agent of a broker can read them.
     pub is_broker: bool,
     /// The other nodes whose pods or disks are being deleted. Their copies do not count.
     pub leaving: BTreeSet<NodeId>,
@@ -24,7 +24,7 @@ pub struct CopyQuery {
 #[serde(rename_all = "camelCase")]
 pub struct CopyReport {
     pub metadata: MetadataCopies,
-    /// `None` for a dedicated controller.
+    /// `None` if the query has not asked for them.
     pub partitions: Option<PartitionCopies>,
 }
 

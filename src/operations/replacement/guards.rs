@@ -61,12 +61,14 @@ pub(crate) fn check_data_deletion(observed: &ReplacementObservation) -> Result<(
     let report = check_stop(observed)?;
     check_holders(node, &report.metadata)?;
     match &report.partitions {
-        None if node.roles.is_broker() => Err(obstacle(format!("the partitions of {} are unknown", node.pod))),
+        None => {
+            Err(obstacle(format!("the partitions of {} are unknown; start a broker that can report them", node.pod)))
+        }
         Some(PartitionCopies { without_other_copy, .. }) if !without_other_copy.is_empty() => Err(obstacle(format!(
             "no other broker that runs and keeps its disk is in sync for {without_other_copy}; start the other \
              brokers, or wait until they have caught up"
         ))),
-        Some(_) | None => Ok(()),
+        Some(_) => Ok(()),
     }
 }
 

@@ -92,6 +92,9 @@ fn describe_copies(observed: &ReplacementObservation, CopyReport { metadata, par
     let holders = join_ids(metadata.holders.iter().filter(|holder| **holder != observed.node.node_id));
     let mut lines = vec!["Other copies:".to_owned(), format!("- The voters {holders} have all committed metadata.")];
     lines.extend(partitions.iter().map(|copies| {
+        if copies.count == 0 {
+            return "- The node has no replicas of partitions.".to_owned();
+        }
         let partitions = pluralize(copies.count, "partition");
         format!("- The node has replicas of {partitions}. Each is in sync on another broker that responds.")
     }));

@@ -85,8 +85,14 @@ impl ReplacedPod<'_> {
         let nodes = cluster.clone().scaled(u32::MAX).nodes(None);
         let leaving = nodes.iter().filter(|other| other.node_id != node.node_id && is_leaving(other, &pods, &claims));
         let leaving: BTreeSet<NodeId> = leaving.map(|other| other.node_id).collect();
-        let query = CopyQuery { node_id: node.node_id, is_broker: node.pool.roles.is_broker(), leaving };
-        let copies = self.read_copies(&query, &nodes, &pods, cluster.agent.orders_port).await?;
+        // A pool may have lost the role broker before its drain, so only Kafka knows whether the node has replicas.
+        let mut query = CopyQuery { node_id: node.node_id, is_broker: true, leaving };
+        let mut copies = self.read_copies(&query, &nodes, &pods, cluster.agent.orders_port).await?;
+        if copies.is_err() && !node.pool.roles.is_broker() {
+            // The steps of a controller that delete no data also work while all brokers are down.
+            query.is_broker = false;
+            copies = self.read_copies(&query, &nodes, &pods, cluster.agent.orders_port).await?;
+        }
         let stop_blocker = Some("its stop was not checked".to_owned());
         let is_claim_missing = own_claims.len() < claim_names.len();
         let node = ReplacedNode::new(&cluster, &node);

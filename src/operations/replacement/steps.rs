@@ -144,8 +144,11 @@ fn missing_membership(node: &ReplacedNode, CopyReport { metadata, partitions }: 
     if !metadata.is_node_fetching {
         return Some(format!("{pod} does not fetch the metadata yet"));
     }
+    if !node.roles.is_broker() {
+        return None;
+    }
     match partitions {
-        None => node.roles.is_broker().then(|| format!("the partitions of {pod} are unknown")),
+        None => Some(format!("the partitions of {pod} are unknown")),
         Some(copies) if !copies.is_node_unfenced => Some(format!("the broker in {pod} is still fenced")),
         Some(copies) if copies.out_of_sync.is_empty() => None,
         Some(copies) => Some(format!(
@@ -209,7 +212,14 @@ mod tests {
         check(&lost_machine(), &[], table);
         let mut controller = lost_machine();
         controller.node.roles = ProcessRoles::Controller;
-        check(&controller, &[], &[(|it| it.copies.as_mut().unwrap().partitions = None, "delete data-events-1")]);
+        check(
+            &controller,
+            &[],
+            &[
+                (|it| partitions(it).count = 0, "delete data-events-1"),
+                (|it| it.copies.as_mut().unwrap().partitions = None, "not yet: the partitions of events-1 are unknown"),
+            ],
+        );
         let mut broker = lost_machine();
         broker.node.roles = ProcessRoles::Broker;
         metadata(&mut broker).voters = ids(&[0]);

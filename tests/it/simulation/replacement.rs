@@ -330,7 +330,10 @@ impl World {
         if self.defect != Some(Defect::PartitionsAreHidden) {
             partitions.add(&query, &node_ids(|index| self.is_up[index]), "orders", &partition);
         }
-        Ok(CopyReport { metadata, partitions: self.roles.is_broker().then_some(partitions) })
+        if !self.roles.is_broker() {
+            partitions = PartitionCopies::default();
+        }
+        Ok(CopyReport { metadata, partitions: Some(partitions) })
     }
 
     fn pass_time(&mut self) {
