@@ -9,7 +9,7 @@ use crate::clients::{
     ClientAddress, ClusterClients, CoverageGap, ObservedClient, PresentedCertificate, SerialNumber, parsed, short_name,
 };
 use crate::operations::access::revocation_report::{NodeCertificate, RevocationReport};
-use crate::pki::{Certificate, Fingerprint};
+use crate::pki::{Certificate, Fingerprint, read_stamp};
 use crate::state::{Revocation, RevocationList, RevokedGroup};
 
 /// What the stored lists and the agents of a cluster have.
@@ -162,10 +162,11 @@ impl ClusterAccess {
         user: &BoundedText,
         now: SystemTime,
     ) -> Result<RevocationList, ReportedError> {
+        let known = self.known_entries();
         let is_meant = |entry: &&Revocation| match target {
             RevocationTarget::Serials(serials) => serials.contains(&entry.serial),
             RevocationTarget::Certificate(certificate) => entry.applies_to(certificate.issuer_id, &certificate.serial),
-            RevocationTarget::Subject(subject) => entry.subject.as_ref() == Some(subject),
+            RevocationTarget::Subject(subject) => is_revoked_only_by_subject(&known, entry, subject),
             RevocationTarget::Node(_) | RevocationTarget::Application(_) => false,
         };
         let undo = |entry: &Revocation| {
@@ -176,13 +177,26 @@ impl ClusterAccess {
                 ..entry.clone()
             })
         };
-        let known = self.known_entries();
         let entries = Vec::from_iter(known.entries().filter(|entry| !entry.has_ended(now)).filter(is_meant).map(undo));
         if entries.is_empty() {
-            let message = "the list has no such certificate; a CRL is changed at its CA";
+            let message =
+                "the list has no such revocation; --list shows the serial numbers, and a CRL is changed at its CA";
             return Err(ReportedError::new(Reason::CertificateNotSeen, message));
         }
         Ok(entries.into())
+    }
+
+    /// The certificates of this subject that stay revoked after the `undone` entries.
+    pub(super) fn left_revoked(
+        &self,
+        subject: &BoundedText,
+        undone: &RevocationList,
+        now: SystemTime,
+    ) -> Vec<SerialNumber> {
+        let known = self.known_entries();
+        let left =
+            known.active(now).filter(|entry| entry.subject.as_ref() == Some(subject) && undone.get(entry).is_none());
+        left.map(|entry| entry.serial.clone()).collect()
     }
 
     /// The stored entries, and those that only agents have.
@@ -387,6 +401,30 @@ impl SignerCa {
     }
 }
 
+/// Whether the last revocation of the subject has made this entry, and no other one has a reason for it.
+///
+/// The entries of one command have the same time. A group marks the command that had the subject. Without the signer there
+/// are no groups, and the last command counts.
+fn is_revoked_only_by_subject(known: &RevocationList, entry: &Revocation, subject: &BoundedText) -> bool {
+    if entry.subject.as_ref() != Some(subject) {
+        return false;
+    }
+    if entry.group.is_some() {
+        return true;
+    }
+    let of_subject = known.entries().filter(|other| other.subject == entry.subject);
+    let last = of_subject.max_by_key(|other| (other.group.is_some(), other.changed_at));
+    last.is_some_and(|last| last.changed_at == entry.changed_at) && !is_in_revoked_pod(known, &entry.serial)
+}
+
+/// To undo the entry of such a certificate would also exempt it from the group of its pod.
+fn is_in_revoked_pod(known: &RevocationList, serial: &SerialNumber) -> bool {
+    let Some((_, issued_at)) = read_stamp(serial.as_str()) else { return false };
+    let pod = serial.pod();
+    let mut groups = known.entries().filter(|group| !group.is_undone && pod.as_ref() == Some(&group.serial));
+    groups.any(|group| group.issued_until() >= Some(issued_at))
+}
+
 /// The end of a group that has all certificates until now, also if the clock of their signer is ahead.
 fn until_now(known: &mut dyn Iterator<Item = &PresentedCertificate>, now: SystemTime) -> SystemTime {
     known.map(PresentedCertificate::issued_at).fold(now + GROUP_MARGIN, SystemTime::max)
@@ -479,6 +517,34 @@ mod tests {
         }
         for target in [Application(web(false)), Subject(text("unseen")), Subject(text("CN=unseen,O=company"))] {
             assert!(with_signer().select(&target, &text("ann"), at(100)).is_err(), "{target:?}");
+        }
+    }
+
+    #[test]
+    fn undoing_of_a_subject_leaves_other_revocations_in_force() {
+        let leaves = [stamped("CN=shop", "apps/web", 50), stamped("CN=shop", "apps/other", 50)];
+        let stolen = RevocationTarget::Certificate(leaves[0].clone());
+        let shop = Subject(text("CN=shop"));
+        for (mut access, earlier) in
+            [(with_signer(), stolen.clone()), (with_signer(), Application(web(true))), (access(), stolen.clone())]
+        {
+            access.stored = access.select(&earlier, &text("ann"), at(100)).unwrap();
+            access.clients = cluster(vec![Ok(node(leaves.iter().map(|leaf| client(leaf, 1)).collect()))]);
+            let mistake = access.select(&shop, &text("bob"), at(200)).unwrap();
+            access.stored.merge(&mistake, at(200)).unwrap();
+            for now in [at(300), at(400)] {
+                let undone = access.select_undo(&shop, &text("bob"), now).unwrap();
+                assert_eq!(access.left_revoked(&text("CN=shop"), &undone, now), [leaves[0].serial.clone()]);
+                access.stored.merge(&undone, now).unwrap();
+                assert_eq!(
+                    leaves.each_ref().map(|leaf| access.stored.revokes(leaf, now)),
+                    [true, false],
+                    "{earlier:?}"
+                );
+            }
+            let undone = access.select_undo(&serial(leaves[0].serial.as_str()), &text("bob"), at(500)).unwrap();
+            access.stored.merge(&undone, at(500)).unwrap();
+            assert!(!access.stored.revokes(&leaves[0], at(500)));
         }
     }
 

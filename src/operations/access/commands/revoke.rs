@@ -183,7 +183,20 @@ async fn select(
 ) -> Result<RevocationList, CommandError> {
     let user = user_name(session).await;
     if args.undo {
-        return access.select_undo(target, &user, session.now().await).map_err(reported);
+        let now = session.now().await;
+        let undone = access.select_undo(target, &user, now).map_err(reported)?;
+        if let RevocationTarget::Subject(subject) = target {
+            for serial in access.left_revoked(subject, &undone, now) {
+                print_note(Severity::Note.label(format_args!(
+                    "another command has revoked a certificate of {subject}, which stays revoked; to accept it too: \
+                     kubectl kraftlet revoke{} --cluster {}{} --serial {serial} --undo",
+                    session.flags,
+                    session.cluster,
+                    args.orders.flag()
+                )));
+            }
+        }
+        return Ok(undone);
     }
     if !matches!(target, RevocationTarget::Certificate(_) | RevocationTarget::Node(_)) {
         access.clients = collect_clients(session, &session.pods, args.orders.port).await;
