@@ -45,8 +45,9 @@ pub struct RunningNode {
     pub(crate) has_jaas_file: bool,
     /// The folder whose `libs` has Kafka's jars.
     pub(crate) kafka_folder: Option<String>,
-    /// The names of the system properties and agents of the JVM that Kafka's own scripts do not set.
+    /// The names of the system properties, agents and heap sizes of the JVM that Kafka's own scripts do not set.
     pub(crate) own_jvm_options: Vec<String>,
+    pub(crate) jmx_port: Option<u16>,
 }
 
 /// The JVM of a Kafka node. Its arguments may contain passwords.
@@ -58,15 +59,28 @@ pub struct KafkaProcess {
     overrides: Zeroizing<String>,
 }
 
+/// `kafka-run-class.sh` sets these two from the variable `JMX_PORT`.
+pub(crate) const JMX_PORT_OPTION: &str = "-Dcom.sun.management.jmxremote.port";
+pub(crate) const RMI_PORT_OPTION: &str = "-Dcom.sun.management.jmxremote.rmi.port";
+
 /// The beginnings of the system properties that `kafka-run-class.sh` sets, and of one that is an obstacle of its own.
-const SCRIPT_OPTIONS: [&str; 6] = [
-    "-Dkafka.logs.dir",
-    "-Dlog4j",
+const SCRIPT_OPTIONS: [&str; 4] =
+    ["-Dkafka.logs.dir", "-Dlog4j", "-Djava.awt.headless", "-Djava.security.auth.login.config"];
+
+/// What Kafka's scripts set without any variable, in the usual spellings. Another value is not theirs.
+const SCRIPT_DEFAULTS: [&str; 8] = [
     "-Dcom.sun.management.jmxremote",
-    "-Djava.awt.headless",
-    "-Djava.rmi.server",
-    "-Djava.security.auth.login.config",
+    "-Dcom.sun.management.jmxremote=true",
+    "-Dcom.sun.management.jmxremote.authenticate=false",
+    "-Dcom.sun.management.jmxremote.ssl=false",
+    "-Xms1G",
+    "-Xms1024m",
+    "-Xmx1G",
+    "-Xmx1024m",
 ];
+
+/// The beginnings of system properties, agents, and sizes of the heap.
+const COMPARED_OPTIONS: [&str; 6] = ["-D", "-javaagent:", "-agent", "-Xms", "-Xmx", "-XX:MaxRAMPercentage"];
 
 /// A JSON pointer into a pod or a machine.
 const ZONE_LABEL: &str = "/metadata/labels/topology.kubernetes.io~1zone";
@@ -104,10 +118,18 @@ impl KafkaProcess {
         Some(folder.trim_end_matches("/bin/..").to_owned())
     }
 
+    fn jmx_port(&self) -> Option<u16> {
+        self.jvm_arguments
+            .iter()
+            .rev()
+            .find_map(|word| word.strip_prefix(JMX_PORT_OPTION)?.strip_prefix('=')?.parse().ok())
+    }
+
     /// Without their values, which may be passwords.
     fn own_options(&self) -> Vec<String> {
-        let options =
-            self.jvm_arguments.iter().filter(|word| word.starts_with("-D") || word.starts_with("-javaagent:"));
+        let options = self.jvm_arguments.iter().filter(|word| {
+            COMPARED_OPTIONS.iter().any(|start| word.starts_with(start)) && !SCRIPT_DEFAULTS.contains(&word.as_str())
+        });
         let names = options.filter_map(|option| option.split('=').next());
         names.filter(|name| !SCRIPT_OPTIONS.iter().any(|start| name.starts_with(start))).map(str::to_owned).collect()
     }
@@ -152,6 +174,7 @@ impl RunningNode {
             has_jaas_file: process.jvm_arguments.iter().any(is_jaas_file),
             kafka_folder: process.kafka_folder(),
             own_jvm_options: process.own_options(),
+            jmx_port: process.jmx_port(),
         })
     }
 

@@ -13,7 +13,7 @@ use crate::kubernetes::{
     object_name, text,
 };
 use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, secret_key};
-use crate::operations::adoption::running::RunningStatefulSet;
+use crate::operations::adoption::running::{JMX_PORT_OPTION, RMI_PORT_OPTION, RunningStatefulSet};
 use crate::operations::adoption::settings::AdoptedSettings;
 
 pub(crate) struct AdoptedStatefulSet {
@@ -69,6 +69,8 @@ pub(crate) fn adopt(
             json!([script, format!("{}/server.properties", cluster.templates.run_folder)]),
         );
     }
+    draft.notes.extend(lost_log_levels(set, &variables));
+    draft.notes.extend(closed_jmx_port(set, &container));
     draft.notes.extend(lost_jvm_options(set, &container));
     let mut template = running.clone();
     if !draft.secret_files.is_empty() {
@@ -153,10 +155,38 @@ fn check(draft: &mut AdoptionDraft<'_>, set: &RunningStatefulSet, kafka: &KafkaC
 fn lost_jvm_options(set: &RunningStatefulSet, container: &Map<String, Value>) -> Option<String> {
     let variables = container.get("env").map(Value::to_string).unwrap_or_default();
     let options = set.nodes.first()?.own_jvm_options.iter().map(String::as_str);
+    let options = options.filter(|option| ![JMX_PORT_OPTION, RMI_PORT_OPTION].contains(option));
     let lost = Vec::from_iter(options.filter(|option| !variables.contains(option)));
     (!lost.is_empty()).then(|| {
         format!(
             "Kafka in {} will run without {}; to keep them, add them to the variable KAFKA_OPTS",
+            object_name(&set.object),
+            lost.join(", ")
+        )
+    })
+}
+
+/// An entry point opens the port for `KAFKA_JMX_PORT`, which Kafka's scripts do not read. It is not opened again without
+/// a person, because the options that protect it may be lost too.
+fn closed_jmx_port(set: &RunningStatefulSet, container: &Map<String, Value>) -> Option<String> {
+    let port = set.nodes.first()?.jmx_port?;
+    let mut variables = container.get("env").and_then(Value::as_array).into_iter().flatten();
+    let stays_open = variables.any(|variable| {
+        text(variable, "name") == Some("JMX_PORT")
+            || text(variable, "value").is_some_and(|value| value.contains(JMX_PORT_OPTION))
+    });
+    let name = object_name(&set.object);
+    (!stays_open).then(|| {
+        format!("the JMX port of Kafka in {name} will be closed; to keep it, set the variable JMX_PORT to {port}")
+    })
+}
+
+/// An entry point writes these variables to the configuration of the log, so no property or option shows their loss.
+fn lost_log_levels(set: &RunningStatefulSet, removed: &[&str]) -> Option<String> {
+    let lost = Vec::from_iter(removed.iter().copied().filter(|name| name.starts_with("KAFKA_LOG4J_")));
+    (!lost.is_empty()).then(|| {
+        format!(
+            "Kafka in {} will log without the levels of {}; to keep them, name a file with them in KAFKA_LOG4J_OPTS",
             object_name(&set.object),
             lost.join(", ")
         )

@@ -309,3 +309,27 @@ fn image_of_an_own_registry_starts_with_the_script_beside_its_jars() {
     assert_eq!(*command, json!(["/srv/kafka/bin/kafka-server-start.sh", "/run/kraftlet/server.properties"]));
     assert!(!printed(&plan).contains("hunter2"));
 }
+
+#[test]
+fn what_only_the_entry_point_has_set_up_is_named() {
+    let port = "-Dcom.sun.management.jmxremote.port=5555";
+    let closed = "the JMX port of Kafka in events will be closed; to keep it, set the variable JMX_PORT to 5555";
+    for (variable, value, option, want) in [
+        ("KAFKA_JMX_PORT", "5555", port, Some(closed)),
+        ("OTHER", "", port, Some(closed)),
+        ("JMX_PORT", "5555", port, None),
+        ("KAFKA_JMX_OPTS", port, port, None),
+        ("KAFKA_JMX_HOSTNAME", "a", "-Djava.rmi.server.hostname=a", Some("without -Djava.rmi.server.hostname;")),
+        ("OTHER", "", "-Dcom.sun.management.jmxremote.authenticate=true", Some("jmxremote.authenticate;")),
+        ("OTHER", "", "-Dcom.sun.management.jmxremote.authenticate=false", None),
+        ("OTHER", "", "-Xmx6g", Some("without -Xmx6g;")),
+        ("KAFKA_HEAP_OPTS", "-Xmx6g", "-Xmx6g", None),
+        ("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN", "-Xmx1G", Some("without the levels of KAFKA_LOG4J_ROOT_LOGLEVEL;")),
+    ] {
+        let mut set = RunningSet::hand_made();
+        set.object["spec"]["template"]["spec"]["containers"][0]["env"] = json!([{"name": variable, "value": value}]);
+        let process = format!("/\0java\0{option}\0kafka.Kafka\0server.properties\0");
+        let printed = printed(&check(&running_as(process.as_bytes(), &[set]), want.as_slice()));
+        assert_eq!(printed.matches("Kafka in events will").count(), usize::from(want.is_some()), "{printed}");
+    }
+}
