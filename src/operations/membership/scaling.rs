@@ -84,7 +84,6 @@ pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
 mod tests {
     use super::*;
     use crate::base::HasReason;
-    use crate::base::HasReason;
 
     const DYNAMIC: &str = "quorum: {type: dynamic}\nformed: true";
 
