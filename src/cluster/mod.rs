@@ -52,7 +52,7 @@ pub use dynamic_configs::{ConfigComparison, ConfigTool, config_number, overridde
 pub use identity::{ClusterIdentity, IDENTITY_KEY};
 pub use image::console_log::{CONSOLE_LOG_FILES, console_log_options};
 pub use image::entry_point::{
-    entry_point_environment, properties_from_variables, used_by_init, variables_without_effect,
+    entry_point_environment, literal_environment, properties_from_variables, used_by_init, variables_without_effect,
 };
 pub use image::profile::ImageProfile;
 pub use input_files::{random_identity, read_file, read_folder, read_no_follow, read_standard_input};
@@ -72,7 +72,7 @@ pub(crate) use property_keys::key_rejection;
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences};
 pub use schema_check::nearest_name;
-pub use security_rules::unsecured_token_findings;
+pub use security_rules::{authorizer_conflict, unsecured_token_findings};
 pub use server_properties::{
     SECRETS_FILE, ServerProperties, merge_properties, properties_from_files, properties_from_settings,
     render_properties,

@@ -53,7 +53,14 @@ pub(crate) fn check_security(check: &mut PropertyCheck<'_>) {
 /// The class of a plug-in replaces Kafka's StandardAuthorizer, and gets the same `super.users`.
 pub(crate) fn check_authorizer(check: &mut PropertyCheck<'_>) {
     let Some(class) = check.value(AUTHORIZER_KEY) else { return };
-    let message = match (check.cluster.authorizer, class) {
+    if let Some(message) = authorizer_conflict(check.cluster.authorizer, class) {
+        check.refuse(AUTHORIZER_KEY, message);
+    }
+}
+
+/// Why this value of `authorizer.class.name` does not fit the setting.
+pub fn authorizer_conflict(authorizer: Authorizer, class: &str) -> Option<&'static str> {
+    let message = match (authorizer, class) {
         (Authorizer::Standard, "") => "no class; to run without one, want `authorizer: none` in the settings",
         (
             Authorizer::Standard,
@@ -62,10 +69,10 @@ pub(crate) fn check_authorizer(check: &mut PropertyCheck<'_>) {
         (Authorizer::Standard, class) if class != STANDARD_AUTHORIZER && is_misspelt(class, STANDARD_AUTHORIZER) => {
             "the class is misspelt; without this line, Kafka has its StandardAuthorizer"
         }
-        (Authorizer::Standard, _) | (Authorizer::None, "") => return,
+        (Authorizer::Standard, _) | (Authorizer::None, "") => return None,
         (Authorizer::None, _) => "the nodes would be no super users; want no `authorizer: none` in the settings",
     };
-    check.refuse(AUTHORIZER_KEY, message);
+    Some(message)
 }
 
 /// A finding for each listener that accepts tokens without a signature, with which anybody can be any user (KIP-255).

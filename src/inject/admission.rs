@@ -9,7 +9,7 @@ use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
-use crate::inject::checks::{annotations, config_map, stateful_set};
+use crate::inject::checks::{annotations, config_map, stateful_set, variables};
 use crate::inject::claims::check_claims;
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
 use crate::inject::kafka_container::KafkaContainer;
@@ -72,6 +72,9 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     };
     ScaleDown::of(request).map_or(Ok(()), |change| change.check_settings(&cluster))?;
     plan::pool(object_name(object), &cluster).map_or(Ok(()), |pool| check_ordinals(request, pool))?;
+    if let Some(old) = request.old_object.pointer("/spec/template") {
+        variables::check_update(old, pod(request), &cluster)?;
+    }
     let mut warnings = Vec::new();
     // Only its pods are refused meanwhile; the StatefulSet itself is valid.
     if plan::check_signer_ca(&cluster, config).is_err() {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{Cluster, Pool, UNKNOWN_VALUE, UnseenInputs};
+use crate::cluster::{Cluster, Pool, PropertyOrigin, UNKNOWN_VALUE, UnseenInputs};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::kubernetes::text;
 
@@ -61,8 +61,11 @@ pub(crate) fn of_template(template: &Value, cluster: &Cluster, pool: &Pool, name
     let environment = cluster::entry_point_environment(kafka.list("env"));
     let mut lines = cluster::properties_from_variables(&environment, kafka.profile(), cluster).unwrap_or_default();
     // The values from other objects are empty here.
-    for line in lines.iter_mut().filter(|line| line.value.is_empty()) {
-        UNKNOWN_VALUE.clone_into(&mut line.value);
+    let literals = cluster::literal_environment(kafka.list("env"));
+    for line in &mut lines {
+        if matches!(&line.origin, PropertyOrigin::Environment(variable) if !literals.contains_key(variable)) {
+            UNKNOWN_VALUE.clone_into(&mut line.value);
+        }
     }
     let folder = Path::new(&cluster.properties_folder);
     let mut mounts = kafka.list("volumeMounts").iter().filter_map(|mount| text(mount, "mountPath"));

@@ -4,7 +4,7 @@
 use kraftlet::base::yaml;
 use serde_json::{Value, json};
 
-use crate::support::disruption_reviews::{replica, review};
+use crate::support::disruption_reviews::{example, replica, review};
 use crate::support::fake_api_server::FakeApiObjects;
 
 const BASE: &str = "apiVersion: kraftlet.dev/v1
@@ -278,5 +278,34 @@ async fn ordinary_change_is_admitted_without_a_word() {
         (&with_replicas(1), &(with_replicas(1) + &listeners_with("9091", "9191") + OTHER_NAME)),
     ] {
         assert_eq!(commit(old, new).await, Ok(Vec::new()), "{new}");
+    }
+}
+
+#[tokio::test]
+async fn variable_that_init_refuses_stops_no_pod() {
+    let objects = FakeApiObjects::default();
+    objects.put("/api/v1/namespaces/prod/configmaps/events", example("ConfigMap"));
+    for (variable, is_valid) in [
+        (json!({"name": "KAFKA_AUTHORIZER_CLASS_NAME"}), false),
+        (json!({"name": "KAFKA_NUM_PARTITIONS", "value": "three"}), false),
+        (json!({"name": "KAFKA_NUM_PARTITIONS", "value": ""}), false),
+        (json!({"name": "KAFKA_NUM_PARTITIONS", "value": "3"}), true),
+        (json!({"name": "KAFKA_NUM_PARTITIONS", "value": "$(COUNT)"}), true),
+        (
+            json!({"name": "KAFKA_AUTHORIZER_CLASS_NAME", "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}}),
+            true,
+        ),
+    ] {
+        let mut changed = example("StatefulSet");
+        changed["spec"]["template"]["spec"]["containers"][0]["env"] = json!([variable]);
+        for (old, want) in [(example("StatefulSet"), is_valid), (changed.clone(), true)] {
+            let request = json!({
+                "uid": "1", "resource": {"resource": "statefulsets"}, "operation": "UPDATE", "namespace": "prod",
+                "oldObject": old, "object": changed,
+            });
+            let response = review(&replica(&objects), request).await;
+            assert_eq!(response["allowed"], want, "{response}");
+            assert_eq!(response.to_string().contains(variable["name"].as_str().unwrap()), !is_valid, "{response}");
+        }
     }
 }

@@ -145,6 +145,17 @@ pub fn entry_point_environment(variables: &[Value]) -> BTreeMap<String, String> 
     variables.iter().filter_map(|one| Some((name(one)?.to_owned(), known(one).to_owned()))).collect()
 }
 
+/// The same without the variables whose values are unknown here.
+pub fn literal_environment(variables: &[Value]) -> BTreeMap<String, String> {
+    let mut environment = entry_point_environment(variables);
+    for one in variables {
+        if one.get("valueFrom").is_some() || !references(text(one, "value").unwrap_or_default()).is_empty() {
+            environment.remove(text(one, "name").unwrap_or_default());
+        }
+    }
+    environment
+}
+
 /// Whether the entry point of any image reads a variable of this name. It is called for each variable of each pod.
 fn may_be_read(variable: &str) -> bool {
     variable.starts_with("KAFKA_")

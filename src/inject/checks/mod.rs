@@ -10,3 +10,4 @@ mod heap;
 mod volumes;
 mod properties;
 pub(super) mod stateful_set;
+pub(super) mod variables;
