@@ -30,6 +30,7 @@ mod property_check;
 mod value_rules;
 mod security_rules;
 mod topology_rules;
+mod property_readers;
 mod node_properties;
 mod validate;
 mod parse;
@@ -71,6 +72,7 @@ pub use property_check::{UNKNOWN_VALUE, UnseenInputs, property_warning};
 pub(crate) use property_keys::key_rejection;
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences};
+pub use property_readers::misplaced_properties;
 pub use schema_check::nearest_name;
 pub use security_rules::{authorizer_conflict, unsecured_token_findings};
 pub use server_properties::{

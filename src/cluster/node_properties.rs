@@ -16,8 +16,8 @@ use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::ServerProperties;
 use crate::cluster::template::TemplateError;
 use crate::cluster::{
-    derived_properties, kafka_rules, plugin_clients, principal_mapping, security_rules, server_properties,
-    topology_rules, value_rules,
+    derived_properties, kafka_rules, plugin_clients, principal_mapping, property_readers, security_rules,
+    server_properties, topology_rules, value_rules,
 };
 use crate::kafka;
 
@@ -86,6 +86,7 @@ pub fn pool_warnings(
         }
     };
     let mut warnings: Vec<String> = checked.findings.iter().map(render).collect();
+    warnings.extend(property_readers::misplaced_properties(cluster, &[]).iter().map(render));
     if !cluster.strict_properties {
         let ignored = kafka_rules::ignored_findings(&checked.properties.lines, cluster.kafka_version);
         let ignored = ignored.into_iter().filter(|finding| finding.severity == Severity::Warning);

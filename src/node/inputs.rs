@@ -214,7 +214,10 @@ pub fn server_properties(
     let run_folder = PathBuf::from(cluster.render(&cluster.templates.run_folder, node)?);
     let context = RenderContext { node, run_folder: &run_folder, store_passwords };
     let unseen = if folder.is_some() { UnseenInputs::beside(&pod.environment) } else { UnseenInputs::Properties };
-    let mut checked = cluster::node_properties(cluster, &context, user_lines(cluster, node, pod, folder)?, unseen)?;
+    let files = folder.map_or(Ok(Vec::new()), cluster::read_folder).map_err(CommandError::invalid_input)?;
+    let files = Vec::from_iter(files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice())));
+    let mut checked = cluster::node_properties(cluster, &context, user_lines(cluster, node, pod, &files)?, unseen)?;
+    checked.findings.extend(cluster::misplaced_properties(cluster, &files));
     let refusals = checked.findings.extract_if(.., |finding| finding.is_refusal());
     let refusals = refusals.map(|finding| (finding.message, finding.reason)).collect();
     let Some(error) = CommandError::from_messages(Exit::Usage, refusals) else { return Ok(checked) };
@@ -351,12 +354,10 @@ fn user_lines(
     cluster: &Cluster,
     node: &ClusterNode,
     pod: &PodInputs,
-    folder: Option<&Path>,
+    files: &[(&Path, &[u8])],
 ) -> Result<Vec<PropertyLine>, CommandError> {
     let mut lines = cluster::properties_from_settings(&cluster.properties, node.pool.roles);
-    let files = folder.map_or(Ok(Vec::new()), cluster::read_folder).map_err(CommandError::invalid_input)?;
-    let files = files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice()));
-    let of_files = cluster::properties_from_files(files, node.pool.roles);
+    let of_files = cluster::properties_from_files(files.iter().copied(), node.pool.roles);
     let mut errors = Vec::new();
     for result in [of_files, cluster::properties_from_variables(&pod.environment, pod.image_profile, cluster)] {
         match result {

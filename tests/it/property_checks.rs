@@ -71,6 +71,63 @@ fn properties_for_a_role_without_a_pool_are_a_warning() {
 }
 
 #[test]
+fn key_that_misses_its_readers_is_named() {
+    let dedicated = ["controller", "broker"];
+    let mixed = ["broker, controller", "broker"];
+    for (roles, properties, want) in [
+        (dedicated, "broker: {delete.topic.enable: false}", Some("controller")),
+        (dedicated, "broker: {unclean.leader.election.enable: true}", Some("controller")),
+        (dedicated, "broker: {group.consumer.max.session.timeout.ms: 90000}", Some("controller")),
+        (dedicated, "broker: {num.partitions: 12}, all: {num.partitions: 3}", Some("controller")),
+        (dedicated, "controller: {log.retention.hours: 1}", Some("broker")),
+        (dedicated, "controller: {listener.name.client.max.connections: 9}", Some("broker")),
+        (mixed, "broker: {log.retention.hours: 1}", Some("combined")),
+        (mixed, "broker: {min.insync.replicas: 1}", Some("combined")),
+        (mixed, "combined: {log.retention.hours: 1}", Some("broker")),
+        (dedicated, "all: {num.partitions: 12}", None),
+        (dedicated, "broker: {num.partitions: 12}, controller: {num.partitions: 3}", None),
+        (dedicated, "broker: {min.insync.replicas: 1, num.replica.fetchers: 4, log.retention.hours: 1}", None),
+        (dedicated, "controller: {delete.topic.enable: false, num.io.threads: 2}", None),
+        (mixed, "combined: {delete.topic.enable: false}, broker: {num.io.threads: 16}", None),
+    ] {
+        let [first, second] = roles;
+        let settings = format!(
+            "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: a\nkafkaVersion: 4.4.0\nproperties: {{{properties}}}\n\
+             pools:\n- {{statefulSet: a, roles: [{first}], replicas: 3}}\n\
+             - {{statefulSet: b, roles: [{second}], replicas: 3, nodeIds: {{first: 1000}}}}"
+        );
+        let request = json!({
+            "uid": "1", "namespace": "prod", "resource": {"resource": "configmaps"},
+            "object": {"data": {"cluster.yaml": settings}},
+        });
+        let warnings = inject::plan_unrequested(&serde_json::from_value(request).unwrap()).warnings;
+        let (group, entries) = properties.split_once(": {").unwrap();
+        let key = entries.split(':').next().unwrap();
+        let want = want.map(|role| format!("{key} (settings properties.{group}): {role} nodes read this"));
+        let found = warnings.iter().map(|warning| warning.split(", but").next().unwrap());
+        assert_eq!(Vec::from_iter(found), Vec::from_iter(want), "{properties}");
+    }
+}
+
+#[test]
+fn misplaced_key_neither_stops_nor_changes_a_node() {
+    let cluster = LocalCluster::new(&["--mode", "dedicated"]);
+    cluster.edit("pools:\n", "strictProperties: true\nproperties: {broker: {delete.topic.enable: false}}\npools:\n");
+    fs::create_dir(cluster.path("properties")).unwrap();
+    fs::write(cluster.path("properties/broker.properties"), "num.partitions=12").unwrap();
+    for command in ["explain", "init"] {
+        let output = cluster.run(&[command], &[("POD_NAME", "demo-controller-0")]);
+        assert_exit(&output, 0, &[]);
+        let printed = text(&output.stdout) + &text(&output.stderr);
+        for origin in ["properties.broker", "broker.properties"] {
+            assert!(printed.contains(&format!("{origin}): controller nodes read this")), "{printed}");
+        }
+    }
+    let written = fs::read_to_string(cluster.path("pods/demo-controller-0/run/server.properties")).unwrap();
+    assert!(!written.contains("delete.topic.enable") && !written.contains("num.partitions"), "{written}");
+}
+
+#[test]
 fn boolean_may_have_the_case_that_yaml_permits() {
     check("strictProperties: False\n", "log.retention.hour=1", &[("warning", "did you mean")]);
     check("strictProperties: TRUE\n", "log.retention.hour=1", &[("error", "did you mean")]);

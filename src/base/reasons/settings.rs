@@ -108,7 +108,8 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Check that the path names the right file.
     PropertiesTooLarge,
 
-    /// The settings have properties for a role that no pool has. `properties.broker` does not apply to combined nodes.
+    /// The settings have properties for a role that no pool has, or [not for all nodes that read
+    /// them](kafka-configuration.md#which-nodes-read-a-property). `properties.broker` does not apply to combined nodes.
     ///
     /// Move them to `properties.all`, or to the role of the pool.
     PropertiesUnused,
