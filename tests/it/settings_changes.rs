@@ -253,6 +253,7 @@ async fn admitted_change_names_what_it_does_not_do() {
         ("", "properties: {all: {min.insync.replicas: 1}}", "min.insync.replicas has no effect"),
         ("", "properties: {all: {offsets.topic.num.partitions: 5}}", "offsets.topic.num.partitions has no effect"),
         ("", "properties: {all: {listener.name.internal.ssl.enabled.protocols: TLSv1.2}}", "between old and new nodes"),
+        (&secret.replace("source", "trust: [/a], source"), secret, "certificates.node.trust"),
         (secret, &secret.replace("name: a", "name: b"), "certificates.node.source"),
         (secret, &secret.replace("source", "lifetime: 2d, source"), "lifetime cannot change"),
         (secret, &secret.replace("node", "spare: {}, node"), "certificates.spare has no effect"),

@@ -14,6 +14,7 @@ pub mod failing_disk;
 pub mod membership;
 pub mod drain;
 pub mod upgrade;
+pub mod settings_changes;
 pub mod logins;
 pub mod certificates;
 pub mod certificate_oracle;
@@ -76,6 +77,7 @@ pub fn all() -> Vec<TestCase> {
         membership::cases(),
         drain::cases(),
         upgrade::cases(),
+        settings_changes::cases(),
         faults::cases(),
         rolling_stop::cases(),
         renewal_faults::cases(),

@@ -40,9 +40,20 @@ fn issuer_finding(one: &CertificateConfig, other: &CertificateConfig) -> Option<
         )));
     }
     let problem = format!("{key}: old and new nodes would reject each other, unless both sources have the same CA");
-    let stages = "1. mount the old and the new CA, and list both in `trust` of the certificates; 2. make this change; \
-                  3. remove them from `trust`";
+    let stages = "1. mount the old and the new CA, list both in `trust` of the certificates, and give both to the \
+                  clients; 2. make this change; 3. remove them from `trust`";
     Some(needs_stages(&problem, stages))
+}
+
+pub(super) fn trust(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Vec<Finding> {
+    let warnings = before.certificates.iter().filter_map(|(name, old)| {
+        let kept = &now.certificates.get(name)?.trust_anchor_files;
+        let file = old.trust_anchor_files.iter().find(|file| !kept.contains(file))?.display();
+        Some(needs_care(&format!(
+            "certificates.{name}.trust: no running node and no client may still depend on {file}"
+        )))
+    });
+    warnings.collect()
 }
 
 pub(super) fn principals(update: SettingsUpdate<'_>) -> Vec<Finding> {

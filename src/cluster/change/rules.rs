@@ -105,6 +105,12 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         check: Some(notices::certificates),
     },
     ChangeRule {
+        keys: &["certificates.<name>.trust[]"],
+        kind: ChangeKind::Restart,
+        note: "Remove a file only when no node and no client depends on it.",
+        check: Some(credentials::trust),
+    },
+    ChangeRule {
         keys: &["agent.port", "agent.ordersPort", "bindHost"],
         kind: ChangeKind::Restart,
         note: "During the restart, NetworkPolicies must admit both values of `agent.port`. Old and new agents do not \
@@ -119,7 +125,6 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
             "certificates.<name>.crls[]",
             "certificates.<name>.store",
             "certificates.<name>.storePasswordFile",
-            "certificates.<name>.trust[]",
             "listeners[].allowSuperUsers",
             "pools[].nodeIds.last",
             "propertiesFolder",
