@@ -138,6 +138,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {stateful_set}
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   serviceName: {name}
   replicas: {replicas}
@@ -169,6 +171,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {stateful_set}
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   maxUnavailable: 1
   selector:

@@ -3,6 +3,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: events
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   serviceName: events
   replicas: 3

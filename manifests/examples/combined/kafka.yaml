@@ -14,6 +14,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: events
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   serviceName: events
   replicas: 3
@@ -55,6 +57,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: events
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   maxUnavailable: 1
   selector:

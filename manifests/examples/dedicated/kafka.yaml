@@ -14,6 +14,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: events-controller
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   serviceName: events
   replicas: 3
@@ -55,6 +57,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: events-broker
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   serviceName: events
   replicas: 3
@@ -94,6 +98,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: events-controller
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   maxUnavailable: 1
   selector:
@@ -103,6 +109,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: events-broker
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true
 spec:
   maxUnavailable: 1
   selector:
