@@ -1,0 +1,33 @@
+# A Kafka cluster, for Argo CD 3.2 or newer. Create it when the Application kraftlet is healthy: pods that are created before the
+# webhook exists get no agent. A deletion of this Application keeps the namespace, the disks and the CA.
+apiVersion: argoproj.io/v1alpha1
+kind: Application
+metadata:
+  name: events
+  namespace: argocd
+spec:
+  project: default
+  source:
+    repoURL: https://git.example.com/platform/kraftlet.git
+    targetRevision: main
+    path: manifests/kafka
+    helm:
+      # The name of the cluster. Without it, a renamed Application would be another cluster.
+      releaseName: events
+      # Replace this with your own file. With values in the Application, a change would be no new commit for `refresh` below.
+      valueFiles: [examples/dedicated.yaml]
+  destination:
+    server: https://kubernetes.default.svc
+    namespace: kafka
+  syncPolicy:
+    automated: {prune: true, selfHeal: true}
+    # Do not add Force=true or Replace=true. Together they delete the StatefulSets, which stops all pods.
+    syncOptions: [CreateNamespace=true, PruneLast=true]
+    managedNamespaceMetadata:
+      labels: {kraftlet.dev/guard-evictions: "true"}
+    retry:
+      # The webhook refuses to remove nodes until they are drained, which can take hours.
+      limit: -1
+      # Each retry takes the newest commit. Otherwise a revert would wait behind the refused commit.
+      refresh: true
+      backoff: {duration: 10s, factor: 2, maxDuration: 1m}

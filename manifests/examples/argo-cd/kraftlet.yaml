@@ -1,0 +1,31 @@
+# Webhook and signer. Replace the repository with your copy of this one, and the image with yours.
+# A deletion of this Application keeps the namespace kraftlet-ca with the CAs.
+apiVersion: argoproj.io/v1alpha1
+kind: Application
+metadata:
+  name: kraftlet
+  namespace: argocd
+spec:
+  project: default
+  source:
+    repoURL: https://git.example.com/platform/kraftlet.git
+    targetRevision: main
+    path: manifests/chart
+    helm:
+      releaseName: kraftlet
+      valuesObject:
+        image: registry.example.com/kraftlet:0.4.0
+        # With Argo CD, the chart cannot see that kraftlet-system has no CAs of the first release.
+        migrateCas: false
+        webhook:
+          # AKS would change the selectors of the webhooks, and the Application would never be in sync.
+          annotations: {admissions.enforcer/disabled: "true"}
+  destination:
+    server: https://kubernetes.default.svc
+    namespace: kraftlet-system
+  syncPolicy:
+    automated: {prune: true, selfHeal: true}
+    # Do not add Replace=true. It would remove the CA that the webhook writes to its configurations.
+    syncOptions: [CreateNamespace=true]
+    managedNamespaceMetadata:
+      labels: {pod-security.kubernetes.io/enforce: restricted}
