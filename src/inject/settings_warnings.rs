@@ -45,8 +45,8 @@ fn external_name_warnings(cluster: &Cluster, namespace: &str) -> Vec<String> {
         };
         if let Some(name) = names.iter().map(ToString::to_string).find(is_external) {
             warnings.push(format!(
-                "the signer refuses {name}, and new pods stay in Init, unless the annotation kraftlet.dev/allowed-names \
-                 of Secret {namespace}.{} in kraftlet-ca permits it [{}]",
+                "the signer refuses {name}, and new pods stay in Init, unless the value allowedNames of kraftlet's chart \
+                 or the annotation kraftlet.dev/allowed-names of Secret {namespace}.{} in kraftlet-ca permits it [{}]",
                 cluster.name,
                 Reason::NameNotPermitted
             ));

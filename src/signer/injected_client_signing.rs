@@ -44,7 +44,7 @@ async fn respond_to_pod(
     let serving_anchors = service.ca_store.serving_anchors().await?;
     let needed_for = if key.is_some() { lifetime } else { Duration::ZERO };
     let issuer = service.ca_store.issuing_ca(&client.ca, needed_for).await?;
-    service.ca_store.policy(&issuer).check_subject(&client.common_name)?;
+    service.policy(&client.ca, &issuer).check_subject(&client.common_name)?;
     let certificate_chain = match key {
         Some(key) => issue(service, claim, &client, &issuer, &key, lifetime)?,
         None => String::new(),

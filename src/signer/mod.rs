@@ -14,6 +14,7 @@
 mod refusal;
 mod objects;
 mod configured_certificate;
+mod allowed_name;
 mod policy;
 mod ca_replacement;
 mod ca_secret;
@@ -75,6 +76,7 @@ use crate::program::{
     CommandError, EventReporter, Exit, LogFormat, LogLevelArgs, LoggedReasons, MAX_QUEUED_EVENTS, ServingCertificate,
     block_on_server,
 };
+use crate::signer::allowed_name::AllowedName;
 use crate::signer::lease_client::LeaseCandidate;
 use crate::{program, signer};
 
@@ -117,6 +119,9 @@ pub struct SignerArgs {
     /// The longest lifetime of a client's certificate; a longer one is shortened
     #[arg(long, env = "KRAFTLET_MAX_CLIENT_LIFETIME", default_value = "365d", value_parser = parse_lifetime, value_name = "TIME")]
     max_client_lifetime: Duration,
+    /// A further name that one cluster may have, as in the annotation kraftlet.dev/allowed-names; can be repeated
+    #[arg(long = "allowed-name", value_name = "NAMESPACE.CLUSTER=NAME")]
+    allowed_names: Vec<AllowedName>,
     /// Accept a pod's token from any address, not only the pod's; for networks that rewrite source addresses
     #[arg(long, env = "KRAFTLET_ANY_ADDRESS")]
     any_address: bool,
@@ -180,6 +185,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let mut service = SigningService::new(Arc::clone(&ca_store), leadership.clone(), SignerRateLimits::default());
     service.accepts_any_address = args.any_address;
     service.max_client_lifetime = args.max_client_lifetime;
+    service.allowed_names.clone_from(&args.allowed_names);
     let service = Arc::new(service);
     let reporter = EventReporter { controller: "kraftlet.dev/signer", action: "Sign", instance: args.identity.clone() };
     let port_service = Arc::clone(&service);

@@ -178,7 +178,7 @@ pub(crate) fn check_source_address(pod: &Pod, from: IpAddr) -> Result<(), Signer
     }
     let message = format!(
         "the pod's token was sent from {from}, which is not an address of the pod: the token was copied, or the \
-         network rewrites source addresses (then start the signer with --any-address)"
+         network rewrites source addresses (then start the signer with --any-address, or signing.anyAddress of its chart)"
     );
     // After its sandbox was recreated, a pod has a new address that the API server does not know yet. It tries again.
     Err(SignerRefusal::new(RefusalKind::NotAuthenticated, Reason::PodAddressMismatch, message))

@@ -68,7 +68,8 @@ impl ClusterSigningPolicy {
         if let Some(name) = hosts.iter().find(|host| !self.permits(host, wanted)) {
             let message = format!(
                 "{name} is not a name of the pod's own Service and namespace (with a user-provided CA: a full name, \
-                 with .svc); want it in the annotation {ALLOWED_NAMES} of the Secret with the cluster's CA"
+                 with .svc); want it in the value allowedNames of kraftlet's chart, or in the annotation \
+                 {ALLOWED_NAMES} of the Secret with the cluster's CA"
             );
             return refused(Reason::NameNotPermitted, message);
         }
@@ -251,8 +252,8 @@ mod tests {
         check(&["kafka-0"], 3650 * DAY, "LifetimeNotPermitted", message);
         assert!(checked("events", "", &["kafka-0"], 90 * DAY + Duration::from_millis(1)).is_err());
         let message = "kafka.other is not a name of the pod's own Service and namespace (with a user-provided CA: \
-                       a full name, with .svc); want it in the annotation kraftlet.dev/allowed-names of the Secret \
-                       with the cluster's CA";
+                       a full name, with .svc); want it in the value allowedNames of kraftlet's chart, or in the \
+                       annotation kraftlet.dev/allowed-names of the Secret with the cluster's CA";
         check(&["kafka-0", "kafka.other"], 90 * DAY, "NameNotPermitted", message);
         let many: Vec<String> = (0..65).map(|number| format!("a{number}")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();

@@ -20,6 +20,7 @@ use crate::pki::{
     Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, MAX_LIFETIME, random_serial,
 };
 use crate::program::{InvolvedObject, NewEvent, whole_time};
+use crate::signer::allowed_name::AllowedName;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_store::CaStore;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
@@ -28,6 +29,7 @@ use crate::signer::metrics::SignerMetrics;
 use crate::signer::objects::{CaOwner, SettingsConfigMap, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::pod_claim::PodClaim;
+use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::settings_cache::SettingsCache;
 use crate::signer::{configured_certificate, pod_certificate_request, pod_claim};
@@ -45,6 +47,7 @@ pub struct SigningService {
     pub accepts_any_address: bool,
     /// The longest lifetime of the certificate of an application.
     pub max_client_lifetime: Duration,
+    pub(crate) allowed_names: Vec<AllowedName>,
     metrics: SignerMetrics,
 }
 
@@ -96,6 +99,7 @@ impl SigningService {
             limits,
             accepts_any_address: false,
             max_client_lifetime: MAX_LIFETIME,
+            allowed_names: Vec::new(),
             metrics,
         }
     }
@@ -106,6 +110,13 @@ impl SigningService {
 
     pub fn metrics(&self) -> String {
         self.metrics.render(self.is_leader(), &self.ca_store.lost_cas())
+    }
+
+    /// The policy of the CA's Secret, with the names that the flags allow for its cluster.
+    pub(crate) fn policy(&self, owner: &CaOwner, issuer: &IssuingCa) -> ClusterSigningPolicy {
+        let mut policy = self.ca_store.policy(issuer);
+        policy.allowed_names.extend(self.allowed_names.iter().filter_map(|name| name.for_owner(owner)));
+        policy
     }
 
     /// Issues a certificate for the key in `csr` to the pod that the token identifies; without `csr`, only the
@@ -338,7 +349,7 @@ impl SigningService {
         };
         // A lifetime that is refused below must not extend the recorded end of this CA's leaves.
         let issuer = self.ca_store.issuing_ca(ca, lifetime.min(self.ca_store.max_leaf_lifetime)).await?;
-        let policy = self.ca_store.policy(&issuer);
+        let policy = self.policy(ca, &issuer);
         policy.check(wanted, lifetime)?;
         let cas = [&issuer.intermediates, &issuer.anchors, &issuer.roots].into_iter().flatten();
         let hosts = &spec.hosts_below(cas.chain([issuer.ca.certificate()]), |host| policy.permits(host, wanted));

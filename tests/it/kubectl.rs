@@ -558,7 +558,7 @@ fn signer_policy_is_read_from_the_published_config_map() {
                 lifetime     at most 90d\n\
                 subjects     any\n\
                 names        those of the pod and of its Service, and the pod's addresses; at most 64\n\
-                other names  kafka.example.com\n\
+                other names  kafka.example.com; the signer's --allowed-name can add more\n\
                 usages       TLS server and TLS client\n";
     assert_eq!(printed, want);
     let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "signer policy --output json");

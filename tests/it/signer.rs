@@ -190,6 +190,36 @@ fn additional_names_need_an_annotation_at_the_ca_secret() {
 }
 
 #[test]
+fn flag_allows_a_name_for_one_cluster_before_it_has_a_ca() {
+    let bench = SignerTestBench::start(&[
+        "--allowed-name=prod.events=.example.com",
+        "--allowed-name=test.events=test.example.org",
+        "--allowed-name=prod.logs=logs.example.org",
+    ]);
+    let set_name = |name: &str| {
+        let yaml = SETTINGS.replace("lifetime: 2h", &format!("names: [{name}]"));
+        bench.objects.edit(CONFIG_MAP, |map| map["data"]["cluster.yaml"] = json!(yaml));
+    };
+    set_name("b0.example.com");
+    assert_eq!(bench.fetch().unwrap().leaf().dns_names()[1], "b0.example.com");
+    for name in ["test.example.org", "logs.example.org"] {
+        set_name(name);
+        let found = bench.fetch_error();
+        assert!(found.contains("[NameNotPermitted]"), "{found}");
+    }
+}
+
+#[test]
+fn allowed_name_that_could_never_match_is_a_usage_error() {
+    for value in ["a.test", "events=a.test", "prod.events=", "prod.events=*.test", "prod.events=a.test,b.test"] {
+        let mut signer = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
+        let output = signer.env_clear().args(["signer", "--allowed-name", value]).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(error.contains("invalid value") && error.contains("want "), "{value}: {error}");
+    }
+}
+
+#[test]
 fn pod_certificate_request_stays_open_if_it_can_still_succeed() {
     let bench = SignerTestBench::start(&[]);
     bench.create_pod_certificate_request("req-a", "u-0");

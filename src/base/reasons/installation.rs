@@ -52,6 +52,7 @@ macro_rules! installation { ($($earlier:tt)*) => { collect_reasons! { $($earlier
 
     /// The API server cannot call the webhook, so it rejects Kafka pods.
     ///
-    /// If the replicas are available, allow connections from the control plane to port 9443 of their pods.
+    /// If the replicas are available, allow connections from the control plane to port 9443 of their pods, or set
+    /// `webhook.port` or `webhook.hostNetwork` of the chart.
     WebhookUnreachable,
 }}}

@@ -160,7 +160,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The settings have a longer lifetime than the signer permits.
     ///
-    /// Shorten it, or raise `--max-leaf-lifetime` of the signer.
+    /// Shorten it, or raise `--max-leaf-lifetime` of the signer (`signing.maxLeafLifetime` in its chart).
     LifetimeNotPermitted,
 
     /// The certificate would have too many names.
@@ -170,7 +170,8 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The pod may not have a certificate with this name.
     ///
-    /// Remove the name, or allow it in the annotation `kraftlet.dev/allowed-names` of the Secret with the CA.
+    /// Remove the name, or allow it in the value `allowedNames` of kraftlet's chart or in the annotation
+    /// `kraftlet.dev/allowed-names` of the Secret with the CA.
     NameNotPermitted,
 
     /// The new CA issues certificates. The old one stays trusted until its last certificate has expired.
