@@ -86,8 +86,8 @@ def push(folder, repository):
     image = f"{name}@{run('crane', 'digest', name)}"
     with tempfile.TemporaryDirectory() as temporary:
         chart = shutil.copytree(REPOSITORY / "manifests/chart", Path(temporary) / "kraftlet")
-        values = chart / "values.yaml"
-        values.write_text(re.sub("(?m)^image: .*", f"image: {image}", values.read_text()))
+        metadata = chart / "Chart.yaml"
+        metadata.write_text(re.sub("kraftlet.dev/image: .*", f"kraftlet.dev/image: {image}", metadata.read_text()))
         run("helm", "package", chart, "--destination", folder)
     run("helm", "package", REPOSITORY / "manifests/kafka", "--destination", folder)
     package = folder / f"kraftlet-{VERSION}.tgz"
@@ -97,7 +97,8 @@ def push(folder, repository):
         run("helm", "push", folder / f"{chart}-{VERSION}.tgz", f"oci://{repository}/charts", f"--plain-http={is_loopback}")
     # A separate file, because `kubectl delete -f install.yaml` must not delete the CAs with their namespace.
     shutil.copy(REPOSITORY / "manifests/namespaces.yaml", folder)
-    objects = run("helm", "template", "kraftlet", package, "--namespace", "kraftlet-system", "--kube-version=1.30.0")
+    objects = run("helm", "template", "kraftlet", package, "--namespace", "kraftlet-system", "--kube-version=1.30.0",
+                  "--set=createCaNamespace=false")
     (folder / "install.yaml").write_text(re.sub("(?m)^ +app.kubernetes.io/managed-by: Helm\n", "", objects) + "\n")
     charts = [f"{repository}/charts/{chart}:{VERSION}" for chart in CHARTS]
     references = [image] + [f"{chart}@{run('crane', 'digest', chart)}" for chart in charts]

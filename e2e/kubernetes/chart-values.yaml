@@ -20,3 +20,7 @@ imagePullSecrets: [{name: registry}]
 # The ids that OpenShift would assign.
 podSecurityContext: {fsGroup: 1000680000}
 securityContext: {runAsUser: 1000680000}
+webhook: {port: 10250}
+signing: {anyAddress: true, maxLeafLifetime: 100d, maxClientLifetime: 30d, caLifetime: 1000d, caRenewAtPercent: 70, trustFirst: 12h}
+allowedNames: {prod.events: [.example.com]}
+dashboards: {enabled: true}

@@ -4,3 +4,6 @@ description: The webhook and the signer of kraftlet, which runs TLS-secured Apac
 version: 0.4.0
 appVersion: 0.4.0
 kubeVersion: ">=1.30.0-0"
+annotations:
+  # The default of the value `image`. It is not in values.yaml, because Helm cannot merge a map into a text.
+  kraftlet.dev/image: kraftlet:0.4.0

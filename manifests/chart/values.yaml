@@ -1,12 +1,57 @@
 # The image of webhook and signer, which the webhook also adds to Kafka's pods.
-image: kraftlet:0.4.0
+# It is a reference such as registry.example.com/kraftlet:0.4.0, or a map with any of registry, repository, tag, digest and pullPolicy.
+# The default is in Chart.yaml. The pullPolicy is that of webhook and signer.
+image:
+
+# A parent chart can share these. The registry applies unless `image` is a whole reference with a registry.
+# The secrets are added to imagePullSecrets.
+global:
+  imageRegistry: ""
+  imagePullSecrets: []
 
 # Whether to install the signer, which has a CA for each cluster. Without it, certificates come from other sources.
 signer: true
 
-# Whether the signer may read Secrets in kraftlet-system, to copy CAs from there after an upgrade. Set it to false if
-# that namespace has no CAs, as in a new installation.
-migrateCas: true
+# Names outside Kubernetes that the signer may issue to a cluster, by NAMESPACE.CLUSTER. A leading dot allows all names below it.
+# Such as {kafka.events: [kafka.example.com, .brokers.example.com]}.
+allowedNames: {}
+
+# Flags of the signer. An empty value gives the default in the comment. A time has a unit, such as 30d, 12h or 90m.
+signing:
+  # Accepts the token of a pod from any address, for networks that rewrite source addresses.
+  anyAddress: false
+  # The longest lifetimes of the certificates of nodes (90d) and of clients (365d).
+  maxLeafLifetime:
+  maxClientLifetime:
+  # The lifetime of a CA (3650d), the share after which it is replaced (80), and how long the next one is trusted before it signs (1d).
+  caLifetime:
+  caRenewAtPercent:
+  trustFirst:
+
+# Whether the chart has the namespace kraftlet-ca, unless Helm finds it. Helm, Argo CD and Flux never delete it.
+createCaNamespace: true
+
+# Whether the signer may read Secrets in kraftlet-system, to copy the CAs of the first release from there. Without a value, it may
+# if it could before, if Helm finds a CA there, or if Helm cannot look, as with helm template and Argo CD.
+migrateCas:
+
+webhook:
+  # The control plane connects to this port of the pods. The firewall of a private GKE cluster allows 10250.
+  port: 9443
+  # For a control plane that cannot reach the network of the pods. See "Managed networks" in docs/install.md.
+  hostNetwork: false
+  # Of both webhook configurations. On AKS: {admissions.enforcer/disabled: "true"}.
+  annotations: {}
+  # A Secret in kraftlet-system with tls.crt and tls.key for kraftlet-webhook.kraftlet-system.svc. It replaces the certificate
+  # that the webhook issues, and needs an annotation above for its CA, such as cert-manager.io/inject-ca-from.
+  certificateSecret: ""
+  # In PEM, the CA of the API servers' client certificates. The webhook then refuses reviews without such a certificate.
+  clientCa: ""
+
+# The ports to which webhook and signer may connect: those of the API server itself, and each `agent.port` of your clusters.
+networkPolicy:
+  apiServerPorts: [443, 6443, 8443, 16443]
+  agentPorts: [9640]
 
 # Whether the webhook refuses evictions and rolling updates of Kafka pods that their cluster needs.
 checkDisruptions: true
@@ -16,7 +61,7 @@ replicas:
   webhook: 2
   signer: 2
 
-# Requests and limits, merged into those of objects/webhook.yaml and objects/signer.yaml.
+# Requests and limits, merged into those in templates/_pod.tpl.
 # A memory request above 128Mi for the webhook, or above 80Mi for the signer, needs a limit too.
 resources:
   webhook: {}
@@ -25,6 +70,10 @@ resources:
 # Labels and annotations of all objects. The labels also go on the pods. The chart's own labels cannot be replaced.
 commonLabels: {}
 commonAnnotations: {}
+
+# For the ServiceAccounts of both the webhook and the signer.
+serviceAccount:
+  annotations: {}
 
 # The following values apply to the pods of both the webhook and the signer.
 podLabels: {}
@@ -56,3 +105,15 @@ podMonitor:
   enabled: false
   labels: {}
   interval: ""
+
+# kraftlet's alerts as a PrometheusRule. Prometheus selects it by `labels`.
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# kraftlet's dashboards as a ConfigMap for Grafana's sidecar. It has the label grafana_dashboard: "1", and these.
+dashboards:
+  enabled: false
+  namespace: kraftlet-system
+  labels: {}
+  annotations: {}

@@ -50,7 +50,9 @@ func main() {
 			return utils.FmtUnstructured(object) == utils.FmtUnstructured(old)
 		})
 	})
-	fmt.Println(must(manager.DeleteAll(context.Background(), stale, ssa.DefaultDeleteOptions())))
+	deletion := ssa.DefaultDeleteOptions()
+	deletion.Exclusions = map[string]string{owner.Group + "/prune": "disabled"}
+	fmt.Println(must(manager.DeleteAll(context.Background(), stale, deletion)))
 }
 
 func must[T any](value T, err error) T {

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use kraftlet::base::yaml;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::machine::Prerequisite;
@@ -19,8 +19,68 @@ use crate::repository;
 const TOOLS: KubernetesRelease = KubernetesRelease::V1_34;
 
 /// Values, and a text in the error.
-const REFUSED: &[(&str, &str)] =
-    &[("replicas: {webhook: 0}", "/replicas/webhook"), ("resource: {webhook: 1}", "resource")];
+const REFUSED: &[(&str, &str)] = &[
+    ("replicas: {webhook: 0}", "/replicas/webhook"),
+    ("resource: {webhook: 1}", "resource"),
+    ("enabled: false", "condition: kraftlet.enabled"),
+    (r#"image: "team/kraftlet:1\n        workingDir: /other""#, "the values give the image"),
+    ("image: https://r.test/kraftlet", "the values give the image"),
+    ("image: {digest: abc}", "the values give the image"),
+    ("image: {tag: 1.10}", "/image/tag"),
+    ("image: {name: kraftlet}", "'name' not allowed"),
+    ("image: {repository: 'kraftlet:1'}", "want that in image.tag"),
+    ("image: {registry: a.test, repository: b.test/kraftlet}", "want only one of them"),
+    ("allowedNames: {events: [a.test]}", "want NAMESPACE.CLUSTER"),
+    ("allowedNames: {prod.events: ['*.a.test']}", ".DOMAIN for all names"),
+    ("allowedNames: {prod.events: ['a.test:9094']}", "without a port"),
+    ("{signer: false, allowedNames: {prod.events: [a.test]}}", "allowedNames has no effect"),
+    ("{signer: false, signing: {anyAddress: true}}", "signing.anyAddress has no effect"),
+    ("signing: {maxLeafLifetime: 90}", "/signing/maxLeafLifetime"),
+    ("webhook: {port: 443}", "/webhook/port"),
+    ("webhook: {port: 10250, hostNetwork: true}", "that of the kubelet"),
+    ("webhook: {clientCa: /etc/ca.crt}", "/webhook/clientCa"),
+    ("webhook: {certificateSecret: tls}", "want cert-manager.io/inject-ca-from"),
+    ("webhook: {annotations: {cert-manager.io/inject-ca-from: a/b}}", "want webhook.certificateSecret"),
+];
+
+/// Values, and their image. The default is `hub.test/own/kraftlet:VERSION@DIGEST`, as in the chart of a release.
+const IMAGES: &[(&str, &str)] = &[
+    ("{}", "hub.test/own/kraftlet:VERSION@DIGEST"),
+    ("image: team/kraftlet", "team/kraftlet"),
+    ("image: '[2001:db8::1]:5000/kraftlet:1'", "[2001:db8::1]:5000/kraftlet:1"),
+    ("image: localhost/kraftlet:1@DIGEST", "localhost/kraftlet:1@DIGEST"),
+    ("image: {tag: '1.10'}", "hub.test/own/kraftlet:1.10"),
+    ("image: {registry: r.test}", "r.test/own/kraftlet:VERSION@DIGEST"),
+    ("image: {repository: 'r.test:5000/k', tag: '', digest: null}", "r.test:5000/k:VERSION"),
+    ("image: {registry: r.test, repository: team/k, digest: 'DIGEST'}", "r.test/team/k@DIGEST"),
+    ("global: {imageRegistry: g.test/mirror/}", "g.test/mirror/own/kraftlet:VERSION@DIGEST"),
+    ("{global: {imageRegistry: g.test}, image: 'team/k:1'}", "g.test/team/k:1"),
+    ("{global: {imageRegistry: g.test}, image: {repository: r.test/k}}", "g.test/k:VERSION"),
+    ("{global: {imageRegistry: g.test}, image: 'r.test/k:1'}", "r.test/k:1"),
+];
+
+/// Values, the start of the names of objects, and a text in the JSON of each of them.
+const EFFECTS: &[(&str, &str, &str)] = &[
+    ("image: {pullPolicy: Always}", "Deployment", r#""imagePullPolicy":"Always""#),
+    (
+        "{imagePullSecrets: [{name: a}], global: {imagePullSecrets: [a, b]}}",
+        "Deployment",
+        r#"[{"name":"a"},{"name":"b"}]"#,
+    ),
+    ("serviceAccount: {annotations: {a: 'on'}}", "ServiceAccount", r#"{"a":"on"}"#),
+    ("webhook: {annotations: {a: 'true'}}", "MutatingWebhook", r#"{"a":"true"}"#),
+    ("webhook: {annotations: {a: 'true'}}", "ValidatingWebhook", r#"{"a":"true"}"#),
+    ("webhook: {port: 10250}", "NetworkPolicy kraftlet-webhook", r#""ingress":[{"ports":[{"port":10250}]}]"#),
+    ("networkPolicy: {apiServerPorts: [7443]}", "NetworkPolicy", r#"[{"port":7443}]"#),
+    ("networkPolicy: {agentPorts: [9650]}", "NetworkPolicy kraftlet-webhook", r#"[{"port":9650}]"#),
+    ("allowedNames: {prod.events: ['2001:db8::1']}", SIGNER, "--allowed-name=prod.events=2001:db8::1"),
+    ("podMonitor: {enabled: true, interval: 15s}", "PodMonitor", r#""interval":"15s""#),
+    ("prometheusRule: {enabled: true, labels: {release: a}}", "PrometheusRule", r#""release":"a""#),
+    ("dashboards: {enabled: true, namespace: a}", "ConfigMap kraftlet-dashboards a", r#""grafana_dashboard":"1""#),
+];
+
+const WEBHOOK: &str = "Deployment kraftlet-webhook kraftlet-system";
+const SIGNER: &str = "Deployment kraftlet-signer kraftlet-system";
 
 /// The keys have the form `KIND NAME NAMESPACE`.
 type ObjectsByName = BTreeMap<String, Value>;
@@ -43,6 +103,11 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     chart.compare_with_files()?;
     chart.verify_missing_values()?;
     chart.verify_unchecked_disruptions()?;
+    chart.compare_monitoring()?;
+    chart.verify_images()?;
+    chart.verify_effects()?;
+    chart.verify_as_dependency()?;
+    chart.verify_examples()?;
     for (values, want) in REFUSED {
         let error = chart.render(values).err().map(|error| format!("{error:#}")).unwrap_or_default();
         context.verify_observed(&format!("{values} is refused with {want}"), error.contains(want), &error)?;
@@ -56,9 +121,14 @@ impl InstallationChart<'_> {
         let mut kubectl = Command::new(self.programs.path("kubectl"));
         let mut want =
             parse_objects(&output_of(kubectl.arg("kustomize").arg(repository().join("manifests/install")))?)?;
-        self.verify_equal("the chart has the objects of manifests/install", &want, &self.render("{}")?)?;
+        let found = self.render("createCaNamespace: false")?;
+        self.verify_equal("the chart has the objects of manifests/install", &want, &found)?;
 
-        want.retain(|name, _| !name.contains("kraftlet-signer"));
+        want.extend(read_objects(&repository().join("manifests/namespaces.yaml"))?);
+        want.remove("Namespace kraftlet-system");
+        self.verify_equal("its namespace is that of manifests/namespaces.yaml", &want, &self.render("{}")?)?;
+
+        want.retain(|name, _| !name.contains("kraftlet-signer") && name != "Namespace kraftlet-ca");
         self.verify_equal("signer: false removes only the signer", &want, &self.render("signer: false")?)?;
 
         for entry in fs::read_dir(self.folder.join("monitors"))? {
@@ -86,6 +156,74 @@ impl InstallationChart<'_> {
         }
         let found = self.render("checkDisruptions: false")?;
         self.verify_equal("checkDisruptions: false removes only its own webhooks", &want, &found)
+    }
+
+    /// A chart can read only its own files, so it has copies.
+    fn compare_monitoring(&self) -> Result<()> {
+        let objects = self.render("{prometheusRule: {enabled: true}, dashboards: {enabled: true}}")?;
+        let folder = repository().join("manifests/monitoring");
+        let alerts = fs::read_to_string(folder.join("alerts.yaml"))?;
+        let claim = "manifests/chart/monitoring has a copy of manifests/monitoring";
+        let copy = fs::read_to_string(self.folder.join("monitoring/alerts.yaml"))?;
+        self.context.verify(&format!("{claim}/alerts.yaml"), copy == alerts)?;
+        let groups = objects["PrometheusRule kraftlet kraftlet-system"]["spec"]["groups"].to_string();
+        let has_all = groups.matches(r#""alert":"#).count() == alerts.matches("- alert:").count();
+        self.context.verify("the PrometheusRule has every alert", has_all)?;
+        for name in ["cluster", "fleet"] {
+            let file = format!("{name}-dashboard.json");
+            let found =
+                &objects["ConfigMap kraftlet-dashboards kraftlet-system"]["data"][format!("kraftlet-{name}.json")];
+            self.context.verify(&format!("{claim}/{file}"), *found == fs::read_to_string(folder.join(&file))?)?;
+        }
+        Ok(())
+    }
+
+    fn verify_images(&self) -> Result<()> {
+        let released = self.copy_to("released")?;
+        let file = released.folder.join("Chart.yaml");
+        let default = fill_in("hub.test/own/kraftlet:VERSION@DIGEST");
+        fs::write(&file, fs::read_to_string(&file)?.replace(&fill_in("kraftlet:VERSION"), &default))?;
+        for (values, want) in IMAGES {
+            let objects = released.render(&fill_in(values))?;
+            let [webhook, signer] =
+                [WEBHOOK, SIGNER].map(|name| &objects[name]["spec"]["template"]["spec"]["containers"][0]);
+            let found = [&webhook["image"], &webhook["env"][0]["value"], &signer["image"]];
+            let is_right = found.iter().all(|image| **image == fill_in(want));
+            self.context.verify_observed(&format!("{values} gives {want}"), is_right, json!(found))?;
+        }
+        Ok(())
+    }
+
+    fn verify_effects(&self) -> Result<()> {
+        for (values, prefix, want) in EFFECTS {
+            let mut objects = self.render(values)?;
+            objects.retain(|name, _| name.starts_with(prefix));
+            let is_right = !objects.is_empty() && objects.values().all(|object| object.to_string().contains(want));
+            self.context.verify_observed(&format!("{values} gives {want}"), is_right, json!(objects))?;
+        }
+        Ok(())
+    }
+
+    fn verify_as_dependency(&self) -> Result<()> {
+        let parent = Self { folder: self.context.folder.join("parent"), ..self.copy_to("parent/charts/kraftlet")? };
+        let dependency = json!({"name": "kraftlet", "version": "*", "alias": "part", "condition": "part.enabled"});
+        let metadata = json!({"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]});
+        fs::write(parent.folder.join("Chart.yaml"), metadata.to_string())?;
+        let want = self.render("image: g.test/kraftlet:a")?;
+        let found =
+            parent.render("{part: {enabled: true, image: {tag: a}}, global: {imageRegistry: g.test, other: 1}}")?;
+        self.verify_equal("a dependency has the same objects", &want, &found)?;
+        self.context.verify("its condition removes them", parent.render("part: {enabled: false}")?.is_empty())
+    }
+
+    fn verify_examples(&self) -> Result<()> {
+        for (tool, path) in [("argo-cd", "/spec/source/helm/valuesObject"), ("flux", "/spec/values")] {
+            let objects = read_objects(&repository().join(format!("manifests/examples/{tool}/kraftlet.yaml")))?;
+            let values = objects.values().find_map(|object| object.pointer(path)).context("there are no values")?;
+            self.context
+                .verify_that(&format!("the example for {tool} has valid values"), self.render(&values.to_string()))?;
+        }
+        Ok(())
     }
 
     fn verify_equal(&self, claim: &str, want: &ObjectsByName, found: &ObjectsByName) -> Result<()> {
@@ -119,6 +257,10 @@ impl InstallationChart<'_> {
         helm.arg(command).arg(&self.folder).args(["--namespace=kraftlet-system", "--kube-version=1.30.0"]);
         helm
     }
+}
+
+fn fill_in(text: &str) -> String {
+    text.replace("VERSION", env!("CARGO_PKG_VERSION")).replace("DIGEST", &format!("sha256:{}", "a".repeat(64)))
 }
 
 fn read_objects(file: &Path) -> Result<ObjectsByName> {

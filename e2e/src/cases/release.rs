@@ -39,6 +39,10 @@ const STEPS: &[(&str, &str)] = &[
     ),
     ("the checksums are right", "cd dist && sha256sum --check SHA256SUMS"),
     (
+        "a deletion of install.yaml deletes no namespace",
+        "test \"$(grep -c '^kind: Namespace' dist/install.yaml)\" = 0",
+    ),
+    (
         "install.yaml and the pushed chart have the pushed image",
         "helm template --plain-http oci://$REGISTRY/team/charts/kraftlet -n kraftlet-system --kube-version 1.30 > pulled.yaml
          for file in pulled.yaml dist/install.yaml; do grep image: $file | grep -F $(head -n 1 dist/references.txt); done",

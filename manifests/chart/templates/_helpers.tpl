@@ -33,7 +33,28 @@ app.kubernetes.io/managed-by: {{ quote .Release.Service }}
 
 {{- define "kraftlet.priorityClass" }}{{ .Values.priorityClassName | default "system-cluster-critical" | quote }}{{ end }}
 
+{{- define "kraftlet.webhookPort" }}{{ (.Values.webhook).port | default 9443 }}{{ end }}
+
+{{- /* The webhook reads this CA only at its start. The hash in the name gives it new pods after a change. */ -}}
+{{- define "kraftlet.clientCaConfigMap" }}kraftlet-client-ca-{{ sha256sum .Values.webhook.clientCa | trunc 10 }}{{ end }}
+
 {{- /* These conditions print "true" or nothing. */ -}}
 {{- define "kraftlet.checksDisruptions" }}{{ if ne (toString .Values.checkDisruptions) "false" }}true{{ end }}{{ end }}
 
-{{- define "kraftlet.migratesCas" }}{{ if and .Values.signer (ne (toString .Values.migrateCas) "false") }}true{{ end }}{{ end }}
+{{- /* Without the value, the signer keeps the permission if it has it, and gets it unless kraftlet-system is known to have no CA.
+With helm template, and so with Argo CD, lookup finds nothing, not even kube-system. */ -}}
+{{- define "kraftlet.migratesCas" }}
+  {{- $migrates := .Values.migrateCas }}
+  {{- if not (kindIs "bool" $migrates) }}
+    {{- $isOffline := empty (lookup "v1" "Namespace" "" "kube-system") }}
+    {{- $role := lookup "rbac.authorization.k8s.io/v1" "Role" "kraftlet-system" "kraftlet-signer-migration" }}
+    {{- $migrates = or $isOffline $role }}
+    {{- range (lookup "v1" "Secret" "kraftlet-system" "").items }}
+      {{- $hasNameOfCa := or (eq .metadata.name "kraftlet-serving") (contains "." .metadata.name) }}
+      {{- if and $hasNameOfCa (dig "data" "tls.key" "" .) }}
+        {{- $migrates = true }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- if and .Values.signer $migrates }}true{{ end }}
+{{- end }}

@@ -18,9 +18,9 @@ enableServiceLinks: false
 priorityClassName: {{ include "kraftlet.priorityClass" .root }}
 securityContext:
   {{- include "kraftlet.override" (list "kraftlet.podSecurityContext" $values.podSecurityContext) | nindent 2 }}
-{{- with $values.imagePullSecrets }}
+{{- with include "kraftlet.pullSecrets" .root }}
 imagePullSecrets:
-{{ toYaml . }}
+{{- . }}
 {{- end }}
 {{- with $values.nodeSelector }}
 nodeSelector:
@@ -48,7 +48,10 @@ topologySpreadConstraints:
 {{- end }}
 
 {{- define "kraftlet.container" -}}
-image: {{ quote .root.Values.image }}
+image: {{ include "kraftlet.image" .root | quote }}
+{{- if and (kindIs "map" .root.Values.image) .root.Values.image.pullPolicy }}
+imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+{{- end }}
 readinessProbe:
   httpGet: {path: /readyz, port: https, scheme: HTTPS}
   periodSeconds: 2

@@ -32,10 +32,12 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets/status]
   verbs: [patch]
+{{- if not (.Values.webhook).certificateSecret }}
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   resourceNames: [kraftlet]
   verbs: [get, update]
+{{- end }}
 {{- if .Values.signer }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

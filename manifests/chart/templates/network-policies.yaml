@@ -1,3 +1,5 @@
+{{- $apiServerPorts := (.Values.networkPolicy).apiServerPorts | default (list 443 6443 8443 16443) -}}
+{{- $agentPorts := (.Values.networkPolicy).agentPorts | default (list 9640) -}}
 # All clients may connect, because the responses contain no secrets. The webhook connects to the API server, to DNS and to agents.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -10,15 +12,22 @@ spec:
     matchLabels: {kraftlet.dev/component: webhook}
   policyTypes: [Ingress, Egress]
   ingress:
-  - ports: [{port: 9443}]
+  - ports:
+    - port: {{ include "kraftlet.webhookPort" . }}
   egress:
-  # The usual ports of API servers; the port of their Service does not matter here. Add the port of your API server if needed.
-  - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
+  # The API server. The port of its Service does not matter here.
+  - ports:
+    {{- range $apiServerPorts }}
+    - port: {{ . }}
+    {{- end }}
   # DNS. Policies apply to the port of the pods, which is 5353 in OpenShift.
   - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
-  # The agents of pods that are to stop. Add the port of clusters with another `agent.port`.
+  # The agents of pods that are to stop.
   - to: [{namespaceSelector: {}}]
-    ports: [{port: 9640}]
+    ports:
+    {{- range $agentPorts }}
+    - port: {{ . }}
+    {{- end }}
 {{- if .Values.signer }}
 ---
 # The pods of Kafka and of applications in any namespace may connect, because they are authenticated by their tokens. The signer
@@ -36,8 +45,11 @@ spec:
   ingress:
   - ports: [{port: 9643}]
   egress:
-  # The usual ports of API servers; the port of their Service does not matter here. Add the port of your API server if needed.
-  - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
+  # The API server. The port of its Service does not matter here.
+  - ports:
+    {{- range $apiServerPorts }}
+    - port: {{ . }}
+    {{- end }}
   # DNS. Policies apply to the port of the pods, which is 5353 in OpenShift.
   - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
 {{- end }}

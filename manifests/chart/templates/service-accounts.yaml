@@ -3,7 +3,7 @@ kind: ServiceAccount
 metadata:
   name: kraftlet-webhook
   namespace: kraftlet-system
-  {{- include "kraftlet.metadata" . | nindent 2 }}
+  {{- include "kraftlet.metadataWith" (dict "root" . "annotations" (.Values.serviceAccount).annotations) | nindent 2 }}
 {{- if .Values.signer }}
 ---
 apiVersion: v1
@@ -11,5 +11,5 @@ kind: ServiceAccount
 metadata:
   name: kraftlet-signer
   namespace: kraftlet-system
-  {{- include "kraftlet.metadata" . | nindent 2 }}
+  {{- include "kraftlet.metadataWith" (dict "root" . "annotations" (.Values.serviceAccount).annotations) | nindent 2 }}
 {{- end }}

@@ -2,7 +2,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
   name: kraftlet
-  {{- include "kraftlet.metadata" . | nindent 2 }}
+  {{- include "kraftlet.metadataWith" (dict "root" . "annotations" (.Values.webhook).annotations) | nindent 2 }}
 webhooks:
 - name: statefulsets.kraftlet.dev
   admissionReviewVersions: [v1]

@@ -1,0 +1,486 @@
+# Alerting rules for the metrics of kraftlet's agents. docs/how-to/monitoring.md describes how to apply them.
+#
+# The scrape targets must have these labels: job="kraftlet", namespace, kafka_cluster, pod.
+# severity: critical needs a reaction at once; warning can wait until the next working day.
+# Each cause gives one alert. A problem of the quorum gives one alert for the cluster and not one for each node, and a warning
+# does not fire while a critical alert has the same cause.
+groups:
+- name: kraftlet-agents
+  rules:
+  - alert: KraftletAgentsAbsent
+    expr: absent(up{job="kraftlet"})
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Prometheus scrapes no kraftlet agent
+      description: Prometheus has had no target of the job kraftlet for 10 minutes. Without targets, no alert about Kafka's nodes can fire.
+      runbook: kraftlet status --all
+      runbook_url: docs/runbooks.md#kraftletagentsabsent
+
+  - alert: KraftletAgentDown
+    expr: up{job="kraftlet"} == 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The kraftlet agent of {{ $labels.pod }} is unreachable
+      description: >-
+        Prometheus has not been able to scrape the agent of {{ $labels.pod }} in {{ $labels.namespace }} for 10 minutes. Kafka
+        continues with its installed certificates, but they are not renewed.
+      runbook: kraftlet status --all
+      runbook_url: docs/runbooks.md#kraftletagentdown
+
+# The thresholds depend on the lifetime of the installed leaf. A warning fires when a fifth of it is left, but not earlier than
+# 14 days before the end. A critical alert fires when a twentieth is left, but not earlier than 3 days before the end.
+- name: kraftlet-certificates
+  rules:
+  - alert: KraftletLeafExpired
+    expr: time() - min without (channel) (kraftlet_leaf_not_after_timestamp_seconds) >= 0
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $labels.pod }} uses an expired leaf"
+      description: >-
+        A TLS channel of {{ $labels.pod }} in {{ $labels.namespace }} uses a leaf of certificate {{ $labels.certificate }}
+        that expired {{ $value | humanizeDuration }} ago. Open connections continue to work, but new connections fail.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletleafexpired
+
+  - alert: KraftletLeafExpiresSoon
+    expr: |
+      min without (channel) (kraftlet_leaf_not_after_timestamp_seconds unless kraftlet_restart_needed_by_timestamp_seconds) - time()
+        < clamp_max(0.05 * (kraftlet_installed_leaf_not_after_timestamp_seconds - kraftlet_installed_leaf_not_before_timestamp_seconds), 3 * 86400)
+        > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: &leaf-expires-soon
+      summary: A leaf that {{ $labels.pod }} uses expires in {{ $value | humanizeDuration }}
+      description: >-
+        The renewal of certificate {{ $labels.certificate }} of {{ $labels.pod }} in {{ $labels.namespace }} is overdue. In
+        {{ $value | humanizeDuration }} a TLS channel has no valid leaf.
+      runbook: kraftlet renew --wait --pod-name {{ $labels.pod }}
+      runbook_url: docs/runbooks.md#kraftletleafexpiressoon
+
+  - alert: KraftletLeafExpiresSoon
+    expr: |
+      min without (channel) (kraftlet_leaf_not_after_timestamp_seconds unless kraftlet_restart_needed_by_timestamp_seconds) - time()
+        < clamp_max(0.2 * (kraftlet_installed_leaf_not_after_timestamp_seconds - kraftlet_installed_leaf_not_before_timestamp_seconds), 14 * 86400)
+        >= clamp_max(0.05 * (kraftlet_installed_leaf_not_after_timestamp_seconds - kraftlet_installed_leaf_not_before_timestamp_seconds), 3 * 86400)
+    for: 10m
+    labels: {severity: warning}
+    annotations: *leaf-expires-soon
+
+  - alert: KraftletRestartNeeded
+    expr: |
+      min without (channel) (kraftlet_restart_needed_by_timestamp_seconds) - time()
+        < clamp_max(0.05 * (kraftlet_installed_leaf_not_after_timestamp_seconds - kraftlet_installed_leaf_not_before_timestamp_seconds), 3 * 86400)
+        > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: &restart-needed
+      summary: Kafka in {{ $labels.pod }} must be restarted within {{ $value | humanizeDuration }}
+      description: >-
+        A TLS channel of {{ $labels.pod }} in {{ $labels.namespace }} cannot reload certificate {{ $labels.certificate }}, and
+        the leaf that it uses expires in {{ $value | humanizeDuration }}. Restart the pods before that, one at a time.
+      runbook: kraftlet status --all
+      runbook_url: docs/runbooks.md#kraftletrestartneeded
+
+  - alert: KraftletRestartNeeded
+    expr: |
+      min without (channel) (kraftlet_restart_needed_by_timestamp_seconds) - time()
+        < clamp_max(0.2 * (kraftlet_installed_leaf_not_after_timestamp_seconds - kraftlet_installed_leaf_not_before_timestamp_seconds), 14 * 86400)
+        >= clamp_max(0.05 * (kraftlet_installed_leaf_not_after_timestamp_seconds - kraftlet_installed_leaf_not_before_timestamp_seconds), 3 * 86400)
+    for: 10m
+    labels: {severity: warning}
+    annotations: *restart-needed
+
+  - alert: KraftletRenewalFailing
+    expr: |
+      kraftlet_renewal_attempts >= 3
+        unless min without (channel) (kraftlet_leaf_not_after_timestamp_seconds) - time()
+          < clamp_max(0.2 * (kraftlet_installed_leaf_not_after_timestamp_seconds - kraftlet_installed_leaf_not_before_timestamp_seconds), 14 * 86400)
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The renewal of a certificate of {{ $labels.pod }} has failed {{ $value }} times
+      description: >-
+        Certificate {{ $labels.certificate }} of {{ $labels.pod }} in {{ $labels.namespace }} could not be renewed in
+        {{ $value }} consecutive attempts. The leaf in use is still valid.
+      runbook: kraftlet status --pod-name {{ $labels.pod }}
+      runbook_url: docs/runbooks.md#kraftletrenewalfailing
+
+  - alert: KraftletCaRotationStalled
+    expr: |
+      count by (namespace, kafka_cluster, reason) (
+        kraftlet_conditions{reason=~"NewCaNotTrusted|RestartNeededForTrust|OldCaInUse|RestartNeededForLeaf|TrustAnchorLimitExceeded"}
+      )
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The CA rotation of {{ $labels.kafka_cluster }} makes no progress
+      description: >-
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have been in the same stage of a CA
+        rotation for too long ({{ $labels.reason }}). Connections still work, because both CAs are trusted.
+      runbook: kraftlet status --all
+      runbook_url: docs/runbooks.md#kraftletcarotationstalled
+
+- name: kraftlet-clients
+  rules:
+  # The other causes are those of revoked clients, of health checks and of port scans.
+  - alert: KraftletClientHandshakesFailing
+    expr: |
+      sum by (namespace, kafka_cluster, listener, cause) (
+        rate(kraftlet_client_handshake_failures_total{cause!~"Revoked|NotTls|Closed|Other"}[5m])
+      ) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Clients cannot connect to {{ $labels.kafka_cluster }}
+      description: >-
+        TLS handshakes with listener {{ $labels.listener }} of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have been
+        failing for 15 minutes ({{ $labels.cause }}).
+      runbook: kubectl kraftlet clients
+      runbook_url: docs/runbooks.md#kraftletclienthandshakesfailing
+
+  - alert: KraftletClientCertificatesExpiring
+    expr: max by (namespace, kafka_cluster) (kraftlet_client_certificates_expiring) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Certificates of clients of {{ $labels.kafka_cluster }} expire soon
+      description: >-
+        Clients of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use certificates near or after their end. After it, their
+        next connection fails.
+      runbook: kubectl kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletclientcertificatesexpiring
+
+  - alert: KraftletRevocationsIncomplete
+    expr: |
+      count by (namespace, kafka_cluster, reason) (
+        kraftlet_conditions{reason=~"CrlIgnored|CrlStale|NodeCertificateRevoked|RevocationListFull|RevocationNotInForce|RevocationsNotStored"}
+      )
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.kafka_cluster }} may accept revoked certificates"
+      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} report {{ $labels.reason }}."
+      runbook: kubectl kraftlet status
+      runbook_url: docs/runbooks.md#kraftletrevocationsincomplete
+
+- name: kraftlet-quorum
+  rules:
+  # The deadline of the condition is in the future while the pods of a stopped cluster start.
+  - alert: KraftletQuorumMajorityLost
+    expr: |
+      sum by (namespace, kafka_cluster) (kraftlet_quorum_state{state=~"MajorityLost|Leaderless"})
+        > 0.5 * sum by (namespace, kafka_cluster) (kraftlet_quorum_state)
+        and on (namespace, kafka_cluster) kraftlet_condition_deadline_timestamp_seconds{reason="QuorumMajorityLost"} <= time()
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: The controllers of {{ $labels.kafka_cluster }} have lost their majority
+      description: >-
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} find too few controllers to elect a
+        leader. Clients can still produce and consume, but no topic, partition leader or broker can change. Restart the
+        missing controllers with their existing disks.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletquorummajoritylost
+
+  - alert: KraftletQuorumLeaderless
+    expr: |
+      sum by (namespace, kafka_cluster) (kraftlet_quorum_state{state=~"MajorityLost|Leaderless"})
+        > 0.5 * sum by (namespace, kafka_cluster) (kraftlet_quorum_state)
+        unless on (namespace, kafka_cluster) kraftlet_quorum_state{state="MajorityLost"}
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: The controllers of {{ $labels.kafka_cluster }} have no leader
+      description: >-
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} find enough controllers to elect a
+        leader, but no leader. The controllers cannot communicate with each other, for example because their leaves are
+        expired or not trusted.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletquorumleaderless
+
+  - alert: KraftletQuorumWedged
+    expr: |
+      sum by (namespace, kafka_cluster) (kraftlet_quorum_state{state="Wedged"})
+        > 0.5 * sum by (namespace, kafka_cluster) (kraftlet_quorum_state)
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: The controllers of {{ $labels.kafka_cluster }} commit no records
+      description: >-
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} find a leader whose high watermark does
+        not advance, although Kafka writes two metadata records a second.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletquorumwedged
+
+  - alert: KraftletQuorumUnstable
+    expr: |
+      max by (namespace, kafka_cluster) (kraftlet_quorum_epochs_per_minute)
+        and on (namespace, kafka_cluster) kraftlet_quorum_state{state="Unstable"}
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The controllers of {{ $labels.kafka_cluster }} elect new leaders repeatedly
+      description: >-
+        The quorum of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} has had {{ $value }} new epochs in the last
+        minute, and has been unstable for 5 minutes.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletquorumunstable
+
+  - alert: KraftletQuorumNoSpareVoter
+    expr: |
+      min by (namespace, kafka_cluster) (kraftlet_quorum_spare_voters) == 0
+        and max by (namespace, kafka_cluster) (kraftlet_quorum_voters) >= 3
+        unless on (namespace, kafka_cluster) kraftlet_quorum_state{state=~"MajorityLost|Leaderless|Wedged"}
+        unless on (namespace, kafka_cluster) kraftlet_controller_state{state="LostIdentity"}
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The quorum of {{ $labels.kafka_cluster }} tolerates no further failure
+      description: >-
+        The quorum of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} has had {{ $value }} spare voters for 10 minutes.
+        It still works, but loses its majority when one more voter fails. Do not restart a voter that is caught up.
+      runbook: kraftlet status --all
+      runbook_url: docs/runbooks.md#kraftletquorumnosparevoter
+
+  - alert: KraftletVoterNotFetching
+    expr: |
+      max by (namespace, kafka_cluster, voter) (kraftlet_quorum_voter_fetch_age_seconds) > 30
+        unless on (namespace, kafka_cluster) kraftlet_quorum_spare_voters == 0
+        unless on (namespace, kafka_cluster) kraftlet_quorum_state{state=~"MajorityLost|Leaderless|Wedged"}
+        unless on (namespace, kafka_cluster) kraftlet_controller_state{state="LostIdentity"}
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Voter {{ $labels.voter }} of {{ $labels.kafka_cluster }} does not fetch from the leader
+      description: >-
+        The leader of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} received the last fetch request from voter
+        {{ $labels.voter }} {{ $value | humanizeDuration }} ago. The quorum still tolerates the failure of another voter.
+      runbook: kraftlet status --all
+      runbook_url: docs/runbooks.md#kraftletvoternotfetching
+
+  - alert: KraftletControllerNotVoter
+    expr: kraftlet_controller_state{state="NotAVoter"} == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.pod }} is a controller but not a voter"
+      description: >-
+        The settings of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} define {{ $labels.pod }} as a voter, but it has
+        not been a voter of the quorum for 15 minutes.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletcontrollernotvoter
+
+  - alert: KraftletControllerDirectoryIdMismatch
+    expr: kraftlet_controller_state{state="LostIdentity"} == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $labels.pod }} has a different directory id than the voter"
+      description: >-
+        For 5 minutes, the quorum of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} has had {{ $labels.pod }} as a
+        voter with a directory id that is not on its disk, because the disk was replaced. The controller cannot vote until the
+        old voter is removed and the controller has joined again.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletcontrollerdirectoryidmismatch
+
+- name: kraftlet-nodes
+  rules:
+  - alert: KraftletNodeCannotReachQuorum
+    expr: |
+      kraftlet_quorum_state{state=~"Unknown|MajorityLost|Leaderless"} == 1
+        unless on (namespace, kafka_cluster)
+          sum by (namespace, kafka_cluster) (kraftlet_quorum_state{state=~"MajorityLost|Leaderless"})
+            > 0.5 * sum by (namespace, kafka_cluster) (kraftlet_quorum_state)
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.pod }} cannot reach the quorum leader"
+      description: >-
+        {{ $labels.pod }} of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} has found no leader for 10 minutes
+        ({{ $labels.state }}), but most other nodes have one. Check its network, its certificate and its permissions.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletnodecannotreachquorum
+
+  - alert: KraftletBrokerFenced
+    expr: |
+      kraftlet_broker_state{state=~"Fenced|Frozen"} == 1
+        unless on (namespace, kafka_cluster)
+          sum by (namespace, kafka_cluster) (kraftlet_quorum_state{state=~"MajorityLost|Leaderless|Wedged"})
+            > 0.5 * sum by (namespace, kafka_cluster) (kraftlet_quorum_state)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The broker in {{ $labels.pod }} serves no clients
+      description: >-
+        The broker in {{ $labels.pod }} of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} has been {{ $labels.state }}
+        for 5 minutes. Its replicas are out of sync, and partitions without another replica are unavailable.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletbrokerfenced
+
+  - alert: KraftletBrokerStale
+    expr: |
+      kraftlet_broker_metadata_lag_records
+        and on (job, instance) kraftlet_broker_state{state="Stale"}
+        unless on (namespace, kafka_cluster)
+          sum by (namespace, kafka_cluster) (kraftlet_quorum_state{state=~"MajorityLost|Leaderless|Wedged"})
+            > 0.5 * sum by (namespace, kafka_cluster) (kraftlet_quorum_state)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The broker in {{ $labels.pod }} has outdated metadata
+      description: >-
+        The broker in {{ $labels.pod }} of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} is {{ $value }} metadata
+        records behind the quorum, and serves clients according to that old state.
+      runbook: kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletbrokerstale
+
+  # The thresholds of KubePersistentVolumeFillingUp (kubernetes-mixin), without the metrics of the kubelet.
+  - alert: KraftletLogDirNearlyFull
+    expr: kraftlet_log_dir_free_bytes / kraftlet_log_dir_size_bytes < 0.03
+    for: 1m
+    labels: {severity: critical}
+    annotations: &log-dir-nearly-full
+      summary: A disk of {{ $labels.pod }} has {{ $value | humanizePercentage }} free
+      description: >-
+        The disk of log directory {{ $labels.log_dir }} of {{ $labels.pod }} in {{ $labels.namespace }} is nearly full. Kafka
+        ends when the disk with its metadata log is full. Enlarge the volume, or shorten the retention of topics.
+      runbook: kraftlet status --pod-name {{ $labels.pod }}
+      runbook_url: docs/runbooks.md#kraftletlogdirnearlyfull
+
+  - alert: KraftletLogDirNearlyFull
+    expr: |
+      kraftlet_log_dir_free_bytes / kraftlet_log_dir_size_bytes < 0.15 >= 0.03
+        and predict_linear(kraftlet_log_dir_free_bytes[6h], 4 * 86400) < 0
+    for: 1h
+    labels: {severity: warning}
+    annotations: *log-dir-nearly-full
+
+  # All other conditions, one alert for all nodes with the same condition. Conditions with an alert above are excluded.
+  - alert: KraftletConditionAffectsService
+    expr: |
+      count by (namespace, kafka_cluster, reason) (
+        kraftlet_condition_deadline_timestamp_seconds{reason=~"MetadataLost|LeaderDuplicate|PartitionsUnderMinIsr"} <= time()
+      )
+    for: 2m
+    labels: {severity: critical}
+    annotations: &condition-affects-service
+      summary: "{{ $labels.reason }} in {{ $labels.kafka_cluster }}"
+      description: >-
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} report the condition
+        {{ $labels.reason }}, which affects the service now. The command of the runbook shows its details and a remedy.
+      runbook: kraftlet status --all
+      runbook_url: docs/runbooks.md#kraftletconditionaffectsservice
+
+  - alert: KraftletConditionAffectsService
+    expr: |
+      count by (namespace, kafka_cluster, reason) (
+        kraftlet_condition_deadline_timestamp_seconds{
+          reason!~"MetadataLost|LeaderDuplicate|PartitionsUnderMinIsr",
+          reason!~"Quorum(Unknown|Degraded|MajorityLost|Leaderless|Unstable|Wedged)|ControllerNotFetching|ControllerNotVoter|ControllerDirectoryIdMismatch",
+          reason!~"BrokerFenced|BrokerFrozen|BrokerMetadataStale|LogDirNearlyFull",
+          reason!~"NewCaNotTrusted|RestartNeededForTrust|OldCaInUse|RestartNeededForLeaf|TrustAnchorLimitExceeded"
+        } <= time()
+          unless on (job, instance) kraftlet_leaf_not_after_timestamp_seconds <= time()
+      )
+    for: 10m
+    labels: {severity: warning}
+    annotations: *condition-affects-service
+
+# Webhook and signer. Their targets have the labels job="kraftlet-system", component and pod.
+# A component without pods has no targets. It counts as installed for a day after its last one.
+- name: kraftlet-system
+  rules:
+  - alert: KraftletWebhookDown
+    expr: >-
+      max(max_over_time(up{job="kraftlet-system", component="webhook"}[1d]))
+      unless max(up{job="kraftlet-system", component="webhook"}) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: No replica of the kraftlet webhook responds
+      description: >-
+        Prometheus has not been able to scrape any replica of the webhook for 5 minutes. Kafka pods cannot be created or replaced.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookdown
+
+  - alert: KraftletWebhookRefusesPods
+    expr: sum by (reason) (rate(kraftlet_webhook_reviews_total{resource="pods", reason!="Admitted"}[20m])) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The kraftlet webhook refuses pods with {{ $labels.reason }}
+      description: >-
+        The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The log of the webhook has its namespace.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
+
+  - alert: KraftletWebhookRefusesChanges
+    expr: sum by (reason) (rate(kraftlet_webhook_reviews_total{resource=~"statefulsets|configmaps", reason!="Admitted"}[20m])) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The kraftlet webhook refuses a change with {{ $labels.reason }}
+      description: >-
+        The webhook has refused settings or a StatefulSet for 30 minutes. A commit does not arrive. The log of the webhook has its namespace.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookrefuseschanges
+
+  - alert: KraftletDisruptionBlocked
+    expr: time() - max by (pod_namespace, pod_name) (kraftlet_webhook_disruption_refused_timestamp_seconds) < 300
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The eviction or the update of {{ $labels.pod_name }} in {{ $labels.pod_namespace }} is blocked
+      description: >-
+        The kraftlet webhook has refused to stop the pod for about 30 minutes. A drain or a rolling update does not finish.
+      runbook: kubectl kraftlet doctor --namespace {{ $labels.pod_namespace }}
+      runbook_url: docs/runbooks.md#kraftletdisruptionblocked
+
+  - alert: KraftletWebhookSlow
+    expr: histogram_quantile(0.99, sum by (le) (rate(kraftlet_webhook_review_duration_seconds_bucket[10m]))) > 2.5
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The kraftlet webhook responds slowly
+      description: >-
+        More than one in a hundred reviews takes longer than 2.5 seconds. After 10 seconds, the API server rejects the object.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookslow
+
+  - alert: KraftletWebhookCertificateExpiresSoon
+    expr: kraftlet_webhook_certificate_not_after_timestamp_seconds - time() < 2 * 86400
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The certificate of {{ $labels.pod }} expires soon
+      description: >-
+        The serving certificate of the webhook has less than two days left and was not renewed. Once it expires, Kafka pods cannot
+        be created.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon
+
+  - alert: KraftletSignerHasNoLeader
+    expr: max(max_over_time(up{job="kraftlet-system", component="signer"}[1d])) unless max(kraftlet_signer_is_leader) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: The kraftlet signer has no leader
+      description: >-
+        No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no
+        renewal.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletsignerhasnoleader
+
+  - alert: KraftletSignerCaLost
+    expr: max by (ca) (kraftlet_signer_ca_lost) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: The CA {{ $labels.ca }} is lost
+      description: >-
+        The CA {{ $labels.ca }} is published, but it is not in its Secret. The signer issues no certificates for it and creates no
+        new CA. Restore it as docs/how-to/back-up-ca.md describes.
+      runbook: kubectl kraftlet check
+      runbook_url: docs/runbooks.md#kraftletsignercalost
