@@ -34,7 +34,7 @@ mod vault;
 
 use anyhow::Result;
 
-use crate::cases::kubernetes::from_git::{DeliveryTool, HELM_4};
+use crate::cases::kubernetes::from_git::HELM_4;
 use crate::harness::case::{CARGO, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::stand_ins::BITNAMI_PODS;
@@ -62,12 +62,13 @@ pub fn cases() -> Vec<TestCase> {
         TestCase { weight: WHOLE_MACHINE, ..case }
     };
     let of_all = [
+        with_history(case(USUAL, "upgrade-from-release/06d0c1a", COMBINED_PODS, upgrade::from_06d0c1a)),
         with_history(case(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
         with_history(case(USUAL, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
         with_history(case(USUAL, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
         case(USUAL, "disruptions", COMBINED_PODS, disruptions::run),
         case(USUAL, "incident", COMBINED_PODS, incident::run),
-        case(USUAL, "chart", &[], chart::run),
+        case(USUAL, "chart", &[], chart::run).needs([GO]),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
         case(USUAL, "getting-started", COMBINED_PODS, getting_started::run).needs_programs(&[apt::KCAT]),
@@ -95,15 +96,15 @@ pub fn cases() -> Vec<TestCase> {
             ..case(USUAL, "rotation", machines::PODS, rotation_benchmark::run).exclusive(CARGO)
         },
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
-        from_git("from-git/flux", |kafka| from_git::run(kafka, DeliveryTool::Flux)),
-        from_git("from-git/helm", |kafka| from_git::run(kafka, DeliveryTool::Helm)),
-        from_git("from-git/argo", |kafka| from_git::run(kafka, DeliveryTool::Argo)),
+        from_git("from-git/flux", from_git::with_flux),
+        from_git("from-git/helm", from_git::with_helm),
+        from_git("from-git/argo", from_git::with_argo),
         TestCase {
             name: "faults/pods".to_owned(),
             weight: WHOLE_MACHINE,
             ..case(USUAL, "faults", COMBINED_PODS, random_faults::run).needs(WORKERS)
         },
-        case(OLDEST, "oldest/chart", &[], chart::run),
+        case(OLDEST, "oldest/chart", &[], chart::run).needs([GO]),
         case(OLDEST, "oldest/admission", COMBINED_PODS, admission::webhook),
         case(OLDEST, "oldest/combined", COMBINED_PODS, combined::run),
         case(NEWEST, "admission", COMBINED_PODS, admission::webhook_and_policies),

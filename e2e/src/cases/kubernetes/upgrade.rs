@@ -1,17 +1,19 @@
 //! Upgrades from the earlier releases, whose webhook, signer and agents are built from their commits. The clients write
 //! with `acks=all` during all steps, and trust only the first CA.
 
+use std::fs;
 use std::os::unix::fs::symlink;
 
 use anyhow::{Context, Result, ensure};
 use regex::Regex;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cases::kubernetes::combined::create_volumes;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::cases::kubernetes::repairs::lose_two_disks;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine, with_anonymous_clients};
+use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
 use crate::kubernetes::{SYSTEM_NAMESPACE, images};
 use crate::testbed::earlier_release::EarlierRelease;
 use crate::wait;
@@ -26,12 +28,65 @@ const REVOKED_SERIALS: [&str; 2] = ["1111222233334444", "5555666677778888"];
 
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
+/// This release has a chart for Kafka too. Of the values of both charts, only kraftlet's image changes.
+pub(super) fn from_06d0c1a(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    replace_installation(kafka, &reader, "06d0c1a")?;
+    start_old_charts(kafka, &reader)?;
+    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
+    kafka.expect_clients_running()?;
+    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
+    let stateful_set = kafka.field("statefulset", "events", "{.metadata.uid}")?;
+
+    // With the first flag, the defaults are those of the old charts. With the second one, they are the new ones.
+    for flag in ["--reuse-values", "--reset-then-reuse-values"] {
+        let image = images::KRAFTLET_IMAGE;
+        let upgrades = format!(
+            "helm upgrade kraftlet manifests/chart -n {SYSTEM_NAMESPACE} {flag} --set image={image} --wait\n\
+             helm upgrade events manifests/kafka {flag}\n\
+             kubectl rollout status statefulset events --timeout=10m\n"
+        );
+        let first_pod = kafka.uid("events-0")?;
+        reader.run(&upgrades, "")?;
+        kafka
+            .context
+            .verify(&format!("the upgrades with {flag} restart no pod"), kafka.uid("events-0")? == first_pod)?;
+    }
+    let is_same = kafka.field("statefulset", "events", "{.metadata.uid}")? == stateful_set;
+    kafka.context.verify("the StatefulSet was not replaced", is_same)?;
+    expect_renewals(kafka, &ca, "the new signer and the old agents")?;
+    restart_with_new_agents(kafka)?;
+    expect_renewals(kafka, &ca, "the new signer and the new agents")?;
+    let acknowledged = kafka.end_load(true)?;
+    kafka.context.report(&format!("{acknowledged} records, none lost\n"));
+
+    reader.follow("install.md#Uninstall")?;
+    kafka.cluster.install(kafka.context)
+}
+
 pub(super) fn from_f922f7e(kafka: &mut KafkaPods<'_>) -> Result<()> {
     upgrade_with_helm(kafka, "f922f7e")
 }
 
 pub(super) fn from_5609f74(kafka: &mut KafkaPods<'_>) -> Result<()> {
     upgrade_with_helm(kafka, "5609f74")
+}
+
+/// Runs the commands of that release's "Getting started".
+fn start_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    create_volumes(kafka)?;
+    let values = json!({
+        "image": {"repository": "localhost/apache/kafka", "pullPolicy": "Never"},
+        "settings": {"clients": {"allow": [{"namespace": kafka.namespace, "serviceAccount": APPLICATION}]}},
+    });
+    fs::write(reader.folder.join("values.json"), values.to_string())?;
+    let commands = format!(
+        "kubectl apply -f old/manifests/namespaces.yaml\n\
+         helm install kraftlet old/manifests/chart -n {SYSTEM_NAMESPACE} --set image={OLD_IMAGE},migrateCas=false --wait\n\
+         helm install events old/manifests/kafka -f old/manifests/kafka/examples/laptop.yaml -f values.json\n"
+    );
+    reader.run(&commands, "")?;
+    kafka.expect_healthy()
 }
 
 /// Follows the upgrade guide and its rollback. Then removes webhook and signer, and installs them again.
@@ -148,12 +203,17 @@ pub(super) fn from_3f19185(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     kafka.cluster.install(kafka.context)?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
-    kafka.expect_plugin_succeeds(&["restart"])?;
-    let images = kafka.kubectl(&["get", "pods", "-o", "jsonpath={.items[*].spec.initContainers[*].image}"])?;
-    let is_upgraded = images.split(' ').all(|image| image == images::KRAFTLET_IMAGE);
-    kafka.context.verify_observed("every pod has the new agent", is_upgraded, &images)?;
+    restart_with_new_agents(kafka)?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     kafka.stop_clients()
+}
+
+fn restart_with_new_agents(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.expect_plugin_succeeds(&["restart"])?;
+    let path = "-o=jsonpath={.items[*].spec.initContainers[*].image}";
+    let images = kafka.kubectl(&["get", "pods", "-l", "app=events", path])?;
+    let is_upgraded = images.split(' ').all(|image| image == images::KRAFTLET_IMAGE);
+    kafka.context.verify_observed("every pod has the new agent", is_upgraded, &images)
 }
 
 /// Removes the present installation with its namespaces. The reader gets the release's files in the folder `old`.

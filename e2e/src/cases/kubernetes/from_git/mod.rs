@@ -4,6 +4,7 @@
 mod repository;
 mod delivery;
 mod rare_changes;
+mod argo;
 
 pub(super) use repository::{DeliveryTool, GitRepository, HELM_4};
 
@@ -21,32 +22,61 @@ use crate::wait;
 
 const FIRST_RELEASE: &str = "4.3.1";
 
-pub(super) fn run(kafka: &mut KafkaPods<'_>, tool: DeliveryTool) -> Result<()> {
+pub(super) fn with_flux(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let delivery = &mut usual_commits(kafka, DeliveryTool::Flux)?;
+    rare_changes::revert_bad_commits(delivery)?;
+    rename_config_map(delivery)?;
+    end_load(delivery)?;
+    rare_changes::replace_disk(delivery)
+}
+
+pub(super) fn with_helm(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let delivery = &mut usual_commits(kafka, DeliveryTool::Helm)?;
+    rare_changes::upgrade_after_plugin(delivery)?;
+    rename_config_map(delivery)?;
+    end_load(delivery)?;
+    rare_changes::install_again(delivery)
+}
+
+pub(super) fn with_argo(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let delivery = &mut start(kafka, DeliveryTool::Argo, KAFKA_VERSION)?;
+    argo::rename_pool(delivery)?;
+    argo::replace_listeners(delivery)?;
+    rare_changes::add_and_remove_pool(delivery)?;
+    end_load(delivery)?;
+    rare_changes::lose_state(delivery)?;
+    argo::delete_application(delivery)
+}
+
+fn usual_commits<'a, 'b>(kafka: &'a mut KafkaPods<'b>, tool: DeliveryTool) -> Result<Delivery<'a, 'b>> {
     kafka.cluster.node.import_image(&images::kafka(kafka.context, FIRST_RELEASE)?)?;
-    kafka.cluster.start_workers(kafka.context)?;
-    let git = GitRepository::new(kafka, tool, FIRST_RELEASE)?;
-    let delivery = &mut Delivery { kafka, git };
-    install(delivery)?;
-    add_client(delivery)?;
-    typo_and_revert(delivery)?;
-    change_property(delivery)?;
-    grow_and_shrink(delivery)?;
+    let mut delivery = start(kafka, tool, FIRST_RELEASE)?;
+    add_client(&mut delivery)?;
+    typo_and_revert(&mut delivery)?;
+    change_property(&mut delivery)?;
+    grow_and_shrink(&mut delivery)?;
     delivery
         .commit("a new release", COMBINED_PODS, |values| values["settings"]["kafkaVersion"] = json!(KAFKA_VERSION))?;
-    match tool {
-        DeliveryTool::Flux => rare_changes::revert_bad_commits(delivery)?,
-        DeliveryTool::Helm => rare_changes::upgrade_after_plugin(delivery)?,
-        DeliveryTool::Argo => rare_changes::add_and_remove_pool(delivery)?,
-    }
+    Ok(delivery)
+}
+
+fn start<'a, 'b>(kafka: &'a mut KafkaPods<'b>, tool: DeliveryTool, release: &str) -> Result<Delivery<'a, 'b>> {
+    kafka.cluster.start_workers(kafka.context)?;
+    let git = GitRepository::new(kafka, tool, release)?;
+    let mut delivery = Delivery { kafka, git };
+    install(&mut delivery)?;
+    Ok(delivery)
+}
+
+fn rename_config_map(delivery: &mut Delivery<'_, '_>) -> Result<()> {
     delivery.git.rename_config_map()?;
-    delivery.commit("a renamed ConfigMap", COMBINED_PODS, |_| {})?;
+    delivery.commit("a renamed ConfigMap", COMBINED_PODS, |_| {})
+}
+
+fn end_load(delivery: &Delivery<'_, '_>) -> Result<()> {
     let acknowledged = delivery.kafka.end_load(true)?;
     delivery.kafka.context.report(&format!("{acknowledged} records, none lost\n"));
-    match tool {
-        DeliveryTool::Flux => rare_changes::replace_disk(delivery),
-        DeliveryTool::Helm => rare_changes::install_again(delivery),
-        DeliveryTool::Argo => rare_changes::lose_state(delivery),
-    }
+    Ok(())
 }
 
 fn install(delivery: &mut Delivery<'_, '_>) -> Result<()> {
