@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::base::yaml::TextPosition;
+use crate::base::yaml::{TextPosition, YamlNode, YamlValue};
 use crate::base::{ErrorClass, HasReason, Reason, decode_text};
 use crate::cluster::property_keys::is_secret;
 use crate::cluster::typography;
@@ -85,6 +85,14 @@ impl SettingsError {
         });
         shown.collect::<Vec<_>>().join("\n")
     }
+
+    /// The same with the keys in place of the positions, for a file that a chart has written and no person has seen.
+    pub fn with_keys(&self, root: &YamlNode) -> String {
+        let shown = self.findings.iter().take(MAX_SHOWN).map(|SettingsFinding { position, message }| {
+            format!("settings{}: {message}", truncated_message(&path_to(root, *position)))
+        });
+        shown.collect::<Vec<_>>().join("\n")
+    }
 }
 
 impl HasReason for SettingsError {
@@ -115,6 +123,25 @@ impl fmt::Display for SettingsError {
         }
         f.write_str(if self.findings.len() >= MAX_FINDINGS { "; the check stopped there" } else { "" })
     }
+}
+
+/// Such as `.listeners[1].port`. A mapping and its first key have the same position, so that key is not named.
+fn path_to(node: &YamlNode, position: TextPosition) -> String {
+    if position <= node.position {
+        return String::new();
+    }
+    let step = match &node.kind {
+        YamlValue::Scalar { .. } => None,
+        YamlValue::Sequence(items) => {
+            let item = items.iter().enumerate().rfind(|(_, item)| item.position <= position);
+            item.map(|(index, item)| (format!("[{index}]"), item))
+        }
+        YamlValue::Mapping(entries) => {
+            let entry = entries.iter().rfind(|entry| entry.position <= position);
+            entry.map(|entry| (format!(".{}", entry.key), &entry.value))
+        }
+    };
+    step.map(|(name, child)| name + &path_to(child, position)).unwrap_or_default()
 }
 
 /// Whether this line may have a password: it is in `properties`, or it or a line above it in the tree names a secret.

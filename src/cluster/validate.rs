@@ -249,7 +249,8 @@ impl SettingsValidator<'_> {
         if initial.is_empty() && controllers.len() > 1 && !self.settings.formed && self.settings.cluster_id.is_some() {
             let message = format!(
                 "{} controllers form a dynamic quorum; want `initialControllers` with a directory id for each \
-                 (`kraftlet new-cluster --quorum dynamic` prints them)",
+                 (`kraftlet new-cluster --quorum dynamic` prints them), or `formed: true` beside the `clusterId` of a \
+                 cluster that has run",
                 controllers.len()
             );
             self.add_finding(&["quorum"], message);

@@ -8,7 +8,7 @@ use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::Cluster;
 use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::{SETTINGS_KEY, object_name, text};
+use crate::kubernetes::{REVISION_ANNOTATION, SETTINGS_KEY, annotation, object_name, text};
 
 /// The settings in a ConfigMap, or why no pod can use them.
 pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;
@@ -32,5 +32,15 @@ pub fn parse_settings(config_map: &Value) -> SettingsResult {
     };
     // The text of the settings is not in the message, because it may contain a password.
     let parsed = cluster::parse_settings(&format!("ConfigMap {name}, {SETTINGS_KEY}"), yaml.as_bytes()).map(Arc::new);
-    parsed.map_err(|error| InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets()))
+    parsed.map_err(|error| {
+        if annotation(config_map, REVISION_ANNOTATION).is_some()
+            && let Ok(root) = cluster::parse_settings_tree(yaml.as_bytes())
+        {
+            return InjectionRefusal::new(
+                Reason::SettingsInvalid,
+                format!("ConfigMap {name}, {}", error.with_keys(&root)),
+            );
+        }
+        InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets())
+    })
 }
