@@ -34,7 +34,30 @@ pub(super) fn listeners(update: SettingsUpdate<'_>) -> Vec<Finding> {
     }
     let for_clients = update.before.listeners.iter().filter(|listener| listener.is_for_clients());
     findings.extend(for_clients.filter_map(|old| client_warning(update, old)));
+    if update.is_of_chart {
+        findings.extend(moved_client_port(update));
+    }
     findings
+}
+
+/// The chart's Services and NetworkPolicy get the new ports at once, and each broker only when it restarts.
+fn moved_client_port(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {
+    let for_clients = Vec::from_iter(now.listeners.iter().filter(|listener| listener.is_for_clients()));
+    let has_new_port = for_clients.iter().any(|new| before.listeners.iter().all(|old| old.port != new.port));
+    before.listeners.iter().filter(|listener| listener.is_for_clients()).find_map(|old| {
+        let key = match for_clients.iter().find(|new| new.port == old.port) {
+            None if has_new_port => "port",
+            Some(new) if new.advertised_port != old.advertised_port && old.advertised_host != before.templates.host => {
+                "advertisedPort"
+            }
+            Some(_) | None => return None,
+        };
+        let problem = format!("listeners[].{key}: clients of {} would reach a broker only after its restart", old.name);
+        Some(needs_stages(
+            &problem,
+            "1. add a listener with another name and port; 2. move the clients; 3. remove the old one",
+        ))
+    })
 }
 
 /// Brokers learn each other's ports from the metadata. But an agent checks its peers at the port of its own settings,

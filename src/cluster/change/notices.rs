@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::Finding;
+use crate::base::{Finding, Reason};
 use crate::cluster::change::update::{SettingsUpdate, changed_keys, needs_care, without_effect};
 use crate::cluster::model::Cluster;
 use crate::cluster::principal_mapping::BUILDER_KEY;
@@ -90,9 +90,17 @@ pub(super) fn racks(update: SettingsUpdate<'_>) -> Vec<Finding> {
 
 /// The webhook takes the port from each pod before its stop. An agent does not wait for a peer whose port refuses
 /// connections, but it waits for one whose packets are dropped.
-pub(super) fn addresses(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Vec<Finding> {
+pub(super) fn addresses(SettingsUpdate { before, now, is_of_chart, .. }: SettingsUpdate<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     if before.agent.port != now.agent.port {
+        if is_of_chart {
+            let message = format!(
+                "agent.port: the chart's NetworkPolicy would close {}, at which the webhook must ask the running pods \
+                 before they restart. Keep that port open with networkPolicy.extraIngress until all have restarted",
+                before.agent.port
+            );
+            findings.push(Finding::refusal(Reason::ChangeNeedsStages, message));
+        }
         findings.push(needs_care(&format!(
             "agent.port: until all pods have restarted, NetworkPolicies must admit nodes and webhook to {} and {}; \
              meanwhile, do not delete pods, scale down or change the CA",

@@ -114,7 +114,8 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         keys: &["agent.port", "agent.ordersPort", "bindHost"],
         kind: ChangeKind::Restart,
         note: "During the restart, NetworkPolicies must admit both values of `agent.port`. Old and new agents do not \
-               see each other, so only the webhook or the plugin keeps their stops apart.",
+               see each other, so only the webhook or the plugin keeps their stops apart. With the chart, you \
+               must accept a new `agent.port`.",
         check: Some(notices::addresses),
     },
     ChangeRule {
@@ -146,7 +147,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         kind: ChangeKind::Stages,
         note: "Between nodes: add a listener, let the nodes use it, and remove the old one \
                ([example](../adopt/README.md#change-a-cluster-without-tls-to-tls)). A listener for clients alone may \
-               change in one step, which can lock out its clients.",
+               change in one step, which can lock out its clients. With the chart, its ports need the stages too.",
         check: Some(connections::listeners),
     },
     ChangeRule {
