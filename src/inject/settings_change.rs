@@ -7,10 +7,11 @@ use serde_json::Value;
 
 use crate::base::reporting::quoted;
 use crate::base::{Finding, Reason};
-use crate::cluster::{Cluster, ClusterIdentity, SettingsUpdate, id_refusal};
+use crate::cluster::{Cluster, ClusterIdentity, Pool, SettingsUpdate, id_refusal};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::stored_settings::parse_settings;
 use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation, annotation_lists, object_name};
+use crate::workloads::StatefulSet;
 
 /// The change from one ConfigMap with valid settings to another.
 #[derive(Debug)]
@@ -18,6 +19,9 @@ pub struct ChangeReview<'a> {
     before: &'a Cluster,
     now: Arc<Cluster>,
     is_of_chart: bool,
+    /// Those of the new pools, in their order. Only the chart writes them.
+    revisions: Vec<String>,
+    has_other_revisions: bool,
     findings: Vec<Finding>,
 }
 
@@ -47,7 +51,10 @@ impl<'a> ChangeReview<'a> {
                 *finding = overridden(finding, &format!("admitted by {ACCEPT_ANNOTATION}"));
             }
         }
-        Ok(Self { before, now, is_of_chart, findings })
+        let revisions = annotation(new_map, REVISION_ANNOTATION).unwrap_or_default().split(',');
+        let revisions = revisions.take(now.pools.len()).map(str::to_owned).collect();
+        let has_other_revisions = annotation(old_map, REVISION_ANNOTATION) != annotation(new_map, REVISION_ANNOTATION);
+        Ok(Self { before, now, is_of_chart, revisions, has_other_revisions, findings })
     }
 
     /// The name of the cluster whose record [`Self::decide`] needs. Most changes need none.
@@ -57,6 +64,33 @@ impl<'a> ChangeReview<'a> {
             (Some(_), None) => Some(&self.now.name),
             (None, Some(_)) => Some(&self.before.name),
             (None, None) => self.findings.iter().any(protects_running_cluster).then_some(&self.before.name),
+        }
+    }
+
+    /// The StatefulSets that [`Self::admit_revert`] needs. A change that is not refused needs none.
+    pub fn needed_stateful_sets(&self) -> BTreeSet<String> {
+        if !self.is_of_chart || !self.findings.iter().any(protects_pods) {
+            return BTreeSet::new();
+        }
+        self.before.pools.iter().chain(&self.now.pools).map(|pool| pool.stateful_set.clone()).collect()
+    }
+
+    /// Admits the way back after half a commit, whose settings were stored but reached no StatefulSet. `stored` are those
+    /// of [`Self::needed_stateful_sets`] that exist.
+    pub fn admit_revert(&mut self, stored: &[StatefulSet]) {
+        let pools = self.now.pools.iter().zip(&self.revisions);
+        let wanted = pools.map(|(pool, revision)| (&pool.stateful_set, pool.ordinals().len(), Some(revision.as_str())));
+        let found = stored.iter().map(|set| (&set.metadata.name, set.spec.replicas as usize, set.settings_revision()));
+        if BTreeSet::from_iter(wanted) != BTreeSet::from_iter(found) {
+            return;
+        }
+        let has_other_replicas =
+            !self.before.pools.iter().map(Pool::ordinals).eq(self.now.pools.iter().map(Pool::ordinals));
+        for finding in self.findings.iter_mut().filter(|finding| protects_pods(finding)) {
+            // An edit by hand keeps the revisions, which then say nothing. Only the replicas can still be compared.
+            if self.has_other_revisions || (finding.reason == Reason::VotersChanged && has_other_replicas) {
+                *finding = overridden(finding, "admitted as a revert, so only for pods that have restarted meanwhile");
+            }
         }
     }
 
@@ -96,6 +130,12 @@ fn is_acceptable(reason: Reason) -> bool {
 
 fn protects_running_cluster(finding: &Finding) -> bool {
     finding.is_refusal() && OF_RUNNING_CLUSTER.contains(&finding.reason)
+}
+
+/// The refusals of changes that give the chart's StatefulSets other templates or replicas.
+fn protects_pods(finding: &Finding) -> bool {
+    let is_of_pools = matches!(finding.reason, Reason::VotersChanged | Reason::NodeNotDrained | Reason::NodeIdsChanged);
+    protects_running_cluster(finding) || (finding.is_refusal() && is_of_pools)
 }
 
 /// A warning with the first sentence of the refusal.

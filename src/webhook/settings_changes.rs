@@ -2,6 +2,7 @@
 //!
 //! This file does I/O.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use serde_json::Value;
@@ -14,6 +15,7 @@ use crate::kubernetes::{
 };
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
 use crate::webhook::state_keeper::COPY_INTERVAL;
+use crate::workloads::StatefulSet;
 use crate::{inject, state};
 
 pub(crate) struct SettingsChange<'a, F> {
@@ -60,7 +62,8 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         let mut warnings = Vec::new();
         let Ok(cluster) = inject::parse_settings(before) else { return Ok(warnings) };
         if !after.is_null() {
-            let review = ChangeReview::new(&cluster, before, after, namespace)?;
+            let mut review = ChangeReview::new(&cluster, before, after, namespace)?;
+            review.admit_revert(&self.read_stateful_sets(review.needed_stateful_sets()).await?);
             let mut recorded = None;
             if let Some(name) = review.needed_identity() {
                 (self.count_read)()?;
@@ -89,6 +92,22 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
             return Ok(());
         }
         first_lost(&records_of(&self.read(STATE_CONFIG_MAP).await?)).map_or(Ok(()), |record| Err(loss_refusal(record)))
+    }
+
+    /// Those that exist.
+    async fn read_stateful_sets(&self, names: BTreeSet<String>) -> Result<Vec<StatefulSet>, InjectionRefusal> {
+        let mut sets = Vec::new();
+        for name in names {
+            (self.count_read)()?;
+            let find = async {
+                self.api.find::<StatefulSet>(&ApiResource::STATEFUL_SETS.named(&self.request.namespace, &name)?).await
+            };
+            sets.extend(find.await.map_err(|error| {
+                let message = format!("StatefulSet {name} cannot be read: {}", error_chain(&error));
+                InjectionRefusal::new(Reason::SettingsUnreadable, message)
+            })?);
+        }
+        Ok(sets)
     }
 
     /// Null if the ConfigMap does not exist.

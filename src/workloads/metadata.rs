@@ -56,6 +56,8 @@ pub struct KnownAnnotations {
     pub mode: String,
     #[serde(rename = "kraftlet.dev/container", deserialize_with = "bounded::optional_name")]
     pub container: Option<String>,
+    #[serde(rename = "kraftlet.dev/settings-revision", deserialize_with = "bounded::optional_name")]
+    pub settings_revision: Option<String>,
     #[serde(rename = "kraftlet.dev/client", deserialize_with = "bounded::optional_name")]
     pub client: Option<String>,
     #[serde(rename = "kraftlet.dev/zone", deserialize_with = "bounded::optional_name")]

@@ -80,6 +80,11 @@ impl StatefulSet {
         self.spec.template.metadata.annotations.config_map()
     }
 
+    /// The revision of the settings that its template is for, if it is from the chart.
+    pub fn settings_revision(&self) -> Option<&str> {
+        self.spec.template.metadata.annotations.settings_revision.as_deref()
+    }
+
     /// Whether its pods get a changed template only when a person deletes them.
     pub fn is_updated_on_delete(&self) -> bool {
         self.spec.update_strategy.r#type == "OnDelete"

@@ -12,12 +12,13 @@ use crate::support::fake_api_server::FakeApiObjects;
 use crate::support::injected_manifests::replaced;
 
 const SETTINGS: &str = "/api/v1/namespaces/prod/configmaps/events";
+const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulsets/events";
 
 /// The example has a static quorum of three.
 fn cluster() -> (FakeApiObjects, Arc<Webhook>) {
     let objects = FakeApiObjects::default();
     objects.put(SETTINGS, settings_with("replicas: 3", "replicas: 3"));
-    objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", example("StatefulSet"));
+    objects.put(STATEFUL_SET, example("StatefulSet"));
     let webhook = replica(&objects);
     (objects, webhook)
 }
@@ -136,4 +137,20 @@ async fn other_claims_are_refused_with_400_also_in_a_dry_run() {
     assert_eq!([&status["code"], &status["reason"]], [&json!(400), &json!("ClaimsChanged")]);
     update["object"]["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "ClaimsChanged"});
     assert_eq!(refusal(&webhook, update).await, Value::Null);
+}
+
+#[tokio::test]
+async fn only_settings_that_no_pod_template_has_are_reverted() {
+    let (objects, webhook) = cluster();
+    let good = objects.get(SETTINGS).unwrap();
+    let more_dirs = "storage: {logDirs: [/var/lib/kafka/data/log, /more]}\nkafkaVersion:";
+    let mut bad = settings_with("kafkaVersion:", more_dirs);
+    let key = "kraftlet.dev/settings-revision";
+    let refused = Some("LogDirsChanged");
+    for (of_bad_settings, of_template, want) in [("2b", "1a", None), ("2b", "2b", refused), ("1a", "1a", refused)] {
+        bad["metadata"]["annotations"][key] = json!(of_bad_settings);
+        objects.edit(STATEFUL_SET, |set| set["spec"]["template"]["metadata"]["annotations"][key] = json!(of_template));
+        let found = refusal(&webhook, request("UPDATE", "configmaps", &bad, &good)).await;
+        assert_eq!(found, json!(want), "{of_bad_settings} {of_template}");
+    }
 }
