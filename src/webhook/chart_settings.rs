@@ -32,10 +32,10 @@ pub(crate) fn turn_into_change(trial: &mut AdmissionRequest, name: &str, stored:
     if let Some(own_name) = trial.object.pointer_mut("/metadata/name") {
         *own_name = name.into();
     }
-    // Helm keeps the keys that others have added.
-    for pointer in ["/data", "/metadata/annotations"] {
-        let Some(Value::Object(present)) = stored.pointer(pointer) else { continue };
-        let Some(Value::Object(next)) = trial.object.pointer_mut(pointer) else { continue };
+    // Helm keeps the keys that others have added, such as the copy of the revocations.
+    if let Some(Value::Object(present)) = stored.get("data")
+        && let Some(Value::Object(next)) = trial.object.get_mut("data")
+    {
         for (key, value) in present {
             next.entry(key).or_insert_with(|| value.clone());
         }
