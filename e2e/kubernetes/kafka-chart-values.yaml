@@ -1,5 +1,6 @@
-# What people write into the values of manifests/kafka, for the release `events`. `refusal` is a text in Helm's error. `want` has values
-# in the objects after `kraftlet inject`, by kind, name and JSON pointer. POD stands for StatefulSet/events/spec/template.
+# What people write into the values of manifests/kafka, for the release `events`. `refusal` is a text in Helm's error, and `warning` one
+# in a warning of `kraftlet inject`. `want` has values in the injected objects, by kind, name and JSON pointer.
+# POD stands for StatefulSet/events/spec/template.
 
 # Images
 - values: {image: {repository: bitnamilegacy/kafka, tag: 4.4.0-debian-12-r1}}
@@ -11,7 +12,7 @@
 - values: {image: {registry: "[2001:db8::1]:5000", digest: "sha256:0a"}}
   want: {POD/spec/containers/0/image: "[2001:db8::1]:5000/apache/kafka@sha256:0a"}
 - values:
-    global: {imageRegistry: mirror.example.com/, imagePullSecrets: [a]}
+    global: {imageRegistry: mirror.example.com/, imagePullSecrets: a}
     image: {repository: other.example.com/apache/kafka, pullSecrets: [{name: a}, b]}
   want: {POD/spec/containers/0/image: "mirror.example.com/apache/kafka:4.4.0", POD/spec/imagePullSecrets: [{name: a}, {name: b}]}
 - {values: {image: {repository: confluentinc/cp-kafka}}, refusal: want image.tag}
@@ -53,23 +54,25 @@
   want:
     POD/spec/containers/0/resources: {requests: {cpu: 500m, memory: 2Gi}, limits: {cpu: 2, memory: 2Gi}}
     POD/spec/initContainers/0/resources: {requests: {cpu: 50m, memory: 32Mi}, limits: {cpu: 1, memory: 64Mi}}
-- values: {resources: {limits: {memory: 8Gi}}, pools: [{roles: [broker, controller], memory: 2Gi}]}
+- values: {memory: null, resources: {limits: {memory: 8Gi}}, pools: [{roles: [broker, controller], memory: 2Gi}]}
   want: {POD/spec/containers/0/resources/limits/memory: 2Gi}
 - {values: {resources: {limits: {cpu: 0.4}}}, refusal: requests 500m of cpu}
 - {values: {resources: {requests: {memory: 1Gi}, limits: {memory: 1G}}}, refusal: requests 1Gi of memory}
 - {values: {memory: 2Gi, resources: {limits: {memory: 3Gi}}}, refusal: memory has no effect}
 
 # Pools, containers and disks
-- values:
-    podAnnotations: {kraftlet.dev/user: assigned}
-    nodeSelector: {disk: fast}
-    env: [{name: A, value: common}, {name: B, value: common}]
-    pools: [{roles: [broker, controller], podAnnotations: {a: b}, nodeSelector: {}, env: [{name: A, value: own}]}]
-  want:
-    POD/spec/securityContext/runAsUser: null
-    POD/spec/nodeSelector: null
-    POD/spec/containers/0/env/1: {name: B, value: common}
-    POD/spec/containers/0/env/2: {name: A, value: own}
+- values: {podAnnotations: {kraftlet.dev/user: assigned}, pools: [{roles: [broker, controller], podAnnotations: {a: b}}]}
+  warning: "podAnnotations.kraftlet.dev/user, in events, whose own podAnnotations replaces it"
+- values: {env: [{name: A}], pools: [{roles: [broker, controller], env: [{name: B}]}]}
+  warning: "A of env, in events"
+- values: {nodeSelector: {disk: fast}, pools: [{roles: [broker, controller], nodeSelector: {}}]}
+  want: {POD/spec/nodeSelector: null, StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
+- {values: {global: {storageClass: fast}}, warning: "this value has no effect: global.storageClass"}
+- {values: {securityContext: {enabled: false}}, warning: securityContext.enabled}
+- {values: {topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone}]}, warning: "such as {matchLabels: {pool: events}}"}
+- {values: {initContainers: [{name: chown, image: a, securityContext: {runAsUser: 0}}]}, refusal: "want runAsNonRoot: false"}
+- values: {initContainers: [{name: chown, image: a, securityContext: {runAsUser: 0, runAsNonRoot: false}}]}
+  want: {POD/spec/initContainers/0/name: chown}
 - values: {initContainers: [{name: first, image: a}], extraContainers: [{name: logs, image: b}], envFrom: [{secretRef: {name: c}}]}
   want: {POD/spec/initContainers/0/name: first, POD/spec/containers/1/name: logs, POD/spec/containers/0/envFrom/0/secretRef/name: c}
 - values: {storageClassName: "-"}
@@ -80,7 +83,8 @@
 - values: {extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [], resources: {}}}]}
   refusal: no container mounts the claim b
 
-# External access
+# Access
+- {values: {networkPolicy: {clients: [{podSelector: {app: shop}}]}}, refusal: /networkPolicy/clients/0/podSelector}
 - values:
     external: {listener: OUT, type: ClusterIP, parentRefs: [{name: kafka}]}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "b{nodeId}.example.com", advertisedPort: 443}]
@@ -116,3 +120,6 @@
     POD/spec/initContainers/0/env/8: {name: KRAFTLET_JMX_EXPORTER, value: /usr/share/kraftlet}
 - values: {metrics: {jmx: true}, image: {repository: team/kafka-with-jmx}}
   want: {POD/spec/containers/0/env/1/value: "-javaagent:/opt/jmx-agent.jar=9404:/opt/jmx-rules.yaml", POD/spec/initContainers/0/env/8: null}
+- values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: "-javaagent:/opt/jmx-agent.jar=$(PORT):/rules"}]}
+  want: {POD/spec/containers/0/env/1/value: "-javaagent:/opt/jmx-agent.jar=$(PORT):/rules"}
+- {values: {metrics: {jmx: true}, extraListeners: [{name: A, port: 9404, for: [clients]}]}, refusal: which metrics.jmx needs}

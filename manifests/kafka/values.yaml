@@ -48,8 +48,7 @@ agentResources: {}
 
 # Each pool is a StatefulSet. It has the name of the cluster, followed by the pool's `name` if it has one. A pool can also have
 # `nodeIds` and `rack` as in the settings, and its own value for each key from `replicas` to `extraContainers`.
-# Its resources, nodeSelector, labels, annotations, security contexts, env, volumes and volumeMounts are merged into the common ones.
-# Its other values replace them, and so do {} and [].
+# Its cpu, memory and resources are merged into the common ones. Each other value replaces the common one as a whole.
 pools:
 - roles: [broker, controller]
 

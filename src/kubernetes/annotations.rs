@@ -77,6 +77,9 @@ pub const REPLACES_ANNOTATION: &str = "kraftlet.dev/replaces";
 /// On the chart's ConfigMap: `<release>/<chart>`, where a dependency has its alias as the name of the chart.
 pub const CHART_ANNOTATION: &str = "kraftlet.dev/chart";
 
+/// On a StatefulSet of the chart: a line for each value without effect. Helm's templates cannot warn by themselves.
+pub const UNUSED_VALUES_ANNOTATION: &str = "kraftlet.dev/unused-values";
+
 /// The annotations that kraftlet reads or sets on a pod.
 pub const POD_ANNOTATIONS: [&str; 19] = [
     INJECT_ANNOTATION,

@@ -80,6 +80,7 @@ const TEXT_PROPERTIES: [&str; 7] =
 enum ValuesCase {
     Rendered { values: Value, want: BTreeMap<String, Value> },
     Refused { values: Value, refusal: String },
+    Warned { values: Value, warning: String },
 }
 
 struct KafkaChart<'a> {
@@ -106,6 +107,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
         match case {
             ValuesCase::Rendered { values, want } => chart.verify_fields(&values.to_string(), &want)?,
             ValuesCase::Refused { values, refusal } => chart.verify_refusal(&values.to_string(), &refusal)?,
+            ValuesCase::Warned { values, warning } => chart.verify_warning(&values.to_string(), &warning)?,
         }
     }
     let before = chart.pod_templates("]")?;
@@ -151,6 +153,12 @@ impl KafkaChart<'_> {
     fn verify_refusal(&self, values: &str, want: &str) -> Result<()> {
         let error = self.render(values).err().map(|error| format!("{error:#}")).unwrap_or_default();
         self.context.verify_observed(&format!("{values} is refused with {want}"), error.contains(want), &error)
+    }
+
+    fn verify_warning(&self, values: &str, want: &str) -> Result<()> {
+        let output = self.kraftlet("inject -f -", &self.render(values)?)?;
+        let warnings = Vec::from_iter(output.lines().filter(|line| line.starts_with("warning: "))).join("\n");
+        self.context.verify_observed(&format!("{values} gets the warning {want}"), warnings.contains(want), &warnings)
     }
 
     fn verify_fields(&self, values: &str, fields: &BTreeMap<String, Value>) -> Result<()> {

@@ -26,7 +26,9 @@ webhooks:
     expression: "object.spec.template.metadata.?annotations[?'kraftlet.dev/inject'].orValue('false') != 'false'"
   # Labels, owners and finalizers can be changed even if the webhook is unavailable or would reject the StatefulSet.
   - name: changes-the-spec
-    expression: "request.operation == 'CREATE' || object.spec != oldObject.spec"
+    expression: >-
+      request.operation == 'CREATE' || object.spec != oldObject.spec ||
+      object.metadata.?annotations[?'kraftlet.dev/unused-values'] != oldObject.metadata.?annotations[?'kraftlet.dev/unused-values']
 # kubectl scale and autoscalers. A Scale has no annotations, so this webhook gets the requests for all StatefulSets. Therefore they
 # are admitted while it is unavailable.
 - name: scale.kraftlet.dev
@@ -183,7 +185,7 @@ webhooks:
   matchConditions:
   - name: follows-other-settings
     expression: >-
-      [object, oldObject].all(one, one.metadata.?annotations[?'kraftlet.dev/settings-revision'].hasValue()) &&
+      object.metadata.?annotations[?'kraftlet.dev/settings-revision'].hasValue() &&
       object.metadata.?annotations[?'kraftlet.dev/settings-revision'] != oldObject.metadata.?annotations[?'kraftlet.dev/settings-revision']
   # In the output of helm template, a NetworkPolicy comes before the settings. So it may open further ports at any time.
   - name: may-close-a-port

@@ -1,13 +1,6 @@
 {{- /* The name of the cluster, with which the names of all objects begin. */ -}}
 {{- define "kafka.fullname" }}
-  {{- $suffix := .Values.nameOverride | default "" }}
-  {{- if .Values.fullnameOverride }}
-    {{- .Values.fullnameOverride }}
-  {{- else if contains $suffix .Release.Name }}
-    {{- .Release.Name }}
-  {{- else }}
-    {{- .Release.Name }}-{{ $suffix }}
-  {{- end }}
+  {{- .Values.fullnameOverride | default (list .Release.Name .Values.nameOverride | compact | join "-") }}
 {{- end }}
 
 {{- /* The name of the ConfigMap with the settings. */ -}}

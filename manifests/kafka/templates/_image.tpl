@@ -29,7 +29,9 @@
 {{- define "kafka.imagePullSecrets" }}
   {{- $secrets := list }}
   {{- range list .Values.imagePullSecrets .Values.image.pullSecrets (.Values.global).imagePullSecrets }}
-    {{- range . }}{{ $secrets = append $secrets (kindIs "string" . | ternary (dict "name" .) .) }}{{ end }}
+    {{- range kindIs "slice" . | ternary . (list .) | compact }}
+      {{- $secrets = append $secrets (kindIs "string" . | ternary (dict "name" .) .) }}
+    {{- end }}
   {{- end }}
   {{- with uniq $secrets }}{{ toYaml . }}{{ end }}
 {{- end }}

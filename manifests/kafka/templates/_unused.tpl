@@ -1,28 +1,62 @@
-{{- /* A line for each value that waits for a switch, or is meant for other charts. That is usual in values, so it is no error. */ -}}
+{{- /* A line for each value that has no effect, but may be meant that way, so that it is no error. A template cannot warn, so the
+webhook and `kraftlet inject` do that from an annotation. */ -}}
 {{- define "kafka.unusedValues" }}
-{{- range $key, $_ := omit (.Values.global | default dict) "imageRegistry" "imagePullSecrets" }}
-  global.{{ $key }}, in this chart
+  {{- range $key, $value := omit (.Values.global | default dict) "imageRegistry" "imagePullSecrets" }}
+    {{- if and $value (regexMatch "(?i)storage|image|registry|label|annotation|selector|toleration|affinity|priority|clusterDomain" $key) }}
+global.{{ $key }}, in this chart
+    {{- end }}
+  {{- end }}
+  {{- range include "kafka.pools" . | fromJsonArray }}
+    {{- include "kafka.unusedInPool" (dict "common" $.Values "pool" .) }}
+  {{- end }}
+  {{- if not .Values.networkPolicy.enabled }}
+    {{- if or .Values.networkPolicy.clients .Values.networkPolicy.extraIngress (ne (toString .Values.metrics.namespace) "monitoring") }}
+networkPolicy.clients, networkPolicy.extraIngress and metrics.namespace, without networkPolicy.enabled
+    {{- end }}
+  {{- end }}
+  {{- if and .Values.metrics.jmxFrom (not .Values.metrics.jmx) }}
+metrics.jmxFrom, without metrics.jmx
+  {{- end }}
+  {{- if and (.Values.metrics.podMonitor).labels (not .Values.metrics.podMonitor.enabled) }}
+metrics.podMonitor.labels, without metrics.podMonitor.enabled
+  {{- end }}
+  {{- with .Values.external }}
+    {{- if and (or (ne (int .firstNodePort) 30100) .lastNodePort) (not (and .listener (eq .type "NodePort"))) }}
+external.firstNodePort and external.lastNodePort, without node ports
+    {{- end }}
+  {{- end }}
+  {{- if and .Values.image.registry (.Values.global).imageRegistry }}
+image.registry, beside global.imageRegistry
+  {{- end }}
+  {{- if and .Values.nameOverride .Values.fullnameOverride }}
+nameOverride, beside fullnameOverride
+  {{- end }}
 {{- end }}
-{{- if not .Values.networkPolicy.enabled }}
-{{- if or .Values.networkPolicy.clients .Values.networkPolicy.extraIngress (ne (toString .Values.metrics.namespace) "monitoring") }}
-  networkPolicy.clients, networkPolicy.extraIngress and metrics.namespace, without networkPolicy.enabled
-{{- end }}
-{{- end }}
-{{- if and .Values.metrics.jmxFrom (not .Values.metrics.jmx) }}
-  metrics.jmxFrom, without metrics.jmx
-{{- end }}
-{{- if and (.Values.metrics.podMonitor).labels (not .Values.metrics.podMonitor.enabled) }}
-  metrics.podMonitor.labels, without metrics.podMonitor.enabled
-{{- end }}
-{{- with .Values.external }}
-{{- if and (or (ne (int .firstNodePort) 30100) .lastNodePort) (not (and .listener (eq .type "NodePort"))) }}
-  external.firstNodePort and external.lastNodePort, without node ports
-{{- end }}
-{{- end }}
-{{- if and .Values.image.registry (.Values.global).imageRegistry }}
-  image.registry, beside global.imageRegistry
-{{- end }}
-{{- if and .Values.nameOverride .Values.fullnameOverride }}
-  nameOverride, beside fullnameOverride
-{{- end }}
+
+{{- define "kafka.unusedInPool" }}
+  {{- range $value := list "nodeSelector" "podLabels" "podAnnotations" "annotations" "podSecurityContext" "securityContext" }}
+    {{- $own := get $.pool $value }}
+    {{- range $key, $_ := get $.common $value }}
+      {{- if and $own (not (hasKey $own $key)) }}
+{{ $value }}.{{ $key }}, in {{ $.pool.statefulSet }}, whose own {{ $value }} replaces it; repeat it there, or move it to the other pools
+      {{- end }}
+    {{- end }}
+    {{- if and (hasSuffix "Context" $value) (hasKey $own "enabled") }}
+{{ $value }}.enabled, because the chart always sets that context
+    {{- end }}
+  {{- end }}
+  {{- range $value := list "env" "volumes" "volumeMounts" "initContainers" "extraContainers" }}
+    {{- $names := list }}
+    {{- range get $.pool $value | default list }}{{ $names = append $names .name }}{{ end }}
+    {{- range get $.common $value | default list }}
+      {{- if and $names (not (has .name $names)) }}
+{{ .name }} of {{ $value }}, in {{ $.pool.statefulSet }}, whose own {{ $value }} replaces it; repeat it there, or move it to the other pools
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- range .pool.topologySpreadConstraints }}
+    {{- if not (hasKey . "labelSelector") }}
+topologySpreadConstraints, without a labelSelector such as {matchLabels: {pool: {{ $.pool.statefulSet -}} }}
+    {{- end }}
+  {{- end }}
 {{- end }}

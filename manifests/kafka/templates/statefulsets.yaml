@@ -6,7 +6,7 @@
 {{- range $settings.certificates }}
   {{- with .source.secret }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- end }}
-{{- range $pool := include "kafka.pools" . | fromJsonArray }}
+{{- range $index, $pool := include "kafka.pools" . | fromJsonArray }}
 {{- $jmxOption := include "kafka.jmxOption" (dict "root" $ "pool" $pool) }}
 {{- $ownVariables := list }}
 {{- range .env }}{{ $ownVariables = append $ownVariables .name }}{{ end }}
@@ -20,6 +20,9 @@ metadata:
     {{- include "kafka.labels" $ | nindent 4 }}
     pool: {{ .statefulSet | quote }}
   annotations:
+    {{- with and (eq $index 0) (include "kafka.unusedValues" $ | trim) }}
+    kraftlet.dev/unused-values: {{ quote . }}
+    {{- end }}
     {{- include "kafka.annotations" (list $ .annotations) | nindent 4 }}
 spec:
   serviceName: {{ $name | quote }}
@@ -60,7 +63,7 @@ spec:
       automountServiceAccountToken: {{ ($.Values.serviceAccount).automount | default false }}
       securityContext:
         {{- $defaults := include "kafka.podSecurityContext" (dict "pool" $pool "profile" $profile) | fromYaml }}
-        {{- mergeOverwrite $defaults .podSecurityContext | toYaml | nindent 8 }}
+        {{- mergeOverwrite $defaults (omit .podSecurityContext "enabled") | toYaml | nindent 8 }}
       {{- with include "kafka.imagePullSecrets" $ }}
       imagePullSecrets:
       {{- . | nindent 6 }}
@@ -76,7 +79,7 @@ spec:
         resources:
           {{- toYaml .resources | nindent 10 }}
         securityContext:
-          {{- mergeOverwrite (include "kafka.securityContext" . | fromYaml) .securityContext | toYaml | nindent 10 }}
+          {{- mergeOverwrite (include "kafka.securityContext" . | fromYaml) (omit .securityContext "enabled") | toYaml | nindent 10 }}
         {{- if $.Values.metrics.jmx }}
         ports:
         - name: jmx-metrics
@@ -93,7 +96,7 @@ spec:
           value: {{ $jmxOption | quote }}
         {{- end }}
         {{- range .env }}
-        {{- if and $.Values.metrics.jmx (eq .name "KAFKA_OPTS") (not (regexMatch "-javaagent:[^ ]*9404" (.value | default ""))) }}
+        {{- if and $.Values.metrics.jmx (eq .name "KAFKA_OPTS") (not (regexMatch "-javaagent:[^ ]*(jmx|prometheus|9404)" (.value | default ""))) }}
         - name: KAFKA_OPTS
           value: {{ list .value $jmxOption | compact | join " " | quote }}
         {{- else }}

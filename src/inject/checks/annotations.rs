@@ -7,7 +7,8 @@ use crate::base::reporting::quoted;
 use crate::cluster::nearest_name;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{
-    ACCEPT_ANNOTATION, CLIENT_ANNOTATION, CLUSTER_ANNOTATION, INJECT_ANNOTATION, POD_ANNOTATIONS, annotation,
+    ACCEPT_ANNOTATION, CLIENT_ANNOTATION, CLUSTER_ANNOTATION, INJECT_ANNOTATION, POD_ANNOTATIONS,
+    UNUSED_VALUES_ANNOTATION, annotation,
 };
 
 /// The places in an object with a pod template where annotations end up by mistake, each with its description.
@@ -23,6 +24,9 @@ const WRONG_PLACES: [(&str, &str); 7] = [
 
 /// A pod can have thousands of annotations. To compare them all with kraftlet's names would block the webhook.
 const MAX_COMPARED_NAMES: usize = 128;
+
+/// The API server passes on at most 4096 characters of warnings.
+const MAX_UNUSED_VALUES: usize = 16;
 
 /// The warnings for an object with a pod template.
 pub(crate) fn warnings(object: &Value) -> Vec<String> {
@@ -44,6 +48,8 @@ pub(crate) fn warnings(object: &Value) -> Vec<String> {
     }
     let names = annotations_of(template).map(|(name, _)| name).take(MAX_COMPARED_NAMES);
     warnings.extend(names.filter_map(|name| other_domain_warning(name)));
+    let unused = annotation(object, UNUSED_VALUES_ANNOTATION).unwrap_or_default().lines().take(MAX_UNUSED_VALUES);
+    warnings.extend(unused.map(|line| format!("this value has no effect: {}", line.replace(char::is_control, " "))));
     warnings
 }
 

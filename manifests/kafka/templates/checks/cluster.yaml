@@ -8,9 +8,17 @@
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
   {{- fail (printf "%s cannot be the name of a Service; want a release name that begins with a letter and has no dots, or fullnameOverride" $name) }}
 {{- end }}
+{{- if has $name (list "kraftlet-state" "kraftlet-trust") }}
+  {{- fail (printf "%s is the name of kraftlet's own ConfigMap; want another release name or fullnameOverride" $name) }}
+{{- end }}
 
 {{- $peers := list }}
-{{- range include "kafka.listeners" . | fromJsonArray }}{{ $peers = concat $peers .for | default list }}{{ end }}
+{{- range include "kafka.listeners" . | fromJsonArray }}
+  {{- $peers = concat $peers .for | default list }}
+  {{- if and $.Values.metrics.jmx (eq (int .port) 9404) }}
+    {{- fail (printf "listener %s has the port 9404, which metrics.jmx needs; want another port" .name) }}
+  {{- end }}
+{{- end }}
 {{- range list "controllers" "brokers" "clients" }}
   {{- if not (has . $peers) }}
     {{- fail (printf "settings.listeners has no listener for %s; that list replaces the default one, and extraListeners adds to it" .) }}

@@ -34,6 +34,10 @@
     {{- if has .name $containers }}
       {{- fail (printf "initContainers or extraContainers would give the pod a second container %s; want another name" .name) }}
     {{- end }}
+    {{- $context := merge (deepCopy (.securityContext | default dict)) (pick $pool.podSecurityContext "runAsNonRoot") }}
+    {{- if and (eq (toString $context.runAsUser) "0") (not (hasKey $context "runAsNonRoot")) }}
+      {{- fail (printf "container %s runs as root, which the pod forbids; want runAsNonRoot: false in its securityContext" .name) }}
+    {{- end }}
     {{- $containers = append $containers .name }}
     {{- range .volumeMounts }}{{ $mounted = append $mounted .name }}{{ end }}
   {{- end }}

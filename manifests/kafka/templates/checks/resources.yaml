@@ -8,7 +8,7 @@
 {{- /* A template cannot tell a default from a value that the user has written. */}}
 {{- $written := pick .Values "resources" }}
 {{- if ne (toString .Values.cpu) "500m" }}{{ $_ := set $written "cpu" .Values.cpu }}{{ end }}
-{{- if ne .Values.memory "4Gi" }}{{ $_ := set $written "memory" .Values.memory }}{{ end }}
+{{- if ne (toString .Values.memory) "4Gi" }}{{ $_ := set $written "memory" .Values.memory }}{{ end }}
 {{- range append .Values.pools $written }}
   {{- if and .cpu ((.resources).requests).cpu }}
     {{- fail "cpu has no effect beside resources.requests.cpu; want one of them" }}
@@ -19,6 +19,9 @@
 {{- end }}
 
 {{- range $pool := include "kafka.pools" . | fromJsonArray }}
+  {{- if not (.resources.limits).memory }}
+    {{- fail (printf "%s has no memory limit, of which its heap is a half; want memory or resources.limits.memory" .statefulSet) }}
+  {{- end }}
   {{- range $resource, $limit := .resources.limits }}
     {{- $request := get $pool.resources.requests $resource | default 0 }}
     {{- if gt (include "kafka.quantity" $request | float64) (include "kafka.quantity" $limit | float64) }}
