@@ -23,6 +23,7 @@ mod page_reader;
 mod pod_certificates;
 mod power_failure;
 mod production;
+mod random_commits;
 mod random_faults;
 mod repairs;
 mod rotation_benchmark;
@@ -53,8 +54,8 @@ const USUAL: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_
 const OLDEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_30, ..USUAL };
 const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_37, ..USUAL };
 
-/// The case of the default run covers injection, signer, renewal and a restart. That run has no time for a release build.
-/// Cases with the same setup follow each other, so that they share a cluster.
+/// The cases of the default run cover injection, signer, renewal, a restart and commits. That run has no time for a release
+/// build. Cases with the same setup follow each other, so that they share a cluster.
 pub fn cases() -> Vec<TestCase> {
     let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
     let from_git = |name, body| {
@@ -119,7 +120,12 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "three-rounds-4-3", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.3.1")),
         case(USUAL, "three-rounds-3-9", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "3.9.2")),
     ];
-    let mut cases = vec![case(DEV, "signer", signer::PODS, signer::run)];
+    let commits = |name, body| case(DEV, name, &[], body).needs([GO, Prerequisite::Conda(HELM_4)]);
+    let mut cases = vec![
+        case(DEV, "signer", signer::PODS, signer::run),
+        commits("commits", random_commits::one_seed),
+        commits("random-commits", random_commits::all_keys).only_in_all(),
+    ];
     cases.extend(of_all.map(TestCase::only_in_all));
     cases.extend(on_request.map(TestCase::only_on_request));
     cases

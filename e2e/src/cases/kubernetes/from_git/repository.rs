@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::kubernetes::disks::DISK_SIZE;
@@ -41,7 +41,9 @@ pub(in crate::cases::kubernetes) struct GitRepository {
 
 impl GitRepository {
     pub(in crate::cases::kubernetes) fn new(kafka: &KafkaPods<'_>, tool: DeliveryTool, release: &str) -> Result<Self> {
-        let chart = kafka.context.folder.join("chart");
+        let folder = kafka.context.folder.join(&kafka.namespace);
+        fs::create_dir_all(&folder)?;
+        let chart = folder.join("chart");
         output_of(Command::new("cp").arg("--recursive").arg(repository().join("manifests/kafka")).arg(&chart))?;
         let helm = HELM_4.find(&kafka.context.testbed.cache).context("Helm 4 is not installed")?.join("bin/helm");
         let values = json!({
@@ -58,9 +60,20 @@ impl GitRepository {
     }
 
     pub(super) fn rename_config_map(&self) -> Result<()> {
-        let file = self.chart.join("templates/_helpers.tpl");
         let definition = r#"define "kafka.configMap" }}{{ include "kafka.fullname" . }}"#;
-        Ok(fs::write(&file, fs::read_to_string(&file)?.replace(definition, &format!("{definition}-renamed")))?)
+        self.edit_template("_helpers.tpl", definition, &format!("{definition}-renamed"))
+    }
+
+    pub(in crate::cases::kubernetes) fn edit_template(&self, name: &str, from: &str, to: &str) -> Result<()> {
+        let file = self.chart.join("templates").join(name);
+        let text = fs::read_to_string(&file)?;
+        ensure!(text.contains(from), "{name} has no {from}");
+        Ok(fs::write(&file, text.replace(from, to))?)
+    }
+
+    /// Only Flux has that option.
+    pub(in crate::cases::kubernetes) fn force_next_attempt(&self) {
+        self.attempts.set(1);
     }
 
     /// One attempt to apply the present commit. Returns any exit code.

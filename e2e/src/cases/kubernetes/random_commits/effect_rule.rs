@@ -1,0 +1,95 @@
+//! The second rule: each changed key takes effect, or is named in a warning or a refusal.
+//!
+//! The lists in this file follow the manual, and not kraftlet's own table of the settings.
+
+use serde_json::Value;
+
+use crate::cases::kubernetes::random_commits::commit::ValueChange;
+use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, SETTINGS, items, text};
+
+/// Running agents and the signer read these from the ConfigMap, or they say what a later start may do.
+const NEEDS_NO_RESTART: [&str; 5] = [
+    "/settings/clients",
+    "/settings/membership",
+    "/settings/storage/formatEmptyDiskOf",
+    "/settings/strictProperties",
+    "/settings/formed",
+];
+
+const UNUSED_VALUES: &str = "kraftlet.dev/unused-values";
+
+/// Values that only say what holds without them, in the clusters of this case.
+const IMPLIED: [(&str, &[&str]); 5] = [
+    ("/enabled", &["true"]),
+    ("/image/profile", &["apache", "bitnami", ""]),
+    ("/metrics/jmxFrom", &["kraftlet", "image", ""]),
+    ("/settings/quorum/type", &["dynamic"]),
+    ("/external/lastNodePort", &["30101"]),
+];
+
+/// `with` and `without` are the rendered objects of the commit, and of the commit without this change.
+pub(super) fn has_effect(change: &ValueChange, with: &ReleaseObjects, without: &ReleaseObjects) -> bool {
+    if NEEDS_NO_RESTART.iter().any(|key| change.pointer.starts_with(key)) {
+        return with != without;
+    }
+    // Other settings reach a node only by a new pod template.
+    let mut keys = with.0.keys().chain(without.0.keys());
+    keys.any(|key| match key.as_str() {
+        SETTINGS => with.get(key)["metadata"] != without.get(key)["metadata"],
+        _ => without_warnings(with.get(key)) != without_warnings(without.get(key)),
+    })
+}
+
+/// The values of which the user has been warned before. The webhook does not repeat that while nothing changes.
+pub(super) fn known_as_unused(objects: &ReleaseObjects) -> String {
+    objects.0.values().map(|object| text(&object["metadata"]["annotations"][UNUSED_VALUES])).collect()
+}
+
+/// Whether the values themselves show why the change needs no effect.
+pub(super) fn is_dormant(change: &ValueChange, values: &Value) -> bool {
+    let pointer = &change.pointer;
+    let written = change.value.as_str().map_or_else(|| change.value.to_string(), str::to_owned);
+    let is_overridden = items(&values["pools"]).iter().all(|pool| overrides(pool, pointer));
+    let in_pool = pointer.strip_prefix("/pools/").and_then(|rest| rest.find('/').map(|start| &rest[start..]));
+    let repeats_common = in_pool.is_some_and(|key| values.pointer(key) == Some(&change.value));
+    IMPLIED.iter().any(|(key, implied)| pointer == key && implied.contains(&written.as_str()))
+        || is_overridden
+        || repeats_common
+}
+
+/// Whether the messages have a part of the key, or a text of its new value.
+pub(super) fn is_named(change: &ValueChange, messages: &str) -> bool {
+    let messages = messages.to_lowercase();
+    let mut words = Vec::from_iter(change.segments().filter(|word| !["settings", "node", "name"].contains(word)));
+    add_words(&change.value, &mut words);
+    words.into_iter().any(|word| {
+        // A message about one listener does not say which list it is from.
+        let singular = word.trim_start_matches("extra").trim_end_matches('s').to_lowercase();
+        singular.len() > 2 && messages.contains(&singular)
+    })
+}
+
+fn without_warnings(object: &Value) -> Value {
+    let mut object = object.clone();
+    object["metadata"]["annotations"][UNUSED_VALUES].take();
+    object
+}
+
+/// Whether a pool has its own value for a common one. CPU and memory have several spellings.
+fn overrides(pool: &Value, pointer: &str) -> bool {
+    let cpu = &["/cpu", "/resources/requests/cpu"][..];
+    let memory = &["/memory", "/resources/requests/memory", "/resources/limits/memory"][..];
+    let others = [cpu, memory].into_iter().find(|spellings| spellings.contains(&pointer)).unwrap_or_default();
+    others.iter().chain([&pointer]).any(|key| pool.pointer(key).is_some())
+}
+
+fn add_words<'a>(value: &'a Value, words: &mut Vec<&'a str>) {
+    words.push(text(value));
+    items(value).iter().for_each(|item| add_words(item, words));
+    for (key, inner) in value.as_object().into_iter().flatten() {
+        if key != "name" {
+            words.push(key);
+        }
+        add_words(inner, words);
+    }
+}

@@ -1,0 +1,115 @@
+//! Random commits to the values of the Kafka chart. Helm, Flux's `ssa` and Argo CD's engine apply them to a real API
+//! server with the real webhook. No Kafka runs: the pods are never scheduled, and a stand-in reports their drains.
+//!
+//! The checker reads only the objects and the tools' output. Its rules:
+//!
+//! 1. While a node runs and is needed, its StatefulSet, its Services and its open ports remain (`serving_rule`).
+//! 2. Each changed key takes effect, or is named in a warning or a refusal (`effect_rule`).
+//! 3. After the revert of a refused commit, the objects are as before (`history`).
+
+mod keys;
+mod commit;
+mod generator;
+mod objects;
+mod serving_rule;
+mod effect_rule;
+mod agents;
+mod release;
+mod history;
+mod known_commits;
+
+use std::collections::BTreeMap;
+use std::env;
+
+use anyhow::{Context, Result};
+
+use crate::cases::kubernetes::from_git::DeliveryTool;
+use crate::cases::kubernetes::random_commits::agents::AgentStandIn;
+use crate::cases::kubernetes::random_commits::generator::CommitGenerator;
+use crate::cases::kubernetes::random_commits::history::{CommitHistory, CommitOutcome};
+use crate::cases::kubernetes::random_commits::release::ChartRelease;
+use crate::kubernetes::kafka::KafkaPods;
+
+const SEED_VARIABLE: &str = "KRAFTLET_COMMIT_SEED";
+
+const TOOLS: [DeliveryTool; 3] = [DeliveryTool::Helm, DeliveryTool::Flux, DeliveryTool::Argo];
+
+/// The examples with which the releases begin, in turn. Their number has no common divisor with that of the tools.
+const STARTS: [&[&str]; 7] = [
+    &["dedicated", "external"],
+    &["gateway", "metrics"],
+    &["dedicated", "load-balancers"],
+    &[],
+    &["external", "two-disks"],
+    &["dedicated", "metrics"],
+    &["laptop", "load-balancers"],
+];
+
+const SETUP: &str = include_str!("../../../../kubernetes/random-commits/setup.yaml");
+
+pub(super) fn one_seed(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    with_setup(kafka, |kafka, agents| {
+        known_commits::negative_controls(kafka, agents)?;
+        for tool in TOOLS {
+            known_commits::regressions(kafka, agents, tool)?;
+        }
+        run(kafka, agents, 1, 36, 12)
+    })
+}
+
+pub(super) fn all_keys(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let seed = env::var(SEED_VARIABLE).map_or(Ok(fastrand::u64(..1_000_000)), |text| text.parse());
+    let seed = seed.context(SEED_VARIABLE)?;
+    with_setup(kafka, |kafka, agents| run(kafka, agents, seed, 504, 24))
+}
+
+fn with_setup(
+    kafka: &mut KafkaPods<'_>,
+    body: impl FnOnce(&mut KafkaPods<'_>, &AgentStandIn) -> Result<()>,
+) -> Result<()> {
+    kafka.apply(SETUP)?;
+    kafka.kubectl(&["wait", "--for=condition=Established", "customresourcedefinitions", "--all"])?;
+    let agents = AgentStandIn::start(kafka)?;
+    body(kafka, &agents)?;
+    kafka.cluster.node.override_names(&[])?;
+    kafka.kubectl_with(&["delete", "-f", "-"], SETUP)?.require_success("kubectl delete").map(drop)
+}
+
+/// A commit that breaks a rule ends its release, and the next one begins.
+fn run(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn, seed: u64, commits: usize, per_release: usize) -> Result<()> {
+    let context = kafka.context;
+    let mut generator = CommitGenerator::new(seed)?;
+    let mut outcomes = BTreeMap::new();
+    let mut violations = Vec::new();
+    let mut numbers = 0..commits;
+    'releases: for (tool, examples) in TOOLS.into_iter().cycle().zip(STARTS.into_iter().cycle()) {
+        if numbers.is_empty() {
+            break;
+        }
+        let mut history = CommitHistory::install(ChartRelease::new(kafka, agents, tool, examples)?)?;
+        for number in numbers.by_ref().take(per_release) {
+            let commit = generator.commit(&history.release.git.values, &history.former_values);
+            let result = history.commit(&commit);
+            match &result {
+                Ok((outcome, _)) => *outcomes.entry(*outcome).or_insert(0) += 1,
+                Err(error) => {
+                    let violation = format!("commit {number} with {tool:?} after {examples:?} ({commit}): {error:#}");
+                    context.note(format_args!("VIOLATION {violation}\nvalues: {}", history.release.git.values));
+                    violations.push(violation);
+                }
+            }
+            if matches!(result, Err(_) | Ok((CommitOutcome::HalfRolledOut, _))) {
+                history.release.abandon()?;
+                continue 'releases;
+            }
+        }
+        history.release.uninstall()?;
+    }
+    let keys = generator.catalogue.keys.len();
+    context.report(&format!(
+        "seed {seed}: {commits} commits, {} of {keys} keys, {outcomes:?}\n",
+        generator.drawn.min(keys)
+    ));
+    let claim = format!("no commit breaks a rule ({SEED_VARIABLE}={seed})");
+    context.verify_observed(&claim, violations.is_empty(), violations.join("\n"))
+}
