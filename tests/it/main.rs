@@ -30,6 +30,7 @@ mod doctor;
 mod certificates;
 #[cfg(test)]
 mod commit_order;
+#[cfg(test)]
 mod corporate_pki;
 #[cfg(test)]
 mod storage;
@@ -115,6 +116,7 @@ mod kubectl;
 mod doctor_pods;
 #[cfg(test)]
 mod settings_changes;
+#[cfg(test)]
 mod sidecar;
 #[cfg(test)]
 mod next_start;
