@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
@@ -110,6 +110,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
             ValuesCase::Warned { values, warning } => chart.verify_warning(&values.to_string(), &warning)?,
         }
     }
+    chart.verify_as_dependency()?;
     let before = chart.pod_templates("]")?;
     for (values, want) in CHANGES {
         let after = chart.pod_templates(values)?;
@@ -133,11 +134,15 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
 
 impl KafkaChart<'_> {
     fn render(&self, values: &str) -> Result<String> {
+        self.render_chart(&repository().join("manifests/kafka"), values)
+    }
+
+    fn render_chart(&self, chart: &Path, values: &str) -> Result<String> {
         let file = self.context.folder.join("values.yaml");
         fs::write(&file, values)?;
         let mut helm = Command::new(&self.helm);
         helm.args(["template", "events", "--namespace", "prod", "--kube-version", "1.30.0"]);
-        output_of(helm.arg(repository().join("manifests/kafka")).arg("--values").arg(file))
+        output_of(helm.arg(chart).arg("--values").arg(file))
     }
 
     /// The only warnings of `kraftlet inject` must be that the pods need the webhook.
@@ -148,6 +153,27 @@ impl KafkaChart<'_> {
         let warnings = output.lines().filter(|line| line.starts_with("warning: "));
         let others = Vec::from_iter(warnings.filter(|line| !line.contains("webhook")));
         self.context.verify_observed(&format!("{name} causes no warning"), others.is_empty(), others.join("\n"))
+    }
+
+    /// The parent has the objects and the templates of `helm create kafka`.
+    fn verify_as_dependency(&self) -> Result<()> {
+        let parent = self.context.folder.join("kafka");
+        output_of(Command::new(&self.helm).arg("create").arg(&parent))?;
+        let of_parent = parse_objects(&self.render_chart(&parent, "{}")?)?;
+        let source = repository().join("manifests/kafka");
+        output_of(Command::new("cp").arg("--recursive").arg(source).arg(parent.join("charts")))?;
+        let dependency = "dependencies: [{name: kraftlet-kafka, version: '*', condition: kraftlet-kafka.enabled}]";
+        fs::write(parent.join("Chart.yaml"), fs::read_to_string(parent.join("Chart.yaml"))? + dependency)?;
+        for is_enabled in [true, false] {
+            let mut want = of_parent.clone();
+            if is_enabled {
+                want.extend(parse_objects(&self.render("{}")?)?);
+            }
+            let found = self.render_chart(&parent, &format!("kraftlet-kafka: {{enabled: {is_enabled}}}"))?;
+            let claim = format!("a dependency with enabled: {is_enabled} has the right objects");
+            self.context.verify_observed(&claim, parse_objects(&found)? == want, &found)?;
+        }
+        Ok(())
     }
 
     fn verify_refusal(&self, values: &str, want: &str) -> Result<()> {

@@ -9,14 +9,14 @@ repeat the defaults of values.yaml. */ -}}
 {{- /* The same for an object that has .labels or .annotations of its own. */ -}}
 {{- define "kraftlet.metadataWith" -}}
 labels:
-  {{- merge dict (.labels | default dict) (include "kraftlet.labels" .root | fromYaml) | toYaml | nindent 2 }}
+  {{- merge dict (.labels | default dict) (include "kraftlet.allLabels" .root | fromYaml) | toYaml | nindent 2 }}
 {{- with merge dict (.annotations | default dict) (.root.Values.commonAnnotations | default dict) }}
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{- define "kraftlet.labels" -}}
+{{- define "kraftlet.allLabels" -}}
 {{ merge (include "kraftlet.releaseLabels" . | fromYaml) (.Values.commonLabels | default dict) | toYaml }}
 {{- end }}
 

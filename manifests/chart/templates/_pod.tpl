@@ -1,7 +1,7 @@
 {{- /* What the pods of webhook and signer have in common. The templates get the chart as .root, and the .component. */ -}}
 
 {{- define "kraftlet.podMetadata" -}}
-{{- $labels := merge dict (.root.Values.podLabels | default dict) (include "kraftlet.labels" .root | fromYaml) -}}
+{{- $labels := merge dict (.root.Values.podLabels | default dict) (include "kraftlet.allLabels" .root | fromYaml) -}}
 labels:
   kraftlet.dev/component: {{ .component }}
   {{- omit $labels "kraftlet.dev/component" | toYaml | nindent 2 }}

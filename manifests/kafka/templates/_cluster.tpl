@@ -2,10 +2,10 @@
 After helm upgrade --reuse-values, any value that an earlier chart did not have is missing. */ -}}
 
 {{- /* The whole settings. */ -}}
-{{- define "kafka.settings" }}
-  {{- $name := include "kafka.fullname" . }}
+{{- define "kraftlet.kafka.settings" }}
+  {{- $name := include "kraftlet.kafka.fullname" . }}
   {{- $pools := list }}
-  {{- range include "kafka.pools" . | fromJsonArray }}
+  {{- range include "kraftlet.kafka.pools" . | fromJsonArray }}
     {{- $pools = append $pools (pick . "statefulSet" "roles" "replicas" "nodeIds" "rack") }}
   {{- end }}
   {{- $settings := merge (deepCopy .Values.settings) (fromYaml "{certificates: {node: {}}, quorum: {type: dynamic}}") }}
@@ -17,54 +17,54 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
   {{- $_ := set $settings "name" $name }}
   {{- $_ := set $settings "bootstrapService" (print $name "-bootstrap") }}
   {{- $_ := set $settings "pools" $pools }}
-  {{- $_ := set $settings "listeners" (include "kafka.listeners" . | fromJsonArray) }}
+  {{- $_ := set $settings "listeners" (include "kraftlet.kafka.listeners" . | fromJsonArray) }}
   {{- toJson $settings }}
 {{- end }}
 
 {{- /* The revisions of all pools, separated by commas. */ -}}
-{{- define "kafka.revisions" }}
-  {{- $settings := include "kafka.settings" . | fromJson }}
+{{- define "kraftlet.kafka.revisions" }}
+  {{- $settings := include "kraftlet.kafka.settings" . | fromJson }}
   {{- range $index, $pool := $settings.pools }}
     {{- if $index }},{{ end }}
-    {{- include "kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) }}
+    {{- include "kraftlet.kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) }}
   {{- end }}
 {{- end }}
 
-{{- define "kafka.listeners" }}
+{{- define "kraftlet.kafka.listeners" }}
   {{- concat .Values.settings.listeners (.Values.extraListeners | default list) | default list | toJson }}
 {{- end }}
 
 {{- /* The listeners for clients, as the ports of a Service. */ -}}
-{{- define "kafka.clientPorts" }}
+{{- define "kraftlet.kafka.clientPorts" }}
   {{- $ports := list }}
-  {{- range include "kafka.listeners" . | fromJsonArray }}
+  {{- range include "kraftlet.kafka.listeners" . | fromJsonArray }}
     {{- if has "clients" .for }}
-      {{- $ports = append $ports (dict "name" (include "kafka.portName" .name) "port" .port) }}
+      {{- $ports = append $ports (dict "name" (include "kraftlet.kafka.portName" .name) "port" .port) }}
     {{- end }}
   {{- end }}
   {{- toJson $ports }}
 {{- end }}
 
 {{- /* The listener that external.listener names. It is empty if there is none. */ -}}
-{{- define "kafka.externalListener" }}
-  {{- $wanted := include "kafka.portName" (.Values.external.listener | default "") }}
+{{- define "kraftlet.kafka.externalListener" }}
+  {{- $wanted := include "kraftlet.kafka.portName" (.Values.external.listener | default "") }}
   {{- $found := dict }}
-  {{- range include "kafka.listeners" . | fromJsonArray }}
-    {{- if and (eq (include "kafka.portName" .name) $wanted) (has "clients" .for) }}{{ $found = . }}{{ end }}
+  {{- range include "kraftlet.kafka.listeners" . | fromJsonArray }}
+    {{- if and (eq (include "kraftlet.kafka.portName" .name) $wanted) (has "clients" .for) }}{{ $found = . }}{{ end }}
   {{- end }}
   {{- toJson $found }}
 {{- end }}
 
 {{- /* The brokers that get an external Service. The keys of each are variables of the settings' templates. */ -}}
-{{- define "kafka.externalBrokers" }}
+{{- define "kraftlet.kafka.externalBrokers" }}
   {{- $brokers := list }}
-  {{- range $pool := include "kafka.pools" . | fromJsonArray }}
+  {{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
     {{- if and $.Values.external.listener (has "broker" .roles) }}
       {{- range $ordinal := until (int .replicas) }}
         {{- $pod := print $pool.statefulSet "-" $ordinal }}
         {{- $nodeId := add (dig "nodeIds" "first" 0 $pool) $ordinal | toString }}
         {{- $broker := dict "pod" $pod "statefulSet" $pool.statefulSet "ordinal" (toString $ordinal) "nodeId" $nodeId }}
-        {{- $brokers = append $brokers (merge $broker (dict "name" (include "kafka.fullname" $) "namespace" $.Release.Namespace)) }}
+        {{- $brokers = append $brokers (merge $broker (dict "name" (include "kraftlet.kafka.fullname" $) "namespace" $.Release.Namespace)) }}
       {{- end }}
     {{- end }}
   {{- end }}
@@ -72,7 +72,7 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
 {{- end }}
 
 {{- /* .text, in which the variables of .broker are replaced. */ -}}
-{{- define "kafka.expand" }}
+{{- define "kraftlet.kafka.expand" }}
   {{- $text := .text }}
   {{- range $variable, $value := .broker }}{{ $text = replace (printf "{%s}" $variable) $value $text }}{{ end }}
   {{- $text }}

@@ -1,26 +1,28 @@
+{{- /* A parent chart replaces templates that have the names of its own, and such a chart is often called "kafka". */ -}}
+
 {{- /* The name of the cluster, with which the names of all objects begin. */ -}}
-{{- define "kafka.fullname" }}
+{{- define "kraftlet.kafka.fullname" }}
   {{- .Values.fullnameOverride | default (list .Release.Name .Values.nameOverride | compact | join "-") }}
 {{- end }}
 
 {{- /* The name of the ConfigMap with the settings. */ -}}
-{{- define "kafka.configMap" }}{{ include "kafka.fullname" . }}{{ end }}
+{{- define "kraftlet.kafka.configMap" }}{{ include "kraftlet.kafka.fullname" . }}{{ end }}
 
-{{- define "kafka.serviceAccountName" }}
-  {{- (.Values.serviceAccount).name | default (include "kafka.fullname" .) }}
+{{- define "kraftlet.kafka.serviceAccountName" }}
+  {{- (.Values.serviceAccount).name | default (include "kraftlet.kafka.fullname" .) }}
 {{- end }}
 
 {{- /* The name of a listener, as that of a port. */ -}}
-{{- define "kafka.portName" }}{{ lower . | replace "_" "-" }}{{ end }}
+{{- define "kraftlet.kafka.portName" }}{{ lower . | replace "_" "-" }}{{ end }}
 
 {{- /* Selects all Kafka pods. An application in the namespace may have the same label `app`. */ -}}
-{{- define "kafka.selectorLabels" -}}
-app: {{ include "kafka.fullname" . | quote }}
+{{- define "kraftlet.kafka.selectorLabels" -}}
+app: {{ include "kraftlet.kafka.fullname" . | quote }}
 app.kubernetes.io/name: kafka
 {{- end }}
 
-{{- define "kafka.labels" -}}
-{{ include "kafka.selectorLabels" . }}
+{{- define "kraftlet.kafka.labels" -}}
+{{ include "kraftlet.kafka.selectorLabels" . }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- with .Values.commonLabels }}
@@ -30,7 +32,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{- /* The annotations of all objects. The argument is a list: the root, and further annotations, of which the last count.
 Without PruneLast, Argo CD would delete the objects of a pool before the settings have started its drain. */ -}}
-{{- define "kafka.annotations" }}
+{{- define "kraftlet.kafka.annotations" }}
   {{- $annotations := deepCopy ((first .).Values.commonAnnotations | default dict) }}
   {{- range compact (rest .) }}{{ $annotations = mergeOverwrite $annotations . }}{{ end }}
   {{- $key := "argocd.argoproj.io/sync-options" }}
@@ -39,7 +41,7 @@ Without PruneLast, Argo CD would delete the objects of a pool before the setting
 {{- end }}
 
 {{- /* The defaults of the security contexts, which meet the Pod Security Standard "restricted". */ -}}
-{{- define "kafka.podSecurityContext" -}}
+{{- define "kraftlet.kafka.podSecurityContext" -}}
 runAsNonRoot: true
 seccompProfile:
   type: RuntimeDefault
@@ -49,7 +51,7 @@ runAsUser: {{ has .profile (list "apache" "confluent") | ternary 1000 1001 }}
 {{- end }}
 {{- end }}
 
-{{- define "kafka.securityContext" -}}
+{{- define "kraftlet.kafka.securityContext" -}}
 allowPrivilegeEscalation: false
 capabilities:
   drop: [ALL]

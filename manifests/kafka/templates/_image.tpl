@@ -1,5 +1,5 @@
 {{- /* The reference of Kafka's image. A registry takes the place of one in the repository. */ -}}
-{{- define "kafka.image" }}
+{{- define "kraftlet.kafka.image" }}
   {{- $image := .Values.image }}
   {{- with (.Values.global).imageRegistry | default $image.registry }}
     {{- trimSuffix "/" . }}/{{ regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $image.repository "" }}
@@ -11,8 +11,8 @@
 {{- end }}
 
 {{- /* The profile that the name of the image shows, also in a mirror. It is empty for other images. */ -}}
-{{- define "kafka.vendor" }}
-  {{- $image := include "kafka.image" . }}
+{{- define "kraftlet.kafka.vendor" }}
+  {{- $image := include "kraftlet.kafka.image" . }}
   {{- if regexMatch "(^|/)apache[-/]kafka[:@]" $image }}apache
   {{- else if regexMatch "(^|[-/])cp-(kafka|server)[:@]" $image }}confluent
   {{- else if regexMatch "(^|/)bitnami(legacy|secure)?[-/]kafka[:@]" $image }}bitnami
@@ -21,12 +21,12 @@
   {{- end }}
 {{- end }}
 
-{{- define "kafka.imageProfile" }}
-  {{- coalesce .Values.image.profile (include "kafka.vendor" .) "apache" }}
+{{- define "kraftlet.kafka.imageProfile" }}
+  {{- coalesce .Values.image.profile (include "kraftlet.kafka.vendor" .) "apache" }}
 {{- end }}
 
 {{- /* Other charts take a pull secret as a name or as an object, in any of these values. */ -}}
-{{- define "kafka.imagePullSecrets" }}
+{{- define "kraftlet.kafka.imagePullSecrets" }}
   {{- $secrets := list }}
   {{- range list .Values.imagePullSecrets .Values.image.pullSecrets (.Values.global).imagePullSecrets }}
     {{- range kindIs "slice" . | ternary . (list .) | compact }}
@@ -38,8 +38,8 @@
 
 {{- /* The option that loads the JMX exporter in the pods of .pool. `kraftlet init` writes the exporter to the run folder if this
 option names it there. An image of one's own, or a volume, has it in /opt. */ -}}
-{{- define "kafka.jmxOption" }}
-  {{- $source := empty (include "kafka.vendor" .root) | ternary "image" "kraftlet" }}
+{{- define "kraftlet.kafka.jmxOption" }}
+  {{- $source := empty (include "kraftlet.kafka.vendor" .root) | ternary "image" "kraftlet" }}
   {{- range .pool.volumeMounts }}
     {{- if eq .mountPath "/opt/jmx-agent.jar" }}{{ $source = "image" }}{{ end }}
   {{- end }}

@@ -2,7 +2,7 @@
 A hash of the part of .settings that the pods of .pool must be restarted for. It is in their template. .files is the chart's .Files.
 Any change to the form of the hashed value restarts the pods of all releases.
 */ -}}
-{{- define "kafka.revision" }}
+{{- define "kraftlet.kafka.revision" }}
 {{-   $needed := deepCopy .settings }}
 {{-   range $needed.pools }}
 {{-     if eq .statefulSet $.pool.statefulSet }}{{ $_ := set $needed "pools" . }}{{ end }}

@@ -1,13 +1,13 @@
 {{- /* A line for each value that has no effect, but may be meant that way, so that it is no error. A template cannot warn, so the
 webhook and `kraftlet inject` do that from an annotation. */ -}}
-{{- define "kafka.unusedValues" }}
+{{- define "kraftlet.kafka.unusedValues" }}
   {{- range $key, $value := omit (.Values.global | default dict) "imageRegistry" "imagePullSecrets" }}
     {{- if and $value (regexMatch "(?i)storage|image|registry|label|annotation|selector|toleration|affinity|priority|clusterDomain" $key) }}
 global.{{ $key }}, in this chart
     {{- end }}
   {{- end }}
-  {{- range include "kafka.pools" . | fromJsonArray }}
-    {{- include "kafka.unusedInPool" (dict "common" $.Values "pool" .) }}
+  {{- range include "kraftlet.kafka.pools" . | fromJsonArray }}
+    {{- include "kraftlet.kafka.unusedInPool" (dict "common" $.Values "pool" .) }}
   {{- end }}
   {{- if not .Values.networkPolicy.enabled }}
     {{- if or .Values.networkPolicy.clients .Values.networkPolicy.extraIngress (ne (toString .Values.metrics.namespace) "monitoring") }}
@@ -33,7 +33,7 @@ nameOverride, beside fullnameOverride
   {{- end }}
 {{- end }}
 
-{{- define "kafka.unusedInPool" }}
+{{- define "kraftlet.kafka.unusedInPool" }}
   {{- range $value := list "nodeSelector" "podLabels" "podAnnotations" "annotations" "podSecurityContext" "securityContext" }}
     {{- $own := get $.pool $value }}
     {{- range $key, $_ := get $.common $value }}

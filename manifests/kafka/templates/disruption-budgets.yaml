@@ -1,4 +1,4 @@
-{{- range include "kafka.pools" . | fromJsonArray }}
+{{- range include "kraftlet.kafka.pools" . | fromJsonArray }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -6,17 +6,17 @@ metadata:
   name: {{ .statefulSet | quote }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" $ | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" $ | nindent 4 }}
     pool: {{ .statefulSet | quote }}
   annotations:
-    kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
+    kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" $ | quote }}
     # If the pool is removed, the webhook keeps this until the pool is drained.
     kraftlet.dev/serves: statefulset/{{ .statefulSet }}
-    {{- include "kafka.annotations" (list $) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list $) | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
-      app: {{ include "kafka.fullname" $ | quote }}
+      app: {{ include "kraftlet.kafka.fullname" $ | quote }}
       pool: {{ .statefulSet | quote }}
 {{- end }}

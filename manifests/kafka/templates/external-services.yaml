@@ -1,10 +1,10 @@
 {{- $external := .Values.external }}
-{{- $listener := include "kafka.externalListener" . | fromJson }}
-{{- $revisions := include "kafka.revisions" . }}
-{{- range $broker := include "kafka.externalBrokers" . | fromJsonArray }}
+{{- $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
+{{- $revisions := include "kraftlet.kafka.revisions" . }}
+{{- range $broker := include "kraftlet.kafka.externalBrokers" . | fromJsonArray }}
 {{- $annotations := dict }}
 {{- range $key, $text := $external.annotations }}
-  {{- $_ := set $annotations $key (include "kafka.expand" (dict "text" $text "broker" $broker)) }}
+  {{- $_ := set $annotations $key (include "kraftlet.kafka.expand" (dict "text" $text "broker" $broker)) }}
 {{- end }}
 ---
 apiVersion: v1
@@ -13,14 +13,14 @@ metadata:
   name: {{ .pod }}-external
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" $ | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" $ | nindent 4 }}
     pool: {{ .statefulSet | quote }}
   annotations:
-    kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
+    kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" $ | quote }}
     kraftlet.dev/settings-revision: {{ $revisions | quote }}
     # If the broker is removed, the webhook keeps this until the broker is drained.
     kraftlet.dev/serves: pod/{{ .pod }}
-    {{- include "kafka.annotations" (list $ $annotations) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list $ $annotations) | nindent 4 }}
 spec:
   type: {{ $external.type }}
   # A broker leads its partitions also while its pod is not ready, as during a restart of the sidecar.
@@ -38,7 +38,7 @@ spec:
   selector:
     statefulset.kubernetes.io/pod-name: {{ .pod }}
   ports:
-  - name: {{ include "kafka.portName" $listener.name | quote }}
+  - name: {{ include "kraftlet.kafka.portName" $listener.name | quote }}
     targetPort: {{ $listener.port }}
     {{- if eq $external.type "LoadBalancer" }}
     port: {{ $listener.advertisedPort | default $listener.port | int }}

@@ -4,25 +4,25 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "kafka.fullname" . | quote }}
+  name: {{ include "kraftlet.kafka.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" . | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" . | nindent 4 }}
   annotations:
     {{- /* Helm applies a NetworkPolicy before the settings. In an upgrade, settings-check.yaml has tried them. */}}
     {{- if not .Release.IsUpgrade }}
-    kraftlet.dev/cluster: {{ include "kafka.configMap" . | quote }}
-    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" . | quote }}
+    kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revisions" . | quote }}
     {{- end }}
-    {{- include "kafka.annotations" (list .) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list .) | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
-      {{- include "kafka.selectorLabels" . | nindent 6 }}
+      {{- include "kraftlet.kafka.selectorLabels" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
   - ports:
-    {{- range include "kafka.clientPorts" . | fromJsonArray }}
+    {{- range include "kraftlet.kafka.clientPorts" . | fromJsonArray }}
     - port: {{ .port }}
     {{- end }}
     {{- with .Values.networkPolicy.clients }}
@@ -33,7 +33,7 @@ spec:
   - from:
     - podSelector:
         matchLabels:
-          {{- include "kafka.selectorLabels" . | nindent 10 }}
+          {{- include "kraftlet.kafka.selectorLabels" . | nindent 10 }}
   # The webhook queries the agents before a pod is evicted, updated or removed.
   - from:
     - namespaceSelector:

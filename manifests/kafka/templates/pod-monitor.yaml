@@ -3,16 +3,16 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ include "kafka.fullname" . | quote }}
+  name: {{ include "kraftlet.kafka.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- mergeOverwrite (include "kafka.labels" . | fromYaml) (.Values.metrics.podMonitor.labels | default dict) | toYaml | nindent 4 }}
+    {{- mergeOverwrite (include "kraftlet.kafka.labels" . | fromYaml) (.Values.metrics.podMonitor.labels | default dict) | toYaml | nindent 4 }}
   annotations:
-    {{- include "kafka.annotations" (list .) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list .) | nindent 4 }}
 spec:
   selector:
     matchLabels:
-      {{- include "kafka.selectorLabels" . | nindent 6 }}
+      {{- include "kraftlet.kafka.selectorLabels" . | nindent 6 }}
   podMetricsEndpoints:
   - port: jmx-metrics
 {{- end }}

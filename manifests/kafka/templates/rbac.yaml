@@ -1,5 +1,5 @@
 {{- /* The service account has permissions only if the settings need them. */ -}}
-{{- $settings := include "kafka.settings" . | fromJson }}
+{{- $settings := include "kraftlet.kafka.settings" . | fromJson }}
 {{- $writesEvents := dig "agent" "events" false $settings }}
 {{- $usesCertManager := false }}
 {{- range $settings.certificates }}
@@ -9,12 +9,12 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ include "kafka.fullname" . | quote }}
+  name: {{ include "kraftlet.kafka.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" . | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" . | nindent 4 }}
   annotations:
-    {{- include "kafka.annotations" (list .) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list .) | nindent 4 }}
 rules:
 {{- if $usesCertManager }}
 - apiGroups: [cert-manager.io]
@@ -30,18 +30,18 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ include "kafka.fullname" . | quote }}
+  name: {{ include "kraftlet.kafka.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" . | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" . | nindent 4 }}
   annotations:
-    {{- include "kafka.annotations" (list .) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list .) | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ include "kafka.fullname" . | quote }}
+  name: {{ include "kraftlet.kafka.fullname" . | quote }}
 subjects:
 - kind: ServiceAccount
-  name: {{ include "kafka.serviceAccountName" . | quote }}
+  name: {{ include "kraftlet.kafka.serviceAccountName" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}

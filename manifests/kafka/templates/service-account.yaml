@@ -2,10 +2,10 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "kafka.serviceAccountName" . | quote }}
+  name: {{ include "kraftlet.kafka.serviceAccountName" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" . | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" . | nindent 4 }}
   annotations:
-    {{- include "kafka.annotations" (list . (.Values.serviceAccount).annotations) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list . (.Values.serviceAccount).annotations) | nindent 4 }}
 {{- end }}

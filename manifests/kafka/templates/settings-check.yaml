@@ -4,18 +4,18 @@ change of the stored ones. If it refuses, Helm has changed nothing. */ -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "kafka.configMap" . }}.check
+  name: {{ include "kraftlet.kafka.configMap" . }}.check
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" . | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" . | nindent 4 }}
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    kraftlet.dev/replaces: {{ include "kafka.configMap" . | quote }}
-    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    kraftlet.dev/replaces: {{ include "kraftlet.kafka.configMap" . | quote }}
+    kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revisions" . | quote }}
     kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
-    {{- include "kafka.annotations" (list . .Values.settingsAnnotations) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list . .Values.settingsAnnotations) | nindent 4 }}
 data:
   cluster.yaml: |
-    {{- include "kafka.settings" . | fromJson | toYaml | nindent 4 }}
+    {{- include "kraftlet.kafka.settings" . | fromJson | toYaml | nindent 4 }}
 {{- end }}

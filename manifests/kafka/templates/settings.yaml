@@ -4,16 +4,16 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "kafka.configMap" . | quote }}
+  name: {{ include "kraftlet.kafka.configMap" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" . | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" . | nindent 4 }}
   annotations:
     # The webhook admits new pod templates and ports only after the settings that they are for.
-    kraftlet.dev/settings-revision: {{ include "kafka.revisions" . | quote }}
+    kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revisions" . | quote }}
     # By this, the webhook tells a second cluster in the release from a new name for the first.
     kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
-    {{- include "kafka.annotations" (list . (dict $waveKey (toString $wave)) .Values.settingsAnnotations) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list . (dict $waveKey (toString $wave)) .Values.settingsAnnotations) | nindent 4 }}
 data:
   cluster.yaml: |
-    {{- include "kafka.settings" . | fromJson | toYaml | nindent 4 }}
+    {{- include "kraftlet.kafka.settings" . | fromJson | toYaml | nindent 4 }}

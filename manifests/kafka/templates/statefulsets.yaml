@@ -1,13 +1,13 @@
 {{- /* A StatefulSet for each pool. The webhook adds kraftlet's containers, Kafka's command and the probes to its pods. */ -}}
-{{- $name := include "kafka.fullname" . }}
-{{- $settings := include "kafka.settings" . | fromJson }}
-{{- $profile := include "kafka.imageProfile" . }}
+{{- $name := include "kraftlet.kafka.fullname" . }}
+{{- $settings := include "kraftlet.kafka.settings" . | fromJson }}
+{{- $profile := include "kraftlet.kafka.imageProfile" . }}
 {{- $secrets := list }}
 {{- range $settings.certificates }}
   {{- with .source.secret }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- end }}
-{{- range $index, $pool := include "kafka.pools" . | fromJsonArray }}
-{{- $jmxOption := include "kafka.jmxOption" (dict "root" $ "pool" $pool) }}
+{{- range $index, $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
+{{- $jmxOption := include "kraftlet.kafka.jmxOption" (dict "root" $ "pool" $pool) }}
 {{- $ownVariables := list }}
 {{- range .env }}{{ $ownVariables = append $ownVariables .name }}{{ end }}
 ---
@@ -17,13 +17,13 @@ metadata:
   name: {{ .statefulSet | quote }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" $ | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" $ | nindent 4 }}
     pool: {{ .statefulSet | quote }}
   annotations:
-    {{- with and (eq $index 0) (include "kafka.unusedValues" $ | trim) }}
+    {{- with and (eq $index 0) (include "kraftlet.kafka.unusedValues" $ | trim) }}
     kraftlet.dev/unused-values: {{ quote . }}
     {{- end }}
-    {{- include "kafka.annotations" (list $ .annotations) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list $ .annotations) | nindent 4 }}
 spec:
   serviceName: {{ $name | quote }}
   replicas: {{ .replicas }}
@@ -35,7 +35,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "kafka.selectorLabels" $ | nindent 8 }}
+        {{- include "kraftlet.kafka.selectorLabels" $ | nindent 8 }}
         app.kubernetes.io/instance: {{ $.Release.Name | quote }}
         pool: {{ .statefulSet | quote }}
         {{- range .roles }}
@@ -46,9 +46,9 @@ spec:
         {{- end }}
       annotations:
         kraftlet.dev/inject: "true"
-        kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
+        kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" $ | quote }}
         kraftlet.dev/image-profile: {{ $profile }}
-        kraftlet.dev/settings-revision: {{ include "kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) | quote }}
+        kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) | quote }}
         {{- with $secrets }}
         kraftlet.dev/secrets: {{ join "," . | quote }}
         {{- end }}
@@ -59,12 +59,12 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      serviceAccountName: {{ include "kafka.serviceAccountName" $ | quote }}
+      serviceAccountName: {{ include "kraftlet.kafka.serviceAccountName" $ | quote }}
       automountServiceAccountToken: {{ ($.Values.serviceAccount).automount | default false }}
       securityContext:
-        {{- $defaults := include "kafka.podSecurityContext" (dict "pool" $pool "profile" $profile) | fromYaml }}
+        {{- $defaults := include "kraftlet.kafka.podSecurityContext" (dict "pool" $pool "profile" $profile) | fromYaml }}
         {{- mergeOverwrite $defaults (omit .podSecurityContext "enabled") | toYaml | nindent 8 }}
-      {{- with include "kafka.imagePullSecrets" $ }}
+      {{- with include "kraftlet.kafka.imagePullSecrets" $ }}
       imagePullSecrets:
       {{- . | nindent 6 }}
       {{- end }}
@@ -74,12 +74,12 @@ spec:
       {{- end }}
       containers:
       - name: kafka
-        image: {{ include "kafka.image" $ | quote }}
+        image: {{ include "kraftlet.kafka.image" $ | quote }}
         imagePullPolicy: {{ $.Values.image.pullPolicy }}
         resources:
           {{- toYaml .resources | nindent 10 }}
         securityContext:
-          {{- mergeOverwrite (include "kafka.securityContext" . | fromYaml) (omit .securityContext "enabled") | toYaml | nindent 10 }}
+          {{- mergeOverwrite (include "kraftlet.kafka.securityContext" . | fromYaml) (omit .securityContext "enabled") | toYaml | nindent 10 }}
         {{- if $.Values.metrics.jmx }}
         ports:
         - name: jmx-metrics

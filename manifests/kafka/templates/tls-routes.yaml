@@ -1,9 +1,9 @@
 {{- /* A gateway in the mode Passthrough selects the broker by the name in the handshake. */ -}}
 {{- if .Values.external.parentRefs }}
-{{- $listener := include "kafka.externalListener" . | fromJson }}
+{{- $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
 {{- $host := $listener.advertisedHost | default .Values.settings.host }}
-{{- $revisions := include "kafka.revisions" . }}
-{{- range include "kafka.externalBrokers" . | fromJsonArray }}
+{{- $revisions := include "kraftlet.kafka.revisions" . }}
+{{- range include "kraftlet.kafka.externalBrokers" . | fromJsonArray }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
@@ -11,18 +11,18 @@ metadata:
   name: {{ .pod }}
   namespace: {{ $.Release.Namespace | quote }}
   labels:
-    {{- include "kafka.labels" $ | nindent 4 }}
+    {{- include "kraftlet.kafka.labels" $ | nindent 4 }}
     pool: {{ .statefulSet | quote }}
   annotations:
-    kraftlet.dev/cluster: {{ include "kafka.configMap" $ | quote }}
+    kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" $ | quote }}
     kraftlet.dev/settings-revision: {{ $revisions | quote }}
     kraftlet.dev/serves: pod/{{ .pod }}
-    {{- include "kafka.annotations" (list $) | nindent 4 }}
+    {{- include "kraftlet.kafka.annotations" (list $) | nindent 4 }}
 spec:
   parentRefs:
   {{- toYaml $.Values.external.parentRefs | nindent 2 }}
   hostnames:
-  - {{ include "kafka.expand" (dict "text" $host "broker" .) | quote }}
+  - {{ include "kraftlet.kafka.expand" (dict "text" $host "broker" .) | quote }}
   rules:
   - backendRefs:
     - name: {{ .pod }}-external

@@ -4,7 +4,7 @@
   {{- fail (printf "enabled has no effect; want \"condition: %s.enabled\" in the dependencies of the parent chart" .Chart.Name) }}
 {{- end }}
 
-{{- $name := include "kafka.fullname" . }}
+{{- $name := include "kraftlet.kafka.fullname" . }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
   {{- fail (printf "%s cannot be the name of a Service; want a release name that begins with a letter and has no dots, or fullnameOverride" $name) }}
 {{- end }}
@@ -13,7 +13,7 @@
 {{- end }}
 
 {{- $peers := list }}
-{{- range include "kafka.listeners" . | fromJsonArray }}
+{{- range include "kraftlet.kafka.listeners" . | fromJsonArray }}
   {{- $peers = concat $peers .for | default list }}
   {{- if and $.Values.metrics.jmx (eq (int .port) 9404) }}
     {{- fail (printf "listener %s has the port 9404, which metrics.jmx needs; want another port" .name) }}

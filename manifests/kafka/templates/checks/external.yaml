@@ -1,6 +1,6 @@
 {{- $external := .Values.external }}
 {{- $type := $external.type }}
-{{- $brokers := include "kafka.externalBrokers" . | fromJsonArray }}
+{{- $brokers := include "kraftlet.kafka.externalBrokers" . | fromJsonArray }}
 
 {{- range list "loadBalancerClass" "loadBalancerSourceRanges" }}
   {{- if and (get $external .) (ne $type "LoadBalancer") }}
@@ -14,7 +14,7 @@
   {{- fail "external.externalTrafficPolicy has no effect with external.type ClusterIP" }}
 {{- end }}
 
-{{- with $listener := include "kafka.externalListener" . | fromJson }}
+{{- with $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
   {{- $port := toString (.advertisedPort | default .port) | nospace }}
   {{- $first := int $external.firstNodePort }}
   {{- if and (eq $type "NodePort") (not (has $port (list (printf "{%d+nodeId}" $first) (printf "{nodeId+%d}" $first)))) }}
@@ -31,7 +31,7 @@
   {{- $isSelectedByHost := or $external.parentRefs (not (contains "{" $port)) }}
   {{- $hosts := list }}
   {{- range $brokers }}
-    {{- $ownHost := include "kafka.expand" (dict "text" $host "broker" .) }}
+    {{- $ownHost := include "kraftlet.kafka.expand" (dict "text" $host "broker" .) }}
     {{- if and $external.parentRefs (contains "{" $ownHost) }}
       {{- fail (printf "the chart cannot compute the host %s for external.parentRefs; want an advertisedHost with {pod} or {nodeId}" $ownHost) }}
     {{- end }}

@@ -4,7 +4,7 @@
   {{- $tag := regexFind ":[^:/]*$" $tagged }}
   {{- fail (printf "image is a text; want image: {repository: %s, tag: %q}, and a digest in image.digest" (trimSuffix $tag $tagged) (trimPrefix ":" $tag)) }}
 {{- end }}
-{{- $vendor := include "kafka.vendor" . }}
+{{- $vendor := include "kraftlet.kafka.vendor" . }}
 
 {{- if contains "kafka-native" $image.repository }}
   {{- fail (printf "image.repository %s has neither a JVM nor Kafka's scripts; want apache/kafka" $image.repository) }}

@@ -1,5 +1,5 @@
 {{- /* Labels and annotations that the chart sets itself. */ -}}
-{{- define "kafka.refuseKeys" }}
+{{- define "kraftlet.kafka.refuseKeys" }}
   {{- range .keys }}
     {{- if hasKey ($.map | default dict) . }}
       {{- fail (printf "%s.%s has no effect, because the chart sets it" $.value .) }}
@@ -8,18 +8,18 @@
 {{- end }}
 
 {{- $labels := list "app" "pool" "broker" "controller" "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
-{{- include "kafka.refuseKeys" (dict "value" "commonLabels" "map" .Values.commonLabels "keys" (append $labels "app.kubernetes.io/managed-by")) }}
+{{- include "kraftlet.kafka.refuseKeys" (dict "value" "commonLabels" "map" .Values.commonLabels "keys" (append $labels "app.kubernetes.io/managed-by")) }}
 
 {{- $ofObjects := list "kraftlet.dev/cluster" "kraftlet.dev/settings-revision" "kraftlet.dev/serves" "kraftlet.dev/chart" "kraftlet.dev/replaces" }}
-{{- include "kafka.refuseKeys" (dict "value" "commonAnnotations" "map" .Values.commonAnnotations "keys" $ofObjects) }}
-{{- include "kafka.refuseKeys" (dict "value" "settingsAnnotations" "map" .Values.settingsAnnotations "keys" $ofObjects) }}
-{{- include "kafka.refuseKeys" (dict "value" "external.annotations" "map" .Values.external.annotations "keys" $ofObjects) }}
+{{- include "kraftlet.kafka.refuseKeys" (dict "value" "commonAnnotations" "map" .Values.commonAnnotations "keys" $ofObjects) }}
+{{- include "kraftlet.kafka.refuseKeys" (dict "value" "settingsAnnotations" "map" .Values.settingsAnnotations "keys" $ofObjects) }}
+{{- include "kraftlet.kafka.refuseKeys" (dict "value" "external.annotations" "map" .Values.external.annotations "keys" $ofObjects) }}
 
 {{- $ofPods := list "kraftlet.dev/inject" "kraftlet.dev/cluster" "kraftlet.dev/settings-revision" "kraftlet.dev/image-profile" "kraftlet.dev/resources" }}
-{{- range (include "kafka.settings" . | fromJson).certificates }}
+{{- range (include "kraftlet.kafka.settings" . | fromJson).certificates }}
   {{- if .source.secret }}{{ $ofPods = append $ofPods "kraftlet.dev/secrets" }}{{ end }}
 {{- end }}
-{{- range include "kafka.pools" . | fromJsonArray }}
-  {{- include "kafka.refuseKeys" (dict "value" "podLabels" "map" .podLabels "keys" $labels) }}
-  {{- include "kafka.refuseKeys" (dict "value" "podAnnotations" "map" .podAnnotations "keys" $ofPods) }}
+{{- range include "kraftlet.kafka.pools" . | fromJsonArray }}
+  {{- include "kraftlet.kafka.refuseKeys" (dict "value" "podLabels" "map" .podLabels "keys" $labels) }}
+  {{- include "kraftlet.kafka.refuseKeys" (dict "value" "podAnnotations" "map" .podAnnotations "keys" $ofPods) }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- $names := list }}
-{{- range $pool := include "kafka.pools" . | fromJsonArray }}
+{{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
   {{- /* Kubernetes adds 11 characters to this name in a label of each pod, which can have 63. */}}
   {{- if gt (len .statefulSet) 52 }}
     {{- fail (printf "the StatefulSet %s has more than 52 characters; want a shorter name for the release or the pool" .statefulSet) }}

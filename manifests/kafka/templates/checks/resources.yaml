@@ -1,5 +1,5 @@
 {{- /* The number that a quantity such as 500m or 4Gi stands for. */ -}}
-{{- define "kafka.quantity" }}
+{{- define "kraftlet.kafka.quantity" }}
   {{- $factors := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
   {{- $unit := regexFind "[a-zA-Z]*$" (toString .) }}
   {{- mulf (toString . | trimSuffix $unit) (get $factors $unit) }}
@@ -18,13 +18,13 @@
   {{- end }}
 {{- end }}
 
-{{- range $pool := include "kafka.pools" . | fromJsonArray }}
+{{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
   {{- if not (.resources.limits).memory }}
     {{- fail (printf "%s has no memory limit, of which its heap is a half; want memory or resources.limits.memory" .statefulSet) }}
   {{- end }}
   {{- range $resource, $limit := .resources.limits }}
     {{- $request := get $pool.resources.requests $resource | default 0 }}
-    {{- if gt (include "kafka.quantity" $request | float64) (include "kafka.quantity" $limit | float64) }}
+    {{- if gt (include "kraftlet.kafka.quantity" $request | float64) (include "kraftlet.kafka.quantity" $limit | float64) }}
       {{- fail (printf "%s requests %v of %s; want at most resources.limits.%s, which is %v" $pool.statefulSet $request $resource $resource $limit) }}
     {{- end }}
   {{- end }}

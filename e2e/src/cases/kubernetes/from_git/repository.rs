@@ -60,7 +60,7 @@ impl GitRepository {
     }
 
     pub(super) fn rename_config_map(&self) -> Result<()> {
-        let definition = r#"define "kafka.configMap" }}{{ include "kafka.fullname" . }}"#;
+        let definition = r#"define "kraftlet.kafka.configMap" }}{{ include "kraftlet.kafka.fullname" . }}"#;
         self.edit_template("_helpers.tpl", definition, &format!("{definition}-renamed"))
     }
 
