@@ -13,7 +13,8 @@ use crate::inject::pod_patch::{PodPatch, escaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::removal::RemovalPlan;
-use crate::inject::{agent_containers, agent_resources, injection_request};
+use crate::inject::volume_lists::VOLUMES_WITHOUT_BACKUP;
+use crate::inject::{agent_containers, agent_resources, injection_request, volume_lists};
 use crate::kubernetes::{
     CLIENT_ANNOTATION, CLIENT_CONTAINERS_ANNOTATION, CLIENT_FOLDER, CLIENT_INIT_CONTAINER, CLIENT_REPORT_FOLDER,
     CLIENT_SIDECAR_CONTAINER, INJECT_ANNOTATION, RESOURCES_ANNOTATION, SettingsReference, annotation, has_named, list,
@@ -66,6 +67,7 @@ pub(crate) fn plan(pod: &Value, config: &InjectionConfig, reinjection: Reinjecti
     if pod.pointer("/metadata/labels").and_then(|labels| text(labels, CLIENT_ANNOTATION)).is_none() {
         patch.set("/metadata/labels", CLIENT_ANNOTATION, json!("true"));
     }
+    volume_lists::add(&mut patch, VOLUMES_WITHOUT_BACKUP, &[FILES_VOLUME, REPORT_VOLUME]);
     if is_injected(pod) {
         update(&mut patch, config, &resources, reinjection);
     } else {
@@ -92,6 +94,7 @@ pub(crate) fn plan_removal(pod: &Value) -> Option<RemovalPlan> {
     }
     plan.remove_items("/spec/initContainers", spec_list(pod, "initContainers"), |one| CONTAINERS.contains(&name(one)));
     plan.remove_items("/spec/volumes", spec_list(pod, "volumes"), is_own_volume);
+    plan.remove_listed_volumes(pod, VOLUMES_WITHOUT_BACKUP, |name| VOLUMES.contains(&name));
     if pod.pointer("/metadata/labels").and_then(|labels| text(labels, CLIENT_ANNOTATION)).is_some() {
         plan.removed.push(format!("/metadata/labels/{}", escaped(CLIENT_ANNOTATION)));
     }

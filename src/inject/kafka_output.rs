@@ -11,14 +11,12 @@ use crate::cluster;
 use crate::cluster::ImageProfile;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_user::PodUser;
-use crate::kubernetes::{annotation, has_named, list, text};
+use crate::inject::volume_lists;
+use crate::inject::volume_lists::EVICTABLE_VOLUMES;
+use crate::kubernetes::{has_named, list, text};
 
 pub(crate) const LOG_VOLUME: &str = "kraftlet-logs";
 pub(crate) const TMP_VOLUME: &str = "kraftlet-tmp";
-
-/// cluster-autoscaler removes no machine with a pod that has an `emptyDir` on disk, unless this annotation lists the
-/// volume (`HasBlockingLocalStorage`).
-pub(crate) const EVICTABLE_ANNOTATION: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 
 /// The folder of all log files (kafka-run-class.sh).
 const LOG_DIR: &str = "LOG_DIR";
@@ -40,12 +38,7 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
         volumes.push(TMP_VOLUME);
     }
     volumes.extend(add_log(kafka, user, run_folder, is_read_only));
-    if !volumes.is_empty() {
-        let listed = annotation(kafka.patch.pod, EVICTABLE_ANNOTATION).unwrap_or_default();
-        let mut names = Vec::from_iter(listed.split_terminator(',').filter(|name| !volumes.contains(name)));
-        names.extend(volumes);
-        kafka.patch.set("/metadata/annotations", EVICTABLE_ANNOTATION, json!(names.join(",")));
-    }
+    volume_lists::add(&mut kafka.patch, EVICTABLE_VOLUMES, &volumes);
 }
 
 /// Returns the name of the volume, if it adds one.
@@ -71,11 +64,6 @@ fn add_log(
         kafka.patch.push(&kafka.pointer, "env", console_variable(run_folder));
     }
     needs_volume.then_some(LOG_VOLUME)
-}
-
-/// The value of [`EVICTABLE_ANNOTATION`] before [`add`].
-pub(crate) fn without_own_volumes(listed: &str) -> String {
-    Vec::from_iter(listed.split(',').filter(|name| ![LOG_VOLUME, TMP_VOLUME].contains(name))).join(",")
 }
 
 /// Whether [`add`] has added this mount to Kafka's container.

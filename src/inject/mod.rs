@@ -7,6 +7,7 @@
 
 mod refusal;
 mod pod_patch;
+mod volume_lists;
 mod mesh;
 mod kafka_container;
 mod pod_user;

@@ -12,11 +12,14 @@ use crate::inject::mount::AgentMounts;
 use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::pod_user::PodUser;
 use crate::inject::refusal::InjectionRefusal;
-use crate::inject::{agent_containers, injection_request, kafka_changes, kafka_output, mesh, mount, repair};
+use crate::inject::volume_lists::VOLUMES_WITHOUT_BACKUP;
+use crate::inject::{
+    agent_containers, injection_request, kafka_changes, kafka_output, mesh, mount, repair, volume_lists,
+};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
-    CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, INJECTED_ANNOTATION, SECRETS_ANNOTATION, SIDECAR_CONTAINER, annotation,
-    annotation_lists, has_named, list, text,
+    CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, INJECTED_ANNOTATION, RUN_VOLUME, SECRETS_ANNOTATION, SIDECAR_CONTAINER,
+    annotation, annotation_lists, has_named, list, object_name, text,
 };
 use crate::workloads::KafkaContainerMatch;
 use crate::{cluster, health};
@@ -47,13 +50,22 @@ impl<'a> ControllingOwner<'a> {
     pub fn of_pod(pod: &'a Value, namespace: Option<&'a str>) -> Result<Self, InjectionRefusal> {
         let controls = |owner: &&Value| owner.get("controller").and_then(Value::as_bool) == Some(true);
         let owner = list(pod.get("metadata"), "ownerReferences").iter().find(controls);
-        let name = owner.and_then(|owner| text(owner, "name")).ok_or_else(|| {
+        let name = owner.and_then(|owner| text(owner, "name")).or_else(|| former_owner(pod)).ok_or_else(|| {
             let message = "the pod has no controlling owner, whose name determines the Kafka node; want a \
                            StatefulSet, or another owner with pods <name>-<ordinal>";
             InjectionRefusal::new(Reason::PodOwnerMissing, message)
         })?;
         Ok(Self { name, service: pod.pointer("/spec/subdomain").and_then(Value::as_str), namespace })
     }
+}
+
+/// The StatefulSet of a pod from a backup. Velero creates it without owners, before the StatefulSet, and restores the
+/// files of its volumes through it. The signer gives it no certificate until the StatefulSet has adopted it.
+fn former_owner(pod: &Value) -> Option<&str> {
+    annotation(pod, INJECTED_ANNOTATION)?;
+    let name = text(pod.pointer("/metadata/labels")?, "statefulset.kubernetes.io/pod-name")?;
+    let (stateful_set, _) = name.rsplit_once('-')?;
+    (name == object_name(pod)).then_some(stateful_set)
 }
 
 /// Recorded on injected pods.
@@ -88,6 +100,7 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     kafka.patch.warnings.extend(mesh::init_network_warning(pod));
     let (volumes, own_mounts) = agent_containers::volumes(pod, cluster, set.namespace)?;
     add_items(&mut kafka.patch, "volumes", volumes);
+    volume_lists::add(&mut kafka.patch, VOLUMES_WITHOUT_BACKUP, &[RUN_VOLUME]);
     let without_effect = cluster::variables_without_effect(&environment, profile);
     kafka.patch.warnings.extend(without_effect.map(|names| format!("container {name}: {names}")));
     kafka_changes::manage(&mut kafka, cluster)?;
@@ -133,6 +146,7 @@ pub(crate) fn attach(object: &Value, pod: &Value, request: &AttachRequest, confi
     kafka.patch.warnings.extend(release.and_then(KafkaVersion::newer_release_warning));
     kafka_changes::add_probe_and_hook(&mut kafka, &AgentSettings::default(), grace);
     add_items(&mut kafka.patch, "volumes", agent_containers::attached_volumes(request));
+    volume_lists::add(&mut kafka.patch, VOLUMES_WITHOUT_BACKUP, &[RUN_VOLUME]);
     add_items(&mut kafka.patch, "initContainers", vec![sidecar]);
     Ok(record_version(kafka.patch))
 }

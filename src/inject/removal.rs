@@ -12,10 +12,10 @@ use crate::agent_api::PRESTOP_PATH;
 use crate::cluster;
 use crate::inject::kafka_changes::CLASS_PATH;
 use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::kafka_output::EVICTABLE_ANNOTATION;
 use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
+use crate::inject::volume_lists::{EVICTABLE_VOLUMES, VOLUMES_WITHOUT_BACKUP};
 use crate::inject::{agent_containers, kafka_changes, kafka_output, pod_patch};
 use crate::kubernetes::{AGENT_CONTAINERS, INJECTED_ANNOTATION, RUN_VOLUME, SIDECAR_CONTAINER, annotation, list, text};
 
@@ -34,12 +34,8 @@ pub(crate) fn plan(pod: &Value) -> Result<Option<RemovalPlan>, InjectionRefusal>
     }
     let mut plan = RemovalPlan::default();
     plan.removed.push(format!("/metadata/annotations/{}", escaped(INJECTED_ANNOTATION)));
-    if let Some(listed) = annotation(pod, EVICTABLE_ANNOTATION) {
-        let path = format!("/metadata/annotations/{}", escaped(EVICTABLE_ANNOTATION));
-        match kafka_output::without_own_volumes(listed) {
-            rest if rest.is_empty() => plan.removed.push(path),
-            rest => plan.operations.push(PatchOperation { path, value: json!(rest) }),
-        }
+    for list in [EVICTABLE_VOLUMES, VOLUMES_WITHOUT_BACKUP] {
+        plan.remove_listed_volumes(pod, list, agent_containers::is_own_volume);
     }
     let is_agent = |name: &str| AGENT_CONTAINERS.contains(&name);
     let (spec, kafka) = (pod.get("spec"), KafkaContainer::find(pod)?);
@@ -62,6 +58,18 @@ impl RemovalPlan {
     pub(crate) fn remove_items(&mut self, pointer: &str, items: &[Value], is_injected: impl Fn(&Value) -> bool) {
         let injected = items.iter().enumerate().rev().filter(|(_, one)| is_injected(one));
         self.removed.extend(injected.map(|(index, _)| format!("{pointer}/{index}")));
+    }
+
+    /// `list` is the name of an annotation.
+    pub(crate) fn remove_listed_volumes(&mut self, pod: &Value, list: &str, is_injected: fn(&str) -> bool) {
+        let Some(listed) = annotation(pod, list) else { return };
+        let path = format!("/metadata/annotations/{}", escaped(list));
+        let rest = Vec::from_iter(listed.split(',').filter(|name| !is_injected(name))).join(",");
+        if rest.is_empty() {
+            self.removed.push(path);
+        } else {
+            self.operations.push(PatchOperation { path, value: json!(rest) });
+        }
     }
 
     fn restore_kafka(&mut self, kafka: &KafkaContainer<'_>, sidecar: &Value) {

@@ -120,7 +120,10 @@ pub(crate) fn check_pod<'a>(claim: &PodClaim, pod: &'a Pod) -> Result<(PodName, 
     let refused = |reason, message: String| SignerRefusal::new(RefusalKind::NotPermitted, reason, message);
     let owner = metadata.controlling_owner().ok_or_else(|| {
         let want = "want a StatefulSet, or another owner with pods <name>-<ordinal>";
-        refused(Reason::PodOwnerMissing, format!("the pod has no controlling owner; {want}"))
+        // A StatefulSet adopts a pod that was restored before it, and a kubelet never repeats a denied request.
+        let was_in_stateful_set = metadata.labels.revision.is_some();
+        let kind = if was_in_stateful_set { RefusalKind::Unavailable } else { RefusalKind::NotPermitted };
+        SignerRefusal::new(kind, Reason::PodOwnerMissing, format!("the pod has no controlling owner; {want}"))
     })?;
     let name: Option<PodName> = metadata.name.parse().ok();
     let name = name.filter(|name| name.stateful_set() == owner.name).ok_or_else(|| {

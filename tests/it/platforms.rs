@@ -290,3 +290,39 @@ fn proxy_of_a_mesh_is_not_taken_for_kafka() {
     let pod = template(&injected(&replaced(&manifest, kafka, both)));
     assert!(pod["spec"]["containers"][0]["command"].is_null() && pod["spec"]["containers"][1]["command"].is_array());
 }
+
+#[test]
+fn volume_with_keys_is_added_to_those_that_velero_leaves_out() {
+    const EXCLUDES: &str = "backup.velero.io/backup-volumes-excludes";
+    let manifest = injected(&with_annotation(&fixture("read-only-root"), &format!("{EXCLUDES}: cache")));
+    assert_eq!(template(&manifest)["metadata"]["annotations"][EXCLUDES], "cache,kraftlet-run");
+    assert_eq!(template(&run(&["uninject"], &manifest).0)["metadata"]["annotations"][EXCLUDES], "cache");
+}
+
+#[test]
+fn pod_without_an_owner_is_admitted_only_from_a_backup() {
+    let manifest = fixture("read-only-root");
+    let (mut restored, _) = admitted(&template(&manifest), &manifest);
+    restored["metadata"]["ownerReferences"].take();
+    restored["metadata"]["name"] = json!("events-0");
+    restored["metadata"]["labels"]["statefulset.kubernetes.io/pod-name"] = json!("events-0");
+    restored["spec"]["initContainers"].as_array_mut().unwrap().insert(0, json!({"name": "restore-wait"}));
+    for (pointer, value, is_admitted) in [
+        ("/metadata/name", json!("events-0"), true),
+        ("/metadata/annotations/kraftlet.dev~1injected", json!("0.3.0"), true),
+        ("/metadata/annotations/kraftlet.dev~1injected", Value::Null, false),
+        ("/metadata/name", json!("events-1"), false),
+        ("/metadata/labels", json!({}), false),
+    ] {
+        let mut pod = restored.clone();
+        *pod.pointer_mut(pointer).unwrap() = value;
+        match inject::plan_pod(&pod, "prod", inject::settings_in("", &manifest).remove(0), &Default::default()) {
+            Ok(plan) => {
+                assert!(is_admitted, "{pointer}");
+                inject::apply_patch(&mut pod, "", &plan.operations).unwrap();
+                assert_eq!(names(&pod["spec"]["initContainers"]), ["restore-wait", "kraftlet-init", "kraftlet"]);
+            }
+            Err(refusal) => assert!(!is_admitted && refusal.to_string().contains("no controlling owner"), "{refusal}"),
+        }
+    }
+}

@@ -160,7 +160,7 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The pod does not belong to a StatefulSet, so it has no node id.
     ///
-    /// Create the pod with a StatefulSet.
+    /// Create the pod with a StatefulSet. A pod from a backup waits until its StatefulSet is restored too.
     PodOwnerMissing,
 
     /// The pod has too many containers, volumes or variables.
