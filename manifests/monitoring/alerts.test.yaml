@@ -736,7 +736,7 @@ tests:
     - exp_labels: {ca: prod.events, severity: critical}
       exp_annotations:
         summary: The CA prod.events is lost
-        description: The CA prod.events is published, but it is not in its Secret. The signer issues no certificates for it and creates no new CA. Restore it as docs/how-to/back-up-ca.md describes.
+        description: The CA prod.events is published, but it is not in its Secret. The signer issues no certificates for it and creates no new CA. Restore it as docs/how-to/back-up-and-restore.md describes.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletsignercalost
   - {alertname: KraftletSignerCaLost, eval_time: 31m}

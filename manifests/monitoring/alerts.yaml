@@ -481,6 +481,6 @@ groups:
       summary: The CA {{ $labels.ca }} is lost
       description: >-
         The CA {{ $labels.ca }} is published, but it is not in its Secret. The signer issues no certificates for it and creates no
-        new CA. Restore it as docs/how-to/back-up-ca.md describes.
+        new CA. Restore it as docs/how-to/back-up-and-restore.md describes.
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletsignercalost

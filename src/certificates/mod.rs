@@ -39,8 +39,8 @@ pub use requirements::{CertificateRequirements, LeafAudience, PrincipalAuthoriza
 pub use schedule::RenewalSchedule;
 pub(crate) use schedule::retry_delay;
 pub use signer_api::{
-    CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, ClientAccess, SIGN_PATH, SignerApiRefusal, SignerApiResponse, TOKEN_AUDIENCE,
-    TRUST_PATH,
+    CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, ClientAccess, EXISTING_CA_QUERY, SIGN_PATH, SignerApiRefusal,
+    SignerApiResponse, TOKEN_AUDIENCE, TRUST_PATH,
 };
 pub use sources::cert_manager::CertManagerClient;
 pub use sources::local_ca::LocalCa;

@@ -10,6 +10,9 @@ pub const TOKEN_AUDIENCE: &str = "kraftlet-signer";
 /// The path that signs a certificate. The query `certificate=` names an entry of `certificates` in the settings.
 pub const SIGN_PATH: &str = "/v1/sign";
 
+/// A node adds this to the query if its cluster has run. The signer then refuses to give that cluster a new CA.
+pub const EXISTING_CA_QUERY: &str = "ca=existing";
+
 /// The path that returns only the trust anchors.
 pub const TRUST_PATH: &str = "/v1/trust";
 

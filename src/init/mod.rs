@@ -5,6 +5,7 @@
 mod peers;
 mod broker_queries;
 mod storage;
+mod advice;
 mod explain;
 mod jmx_exporter;
 
@@ -20,14 +21,16 @@ use crate::base::reporting::rfc3339;
 use crate::base::yaml::YamlNode;
 use crate::base::{Finding, Reason, Severity, disk};
 use crate::cluster::{ConfiguredSource, PropertyLine, SECRETS_FILE};
+use crate::init::advice::RefusedStart;
 use crate::node::{
-    ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, InputArgs, NodeInputs, lock,
+    ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, DiskOrigin, InputArgs,
+    NodeInputs, lock,
 };
 use crate::operations::access;
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
-use crate::storage::{LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
-use crate::{certificates, cluster, node, state};
+use crate::storage::{ClusterFormation, LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
+use crate::{certificates, cluster, node};
 
 /// Write server.properties, format the log directories and install the certificates of this pod.
 #[derive(Debug, Args)]
@@ -71,43 +74,23 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     let (mut inputs, settings) = node::read_with_settings(&args.inputs)?;
     // First, because a recovery may move the metadata log.
     storage::check_unlocked(&inputs)?;
-    let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs)?;
+    let wanted = node::required_storage(&inputs)?;
+    let origin = DiskOrigin::read(&wanted.metadata_log_dir, &inputs.cluster_id);
+    inputs.needs_existing_ca = match &origin {
+        Some(origin) => origin.shows_signer_ca(&inputs),
+        // The nodes with data know whether there was a CA, so one with an empty disk must not be the first to get one.
+        None => wanted.formation == ClusterFormation::Formed && !wanted.metadata_log_dir.join(META_PROPERTIES).exists(),
+    };
+    let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs, origin)?;
     let result = recovery.prepare(&mut inputs).and_then(|()| plan_and_apply(args, &inputs, &settings, &recovery));
-    result.map_err(|error| {
+    let mut lines = result.map_err(|error| {
         recovery.log_disk_report(inputs.cluster.formed, &error);
-        let advice = disk_advice(&inputs, &error);
-        error.with_notes(Vec::from_iter(advice))
-    })
-}
-
-/// What to do if the settings and the disks are of different installations.
-fn disk_advice(inputs: &NodeInputs, error: &CommandError) -> Option<String> {
-    let cluster = &inputs.cluster;
-    if error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch) {
-        return Some(Severity::Note.label(
-            "do not delete the disk. To continue with its data, set `clusterId` in the settings to its \
-             cluster.id, and `formed: true`",
-        ));
-    }
-    let is_alone = |reason| {
-        matches!(
-            reason,
-            Reason::EmptyDiskOtherControllersMissing
-                | Reason::EmptyDiskLeaderMissing
-                | Reason::EmptyDiskPartitionsUnknown
-        )
-    };
-    if !cluster.formed || !error.reasons().any(is_alone) {
-        return None;
-    }
-    let remedy = match cluster.identity {
-        Some(_) => state::steps_to_start_anew(inputs.node.namespace.as_deref(), &cluster.name),
-        None => "set `formed: false`".to_owned(),
-    };
-    Some(
-        Severity::Note
-            .label(format_args!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}")),
-    )
+        let found = &node::observe_storage(&wanted);
+        let notes = RefusedStart { inputs: &inputs, found, noted_recovery: recovery.noted_record() }.notes(&error);
+        error.with_notes(notes)
+    })?;
+    lines.extend(DiskOrigin::update(&wanted.metadata_log_dir, &inputs).as_ref().map(Finding::line));
+    Ok(lines)
 }
 
 fn plan_and_apply(

@@ -126,7 +126,7 @@ fn query_cluster(
 }
 
 /// Whether an intact directory of this node has partitions or metadata records, which only a formed cluster writes.
-fn has_records(found: &ObservedStorage) -> bool {
+pub(crate) fn has_records(found: &ObservedStorage) -> bool {
     found.dirs.iter().filter_map(|dir| dir.contents()).any(|contents| {
         !contents.partitions.is_empty()
             || matches!(contents.metadata_log, MetadataLog::Present { has_records: true, .. })

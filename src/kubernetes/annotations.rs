@@ -128,6 +128,11 @@ pub const TRUST_CONFIG_MAP: &str = "kraftlet-trust";
 /// The signer's Lease, in its own namespace.
 pub const SIGNER_LEASE: &str = "kraftlet-signer";
 
+/// The key of [`TRUST_CONFIG_MAP`] with the time at which a cluster has returned in a namespace that was created again.
+pub fn restored_at_key(cluster: &str) -> String {
+    format!("{cluster}.restored-at")
+}
+
 /// The key of [`TRUST_CONFIG_MAP`] with the policy for a cluster: what the signer issues.
 pub fn policy_key(cluster: &str) -> String {
     format!("{cluster}.policy.json")

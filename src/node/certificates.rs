@@ -55,7 +55,11 @@ pub fn certificate_source(
         ConfiguredSource::Mounted(template) => Box::new(MountedFolder::new(render(template)?)),
         ConfiguredSource::Secret(_) => Box::new(MountedFolder::new(mounted)),
         ConfiguredSource::LocalCa(template) => Box::new(LocalCa::new(render(template)?)),
-        ConfiguredSource::Signer(address) => Box::new(SignerClient::in_pod(address, name, &stores)),
+        ConfiguredSource::Signer(address) => {
+            let mut signer = SignerClient::in_pod(address, name, &stores);
+            signer.needs_existing_ca = inputs.needs_existing_ca;
+            Box::new(signer)
+        }
         ConfiguredSource::PodCertificate(_) => Box::new(MountedFolder::pod_certificate(mounted)),
         ConfiguredSource::CertManager(issuer) => {
             Box::new(CertManagerClient::in_pod(issuer, &inputs.node.pod.to_string(), name, &stores))

@@ -68,6 +68,8 @@ pub struct NodeInputs {
     pub ineffective_variables: Option<String>,
     /// The release of Kafka's image, if it is older than that of the settings, or newer than kraftlet knows.
     pub image_release: Option<KafkaVersion>,
+    /// Whether the cluster has run with its CA, so that the signer must not give it another one.
+    pub needs_existing_ca: bool,
 }
 
 /// Reads all inputs and renders the properties. It changes nothing.
@@ -115,6 +117,7 @@ pub(crate) fn with_written_properties(
         warnings: Vec::new(),
         ineffective_variables: None,
         image_release: None,
+        needs_existing_ca: true,
         login: login(&cluster)?,
         cluster_id: cluster.required_id().map_err(CommandError::invalid_input)?.clone(),
         facts,
@@ -168,6 +171,7 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
         warnings,
         ineffective_variables: cluster::variables_without_effect(&pod.environment, pod.image_profile),
         image_release: args.image_release,
+        needs_existing_ca: false,
         facts: pod.facts,
         cluster_id: cluster.required_id().map_err(CommandError::invalid_input)?.clone(),
         cluster,

@@ -7,6 +7,7 @@ mod first_start;
 mod certificates;
 mod engine;
 mod notes;
+mod disk_origin;
 mod desired_storage;
 mod next_start;
 mod controllers;
@@ -24,6 +25,7 @@ pub use certificates::{
 pub use channels::{node_channels, peer_tls_client};
 pub use controllers::{QuorumClientConfig, WantedController};
 pub use desired_storage::{observe_storage, other_controllers, random_ids, required_storage};
+pub use disk_origin::DiskOrigin;
 pub use engine::{engine_steps, kafka_environment, read_jar};
 pub use first_start::check_first_start;
 pub use inputs::{

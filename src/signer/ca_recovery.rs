@@ -5,7 +5,7 @@
 //!
 //! | Secret | trust anchors | Secret in the former namespace | result |
 //! |---|---|---|---|
-//! | none | none | none | a new CA |
+//! | none | none | none | a new CA, or `CaLost` if the cluster has run |
 //! | none | none | a CA | it is copied |
 //! | none | published | has all of them, and was not copied before | it is copied |
 //! | none | published | any other, or none | `CaLost` |
@@ -26,7 +26,7 @@ use crate::signer::trust::PublishedTrust;
 /// Its value is the SHA-256 of the published trust anchors, in hex.
 const ORDER_KEY: &str = "replace-ca";
 
-const RESTORE_GUIDE: &str = "docs/how-to/back-up-ca.md";
+const RESTORE_GUIDE: &str = "docs/how-to/back-up-and-restore.md";
 
 /// Prefixes of the labels and annotations with which kubectl, Helm, Argo CD and Flux mark their objects. Such a tool
 /// could prune a copy that has them, because the copy is not in its manifests.
@@ -77,8 +77,34 @@ pub(crate) fn check_migration(
         }
         found += &format!(", and the Secret in {} does not have all of them", former.metadata.namespace);
     }
-    let message = format!("{found}; restore the CA, or order a new one: {RESTORE_GUIDE}");
-    Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLost, message))
+    Err(lost(namespace, owner, &found, &published.digest().to_string()))
+}
+
+/// For a cluster that has run, and has neither a Secret nor published trust anchors.
+pub(crate) fn not_restored(namespace: &str, owner: &CaOwner) -> SignerRefusal {
+    lost(namespace, owner, &format!("Secret {namespace}/{owner} does not exist, but the cluster has run before"), "new")
+}
+
+/// For a cluster that has run, and finds the CA of another one under its names.
+pub(crate) fn place_taken(namespace: &str, owner: &CaOwner, present: &IssuingCa) -> SignerRefusal {
+    let secret = format!("secret {owner} -n {namespace}");
+    let message = format!(
+        "the cluster has run before, but Secret {namespace}/{owner} has the CA of another one; move that to a file, and \
+         then restore its own: `(umask 077 && kubectl get {secret} -o yaml > ca-{}.yaml) && kubectl delete {secret}` \
+         ({RESTORE_GUIDE})",
+        present.ca.certificate().fingerprint().short()
+    );
+    SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLost, message)
+}
+
+/// `order` is the value that [`check_order`] accepts.
+fn lost(namespace: &str, owner: &CaOwner, found: &str, order: &str) -> SignerRefusal {
+    let message = format!(
+        "{found}; restore it: `kubectl create -f kraftlet-cas.yaml` ({RESTORE_GUIDE}). Only without a backup, lock out \
+         all clients with a new CA: `kubectl create secret generic {owner} -n {namespace} \
+         --from-literal={ORDER_KEY}={order}`"
+    );
+    SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLost, message)
 }
 
 /// For a Secret in `namespace` whose CA is not published: refuses if the `former` Secret has the published one. An

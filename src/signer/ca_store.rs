@@ -20,7 +20,7 @@ use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, generate_key, random_
 use crate::program::{InvolvedObject, NewEvent, ServingCertificate};
 use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
 use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, RESTORE};
-use crate::signer::ca_tenant::CaTenant;
+use crate::signer::ca_tenant::{CaRequester, CaTenant};
 use crate::signer::former_ca::FormerCa;
 use crate::signer::former_ca_store::FormerCaStore;
 use crate::signer::lost_cas::LostCas;
@@ -175,10 +175,15 @@ impl CaStore {
     }
 
     /// To be called before [`Self::issuing_ca`] for a pod. Afterwards the CA is not that of a former tenant.
-    pub async fn admit_tenant(&self, owner: &CaOwner, cluster_id: &str) -> Result<(), SignerRefusal> {
+    pub async fn admit_tenant(
+        &self,
+        owner: &CaOwner,
+        cluster_id: &str,
+        requester: CaRequester,
+    ) -> Result<(), SignerRefusal> {
         let CaOwner::Cluster { namespace, .. } = owner else { return Ok(()) };
         let uid = self.namespace_uid(namespace).await;
-        let tenant = CaTenant { cluster_id, namespace_uid: uid.as_deref().ok() };
+        let tenant = CaTenant { cluster_id, namespace_uid: uid.as_deref().ok(), requester };
         let is_known =
             |(ca, read_at): &(Arc<IssuingCa>, Instant)| read_at.elapsed() < CACHE_TTL && tenant.is_admitted(ca);
         if lock(&self.cache).get(owner).is_some_and(is_known) {
@@ -197,6 +202,9 @@ impl CaStore {
         // A write can take effect although it fails.
         lock(&self.cache).remove(owner);
         if tenant.owns(&secret) {
+            if issuer.namespace_uid().is_some_and(|recorded| Some(recorded) != tenant.namespace_uid) {
+                self.report_restore(owner).await?;
+            }
             return self.replace(&tenant.recorded_in(secret)).await.map(drop);
         }
         self.admit_other_cluster(owner, &tenant, (secret, issuer)).await
@@ -573,10 +581,11 @@ impl CaStore {
         let own = tenant.find_own(&former, published.as_ref());
         // If the cluster trusts another CA, that one is lost, and an earlier one is no substitute.
         let Some(own) = own.filter(|ca| published.is_none_or(|published| ca.is_in(&published))) else {
-            return match loss {
-                Some(refusal) => Err(refusal),
-                None => self.read_or_create(owner).await,
-            };
+            loss.map_or(Ok(()), Err)?;
+            if self.find_former(owner).await?.is_none() {
+                tenant.check_may_begin(ca_recovery::not_restored(&self.namespace, owner))?;
+            }
+            return self.read_or_create(owner).await;
         };
         let empty = ca_secret::in_current_format(CaSecret::empty(&self.namespace, &owner.to_string()));
         let secret = own.returned_to(empty);
@@ -600,8 +609,10 @@ impl CaStore {
         let published = published.filter(|published| !published.has_any_of(&issuer.anchors));
         if let Some(own) = tenant.find_own(&former, published.as_ref()) {
             let changed = tenant.recorded_in(own.returned_to(secret.clone()));
+            self.report_restore(owner).await?;
             return self.exchange(owner, &secret, own, &changed).await.map(drop);
         }
+        tenant.check_may_begin(ca_recovery::place_taken(&self.namespace, owner, &issuer))?;
         if issuer.namespace_uid() == tenant.namespace_uid {
             self.replace(&tenant.recorded_in(secret)).await?;
         } else {
@@ -706,6 +717,14 @@ impl CaStore {
     async fn namespace_uid(&self, namespace: &str) -> Result<String, SignerRefusal> {
         let read = async { self.api.get::<NamespaceObject>(&ApiResource::NAMESPACES.cluster_scoped(namespace)?).await };
         Ok(read.await.map_err(SignerRefusal::api_error("the namespace"))?.metadata.uid)
+    }
+
+    /// To be called before the Secret records the new namespace, after which nothing shows the restore.
+    async fn report_restore(&self, owner: &CaOwner) -> Result<(), SignerRefusal> {
+        self.publisher.publish_restore(owner, SystemTime::now()).await?;
+        let message = "the cluster was restored, and has only the revocations of its backup";
+        self.warn(owner, Reason::RevocationsMayBeMissing, message);
+        Ok(())
     }
 
     fn report_set_aside(&self, owner: &CaOwner, ca: &FormerCa, cause: &str) {

@@ -1,6 +1,6 @@
 //! Which cluster a CA was made for.
 //!
-//! The Secret of a CA has the names of a namespace and a cluster, and outlives both. Whoever gets these names next must
+//! The Secret of a CA has the names of a namespace and a cluster, and outlives both. The next cluster with these names must
 //! not get that CA: the former tenant may have certificates of it that are super users. The first row that fits applies:
 //!
 //! | the cluster has | it is | it gets |
@@ -10,14 +10,18 @@
 //! | the trust anchors of a [`FormerCa`] without a tenant | the same, restored with `kraftlet-trust` | that CA |
 //! | the uid of the CA's namespace | a new cluster of the same tenant | the CA |
 //! | none of these | another tenant | a new CA |
+//!
+//! The last two rows apply only to a [`CaRequester::NewNode`]. The others wait, because their CA may not be restored yet.
 
 use std::fmt;
 
+use crate::base::Reason;
 use crate::signer::ca_secret;
 use crate::signer::ca_secret::{EARLIER_CLUSTER_IDS, IssuingCa, TENANT};
 use crate::signer::former_ca::FormerCa;
 use crate::signer::objects::{CaSecret, SecretBytes};
 use crate::signer::policy::CaOrigin;
+use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
 
 #[derive(Debug)]
@@ -25,14 +29,24 @@ pub(crate) struct CaTenant<'a> {
     pub cluster_id: &'a str,
     /// `None` if the namespace cannot be read.
     pub namespace_uid: Option<&'a str>,
+    pub requester: CaRequester,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CaRequester {
+    /// A node that knows of no CA of its cluster.
+    NewNode,
+    /// A node of a cluster that has run with a CA.
+    ReturningNode,
+    Application,
 }
 
 /// A tenant can change its id at will. If an older one returns in another namespace, a person restores its CA.
 const MAX_EARLIER_IDS: usize = 32;
 
 impl CaTenant<'_> {
-    /// Whether the CA signs for this tenant without a change of its Secret. A CA that a user has provided is for whoever
-    /// has the names.
+    /// Whether the CA signs for this tenant without a change of its Secret. A CA that a user has provided is for any
+    /// cluster with the names.
     pub(crate) fn is_admitted(&self, issuer: &IssuingCa) -> bool {
         if issuer.origin() == CaOrigin::Brought {
             return true;
@@ -60,6 +74,18 @@ impl CaTenant<'_> {
         }
         let published = published?;
         former.iter().find(|ca| ca.cluster_ids().is_empty() && ca.is_in(published))
+    }
+
+    /// Refuses unless this request may give the cluster a CA that has not signed for it. A returning node gets `loss`.
+    pub(crate) fn check_may_begin(&self, loss: SignerRefusal) -> Result<(), SignerRefusal> {
+        match self.requester {
+            CaRequester::NewNode => Ok(()),
+            CaRequester::ReturningNode => Err(loss),
+            CaRequester::Application => {
+                let message = "no node of the cluster has a certificate from the signer yet";
+                Err(SignerRefusal::new(RefusalKind::Unavailable, Reason::CaSecretMissing, message))
+            }
+        }
     }
 
     pub(crate) fn recorded_in(&self, mut secret: CaSecret) -> CaSecret {

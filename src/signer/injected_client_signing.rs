@@ -11,6 +11,7 @@ use crate::kubernetes::ApiResource;
 use crate::pki::{KeyAlgorithm, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::whole_time;
 use crate::signer::ca_secret::IssuingCa;
+use crate::signer::ca_tenant::CaRequester;
 use crate::signer::injected_client;
 use crate::signer::injected_client::{PermittedClient, SettingsWitnesses};
 use crate::signer::pod_claim::PodClaim;
@@ -39,7 +40,7 @@ async fn respond_to_pod(
 ) -> Result<SignerApiResponse, SignerRefusal> {
     let client = permitted_client(service, claim, from).await?;
     let key = csr.map(parse_key).transpose()?;
-    service.admit_tenant(&client.ca, client.cluster_id.clone()).await?;
+    service.admit_tenant(&client.ca, client.cluster_id.clone(), CaRequester::Application).await?;
     let lifetime = client.lifetime.min(service.max_client_lifetime);
     let serving_anchors = service.ca_store.serving_anchors().await?;
     let needed_for = if key.is_some() { lifetime } else { Duration::ZERO };

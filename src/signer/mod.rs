@@ -46,6 +46,7 @@ pub use ca_replacement::CaReplacementSchedule;
 pub use ca_rotation_order::{CaGenerations, CaRotationOrder};
 pub use ca_secret::{COMPONENT, COMPONENT_CA, LEAVES_UNTIL, new_ca_secret, parse_ca_secret};
 pub use ca_store::CaStore;
+pub use ca_tenant::CaRequester;
 pub use client_certificates::{ClientRequest, new_client_request, parse_client_name};
 pub use lease_client::Leadership;
 pub use lost_cas::LostCas;
@@ -84,7 +85,7 @@ use crate::{program, signer};
 #[derive(Debug, Args)]
 #[command(
     after_help = "The CA of a cluster is stored in the Secret <namespace>.<cluster>, in the namespace --ca-namespace. \
-The signer creates it when it is first needed, and replaces a lost one only on order (docs/how-to/back-up-ca.md). \
+The signer creates it when it is first needed, and replaces a lost one only on order (docs/how-to/back-up-and-restore.md). \
 To use your own CA, create the Secret yourself, with the label \
 kraftlet.dev/component: signer-ca and the keys tls.crt, tls.key and, for an intermediate CA, ca.crt (trust anchors)."
 )]

@@ -160,6 +160,12 @@ impl CaOwner {
         let owner: String = self.to_string().chars().take(MAX_COMMON_NAME.saturating_sub(fixed)).collect();
         format!("kraftlet CA {owner} {random_suffix}")
     }
+
+    /// Whether this is the subject of a CA with the [`Self::common_name`] of another owner.
+    pub(crate) fn differs_from_owner_of(&self, subject: &str) -> bool {
+        let parts = subject.strip_prefix("CN=kraftlet CA ").and_then(|rest| rest.split_once(' '));
+        parts.is_some_and(|(_, suffix)| subject != format!("CN={}", self.common_name(suffix)))
+    }
 }
 
 impl fmt::Display for CaOwner {

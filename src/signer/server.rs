@@ -12,9 +12,12 @@ use serde::Serialize;
 
 use crate::base::network::{HttpCaller, HttpResponse};
 use crate::base::{HasReason, Reason, error_chain};
-use crate::certificates::{CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, SIGN_PATH, SignerApiRefusal, TRUST_PATH};
+use crate::certificates::{
+    CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, EXISTING_CA_QUERY, SIGN_PATH, SignerApiRefusal, TRUST_PATH,
+};
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::program::{response, text_response};
+use crate::signer::ca_tenant::CaRequester;
 use crate::signer::injected_client_signing;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::signing_service::SigningService;
@@ -25,7 +28,7 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
     let from = head.extensions.get::<HttpCaller>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |caller| caller.address);
     let token = head.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let token = token.and_then(|value| value.strip_prefix("Bearer ")).filter(|token| !token.is_empty());
-    let certificate = certificate_name(head.uri.query().unwrap_or_default());
+    let query = head.uri.query().unwrap_or_default();
     match (&head.method, head.uri.path()) {
         (&Method::GET, "/livez") => text_response(StatusCode::OK, "ok\n"),
         (&Method::GET, "/readyz") if service.is_leader() => {
@@ -36,7 +39,7 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
         (&Method::GET, "/metrics") => response(StatusCode::OK, METRICS_CONTENT_TYPE, service.metrics()),
         (&Method::POST, SIGN_PATH) | (&Method::GET, TRUST_PATH) => {
             let csr = (head.method == Method::POST).then_some(&*body);
-            let result = service.respond(token, from, certificate, csr).await;
+            let result = service.respond(token, from, certificate_name(query), csr, requester(query)).await;
             result.map_or_else(|refusal| refused(&refusal), |signed| json(StatusCode::OK, &signed))
         }
         (&Method::POST, CLIENT_SIGN_PATH) | (&Method::GET, CLIENT_TRUST_PATH) => {
@@ -56,6 +59,14 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
 /// The value of `certificate=` in a query, `node` without one. Names of certificates need no escapes.
 fn certificate_name(query: &str) -> &str {
     query.split('&').find_map(|pair| pair.strip_prefix("certificate=")).unwrap_or("node")
+}
+
+fn requester(query: &str) -> CaRequester {
+    if query.split('&').any(|pair| pair == EXISTING_CA_QUERY) {
+        CaRequester::ReturningNode
+    } else {
+        CaRequester::NewNode
+    }
 }
 
 fn refused(refusal: &SignerRefusal) -> HttpResponse {

@@ -23,6 +23,7 @@ use crate::program::{InvolvedObject, NewEvent, whole_time};
 use crate::signer::allowed_name::AllowedName;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_store::CaStore;
+use crate::signer::ca_tenant::CaRequester;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
 use crate::signer::lease_client::Leadership;
 use crate::signer::metrics::SignerMetrics;
@@ -127,12 +128,14 @@ impl SigningService {
         from: IpAddr,
         certificate: &str,
         csr: Option<&[u8]>,
+        requester: CaRequester,
     ) -> Result<SignerApiResponse, SignerRefusal> {
         let claim = self.identify(token, from).await?;
         let respond = async {
             let pod = self.calling_pod(&claim, from).await?;
             let csr = csr.map(KeyOnlyRequest::from_pem).transpose().map_err(invalid_csr)?;
-            let wanted = self.configured_certificate(&claim, pod, certificate, CertificateRequestOrigin::Pod).await?;
+            let wanted =
+                self.configured_certificate(&claim, pod, certificate, CertificateRequestOrigin::Pod, requester).await?;
             // Before the leaf is issued: every certificate in the audit log is also returned to its pod.
             let serving_anchors = self.ca_store.serving_anchors().await?;
             let (certificate_chain, issuer) = match csr {
@@ -184,8 +187,10 @@ impl SigningService {
             has_started = pod.has_run_container();
             self.limit_pod(&claim.uid)?;
             let csr = request.public_key().map_err(invalid_csr)?;
+            let requester = if has_started { CaRequester::ReturningNode } else { CaRequester::NewNode };
             let origin = CertificateRequestOrigin::Kubelet(&self.ca_store.signer_name);
-            let wanted = self.configured_certificate(&claim, pod, request.certificate_name(), origin).await?;
+            let wanted =
+                self.configured_certificate(&claim, pod, request.certificate_name(), origin, requester).await?;
             let (leaf, issuer) = self.issue(&wanted, &csr, Some(request.max_lifetime())).await?;
             let chain_pem = issuer.chain_pem(&leaf);
             Ok(pod_certificate_request::issued_status(&chain_pem, leaf.validity(), wanted.renew_point, now))
@@ -297,24 +302,30 @@ impl SigningService {
         pod: Pod,
         certificate: &str,
         origin: CertificateRequestOrigin<'_>,
+        requester: CaRequester,
     ) -> Result<ConfiguredCertificate, SignerRefusal> {
         let (name, config_map) = pod_claim::check_pod(claim, &pod)?;
         let cluster = self.settings(&claim.namespace, config_map).await?;
         let wanted = configured_certificate::configured_certificate(&cluster, pod, name, certificate, origin)?;
         let cluster_id = cluster.cluster_id.clone();
         drop(cluster);
-        self.admit_tenant(&wanted.ca, cluster_id).await?;
+        self.admit_tenant(&wanted.ca, cluster_id, requester).await?;
         Ok(wanted)
     }
 
     /// `in_settings` is the id of the cluster, if its settings have one.
-    pub(crate) async fn admit_tenant(&self, ca: &CaOwner, in_settings: Option<ClusterId>) -> Result<(), SignerRefusal> {
+    pub(crate) async fn admit_tenant(
+        &self,
+        ca: &CaOwner,
+        in_settings: Option<ClusterId>,
+        requester: CaRequester,
+    ) -> Result<(), SignerRefusal> {
         let cluster_id = match (in_settings, ca) {
             (Some(cluster_id), _) => cluster_id,
             (None, CaOwner::Cluster { namespace, cluster }) => self.recorded_id(namespace, cluster).await?,
             (None, CaOwner::Signer) => return Ok(()),
         };
-        self.ca_store.admit_tenant(ca, cluster_id.as_str()).await
+        self.ca_store.admit_tenant(ca, cluster_id.as_str(), requester).await
     }
 
     async fn recorded_id(&self, namespace: &str, cluster: &str) -> Result<ClusterId, SignerRefusal> {
@@ -535,7 +546,7 @@ mod tests {
         let claims = json!({"aud": TOKEN_AUDIENCE, "exp": u64::MAX}).to_string();
         let token = format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims));
         let refused = async |from: &str| {
-            let answer = service.respond(Some(&token), from.parse().unwrap(), "node", None).await;
+            let answer = service.respond(Some(&token), from.parse().unwrap(), "node", None, CaRequester::NewNode).await;
             answer.unwrap_err().reason().name()
         };
         for _ in 0..12 {
@@ -563,7 +574,7 @@ mod tests {
     async fn refusals_of_strangers_are_counted_and_few_are_logged() {
         let service = service("");
         for _ in 0..1000 {
-            service.respond(None, [10, 0, 0, 1].into(), "node", None).await.unwrap_err();
+            service.respond(None, [10, 0, 0, 1].into(), "node", None, CaRequester::NewNode).await.unwrap_err();
         }
         assert!(service.metrics().contains("{reason=\"TokenMissing\"} 1000\n"), "{}", service.metrics());
         assert!((0..1000).filter_map(|_| service.take_log_permit()).count() < 100);

@@ -37,7 +37,11 @@ impl PublishedTrust {
     }
 
     pub(crate) fn from_config_map(owner: &CaOwner, data: &BTreeMap<String, String>) -> Option<Self> {
-        let published = Self::from_pem(data.get(&anchors_key(owner))?)?;
+        let pem = data.get(&anchors_key(owner))?;
+        if is_from_other_namespace(owner, pem, data) {
+            return None;
+        }
+        let published = Self::from_pem(pem)?;
         let ca_namespace = data.get(&namespace_key(owner)).filter(|name| name.len() <= MAX_NAMESPACE_BYTES).cloned();
         Some(Self { ca_namespace, ..published })
     }
@@ -60,6 +64,15 @@ impl PublishedTrust {
         let fingerprints = anchors.iter().map(Certificate::fingerprint).collect();
         !self.anchors.is_empty() && self.anchors.is_subset(&fingerprints)
     }
+}
+
+/// Whether a restore has copied the ConfigMap. A CA that the signer creates has its owner in its name.
+fn is_from_other_namespace(owner: &CaOwner, pem: &str, data: &BTreeMap<String, String>) -> bool {
+    let CaOwner::Cluster { cluster, .. } = owner else { return false };
+    let policy = data.get(&kubernetes::policy_key(cluster)).and_then(|text| serde_json::from_str(text).ok());
+    let is_created = policy.is_some_and(|policy: ClusterSigningPolicy| policy.ca == CaOrigin::OfOneCluster);
+    let anchors = pki::parse_public_pem(pem.as_bytes()).unwrap_or_default();
+    is_created && !anchors.is_empty() && anchors.iter().all(|anchor| owner.differs_from_owner_of(anchor.subject()))
 }
 
 /// Namespace and name of the ConfigMap for a CA of this owner. `own` is the signer's namespace.

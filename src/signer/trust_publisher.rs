@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::base::{Reason, lock};
 use crate::kubernetes;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ResourcePath};
+use crate::program::whole_time;
 use crate::signer::objects::CaOwner;
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::SignerRefusal;
@@ -74,6 +75,12 @@ impl TrustPublisher {
             self.publish_trust_bundle(&name, anchors).await.map_err(SignerRefusal::api_error(BUNDLE))?;
         }
         Ok(())
+    }
+
+    pub(crate) async fn publish_restore(&self, owner: &CaOwner, now: SystemTime) -> Result<(), SignerRefusal> {
+        let CaOwner::Cluster { cluster, .. } = owner else { return Ok(()) };
+        let data = json!({kubernetes::restored_at_key(cluster): whole_time(now)});
+        self.publish_config_map(owner, data).await.map_err(SignerRefusal::api_error(CONFIG_MAP))
     }
 
     /// What the ConfigMap has, or else the ClusterTrustBundle. `None` only if both were read and have no anchors.

@@ -47,6 +47,12 @@ impl Drop for RunningSidecar {
 
 impl Application {
     fn new(clients: &str, signer_arguments: &[&str]) -> Self {
+        let application = Self::before_first_node(clients, signer_arguments);
+        application.bench.fetch().unwrap();
+        application
+    }
+
+    fn before_first_node(clients: &str, signer_arguments: &[&str]) -> Self {
         let bench = SignerTestBench::start(signer_arguments);
         bench.objects.edit(KAFKA_POD, |pod| pod["metadata"]["labels"] = json!({"kraftlet.dev/cluster": "events"}));
         let annotations = json!({"kraftlet.dev/client": "prod/events-settings"});
@@ -195,7 +201,7 @@ fn allowed_pod_gets_all_files_and_keeps_them_at_a_restart() {
 
 #[test]
 fn pod_waits_until_the_settings_allow_it() {
-    let application = Application::new("", &[]);
+    let application = Application::before_first_node("", &[]);
     let not_allowed = "want {namespace: shop, serviceAccount: web} in their clients.allow [ClientNotAllowed]";
     for clients in [
         "",
@@ -207,6 +213,8 @@ fn pod_waits_until_the_settings_allow_it() {
         assert!(line.contains(not_allowed) && !line.contains("a-password"), "{line}");
     }
     assert!(application.bench.objects.get(SECRET).is_none(), "a refused pod must not create a CA");
+    application.set_clients("");
+    application.bench.fetch().unwrap();
     let mut init = application.start(&["--once"]);
     assert!(init.log_line().contains(not_allowed));
     application.set_clients(ALLOWED);
@@ -371,4 +379,14 @@ fn unsafe_or_unusable_client_settings_are_refused() {
     let mounted = SETTINGS.replace("signer: {}", "secret: {name: tls}") + ALLOWED;
     let error = parse_settings("cluster.yaml", mounted.as_bytes()).unwrap_err().to_string();
     assert!(error.contains("does not trust the signer's CA"), "{error}");
+}
+
+#[test]
+fn application_causes_no_ca_while_the_nodes_may_wait_for_a_restored_one() {
+    let application = Application::before_first_node(ALLOWED, &[]);
+    let mut init = application.start(&["--once"]);
+    wait_for("a refusal", || application.bench.metrics().contains("CaSecretMissing").then_some(()));
+    assert_eq!(application.bench.objects.get(SECRET), None);
+    application.bench.fetch().unwrap();
+    assert!(init.process.wait().unwrap().success());
 }

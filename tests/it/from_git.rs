@@ -78,8 +78,14 @@ fn disk_of_a_lost_record_is_kept_and_its_id_named() {
     record(&cluster, CLUSTER_ID, false);
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     record(&cluster, "q0vKzSbHQm6oXGrJv8mYmA", false);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &[CLUSTER_ID, "this disk has no records"]);
+    fs::create_dir(cluster.path("pods/demo-0/data/orders-0")).unwrap();
     let output = cluster.init(&[POD_VARIABLE]);
-    assert_exit(&output, 2, &[CLUSTER_ID, "do not delete the disk"]);
+    assert_exit(
+        &output,
+        2,
+        &[CLUSTER_ID, "do not delete the disk", "kubectl patch", "revocations are not on the disks"],
+    );
     assert_eq!(text(&output.stdout), "");
 }
 

@@ -93,6 +93,11 @@ macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Nothing.
     RevocationUndone,
 
+    /// The cluster has returned in a namespace that was created again. It has only the revocations of its backup.
+    ///
+    /// Check `kubectl kraftlet revoke --list`, and revoke again what it lacks. `doctor` reports this for one day.
+    RevocationsMayBeMissing,
+
     /// The agent has revocations that its mounted ConfigMaps lack, or a change would lose some. A new pod would accept
     /// these certificates, so no pod is evicted.
     ///

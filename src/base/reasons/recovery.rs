@@ -36,7 +36,7 @@ macro_rules! recovery { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// [Start them](../troubleshooting.md).
     RecoveryMajorityIntact,
 
-    /// Most controllers have lost their metadata log.
+    /// Most controllers have lost their metadata log, or a dynamic quorum was restored in another namespace.
     ///
     /// [Recover the quorum](../how-to/lost-quorum.md).
     RecoveryNeeded,

@@ -5,20 +5,20 @@
 macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The signer has created the CA of a cluster that had no published trust anchors.
     ///
-    /// For a new cluster, [back it up](../how-to/back-up-ca.md). For a cluster that has run before, restore its CA from
+    /// For a new cluster, [back it up](../how-to/back-up-and-restore.md). For a cluster that has run before, restore its CA from
     /// a backup at once, because clients do not trust the new CA.
     CaCreated,
 
-    /// A namespace has too many CAs, or too many are [set aside](../how-to/back-up-ca.md#cas-that-are-set-aside) for
+    /// A namespace has too many CAs, or too many are [set aside](../how-to/back-up-and-restore.md#cas-that-are-set-aside) for
     /// one cluster.
     ///
     /// Delete the Secrets of clusters that no longer exist, in the namespace `kraftlet-ca`.
     CaLimitExceeded,
 
-    /// The Secret of a CA does not exist, but its trust anchors are still published. The signer issues no certificates
-    /// for it.
+    /// The signer lacks the CA of a cluster that has run, or whose trust anchors are published. It issues no
+    /// certificates for it.
     ///
-    /// [Restore the CA](../how-to/back-up-ca.md#restore), or order a new one. For a removed cluster, [delete the trust
+    /// [Restore the CA](../how-to/back-up-and-restore.md#restore), or order a new one. For a removed cluster, [delete the trust
     /// anchors](../install.md#remove-one-cluster).
     CaLost,
 
@@ -30,20 +30,20 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The order of a new CA is for other trust anchors than the published ones, or `kraftlet.dev/restore` names no CA
     /// that is set aside for this cluster.
     ///
-    /// Restore the CA. To replace it, [order again](../how-to/back-up-ca.md#order-a-new-ca). Remove the order from
+    /// Restore the CA. To replace it, [order again](../how-to/back-up-and-restore.md#order-a-new-ca). Remove the order from
     /// manifests that a tool applies.
     CaOrderMismatch,
 
     /// The signer has created a new CA: as a person has ordered, or for [a new cluster with the names of an earlier
-    /// one](../how-to/back-up-ca.md#a-new-cluster-with-the-same-names).
+    /// one](../how-to/back-up-and-restore.md#a-new-cluster-with-the-same-names).
     ///
-    /// If the cluster was restored, [give it its former id](../how-to/back-up-ca.md#restore-a-cluster), and its CA
-    /// returns. Otherwise [give each client](../how-to/back-up-ca.md#order-a-new-ca) the new CA and a new certificate.
+    /// If the cluster was restored, [give it its former id](../how-to/back-up-and-restore.md#if-a-pod-waits), and its CA
+    /// returns. Otherwise [give each client](../how-to/back-up-and-restore.md#order-a-new-ca) the new CA and a new certificate.
     CaReplaced,
 
     /// A CA that was set aside signs again, because its cluster has returned or a person has ordered it.
     ///
-    /// [Back up the CAs](../how-to/back-up-ca.md#back-up).
+    /// [Back up the CAs](../how-to/back-up-and-restore.md#back-up).
     CaRestored,
 
     /// A cluster has two CAs, and the published one is in the namespace of an earlier installation.
@@ -54,7 +54,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The Secret with the CA is a copy from another cluster.
     ///
-    /// If no node uses this CA, [order a new CA](../how-to/back-up-ca.md#order-a-new-ca). To keep it as your own CA,
+    /// If no node uses this CA, [order a new CA](../how-to/back-up-and-restore.md#order-a-new-ca). To keep it as your own CA,
     /// remove the annotation `kraftlet.dev/ca`. The signer then never replaces it.
     CaSecretCopied,
 
@@ -70,7 +70,8 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The signer has no CA for the certificate of a client.
     ///
-    /// If the cluster's certificates do not come from the signer, name the Secret of their CA with `--ca-secret`.
+    /// Start a node first. If the cluster's certificates do not come from the signer, name the Secret of their CA with
+    /// `--ca-secret`.
     CaSecretMissing,
 
     /// The Secret with the CA has no label that marks it as a CA.
@@ -80,7 +81,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The signer keeps a CA that it does not use, and cannot tell whether this cluster needs it.
     ///
-    /// If the clients of the cluster trust that CA, [bring it back](../how-to/back-up-ca.md#cas-that-are-set-aside).
+    /// If the clients of the cluster trust that CA, [bring it back](../how-to/back-up-and-restore.md#cas-that-are-set-aside).
     CaSetAside,
 
     /// The signer has issued a certificate.

@@ -147,7 +147,7 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The disk belongs to another cluster.
     ///
-    /// Attach the right volume, or correct `clusterId`.
+    /// Attach the right volume. After [a restore](../how-to/back-up-and-restore.md#if-a-pod-waits), follow the note of `init`.
     LogDirClusterIdMismatch,
 
     /// The log directory has folders that are not partitions. Kafka would not start.

@@ -51,6 +51,8 @@ pub struct SignerClient {
     pub first_anchors: String,
     /// How long a fetch is retried after transient errors. The last attempt starts within this time.
     pub retry_within: Duration,
+    /// Whether requests have [`signer_api::EXISTING_CA_QUERY`].
+    pub needs_existing_ca: bool,
 }
 
 /// The environment variable with the CA of the signer's own certificate, in PEM format.
@@ -95,6 +97,7 @@ impl SignerClient {
             token: Path::new(TOKEN_FOLDER).join(TOKEN_FILE),
             first_anchors: std::env::var(SIGNER_CA).unwrap_or_default(),
             retry_within: FETCH_RETRY_TIMEOUT,
+            needs_existing_ca: false,
         }
     }
 
@@ -199,9 +202,13 @@ impl SignerClient {
         let bearer = Zeroizing::new(format!("Bearer {}", text.trim()));
         let mut bearer = HeaderValue::from_str(&bearer).map_err(|_| invalid_token())?;
         bearer.set_sensitive(true);
+        let mut uri = format!("{path}?certificate={}", self.certificate);
+        if self.needs_existing_ca {
+            uri += &format!("&{}", signer_api::EXISTING_CA_QUERY);
+        }
         Request::builder()
             .method(method)
-            .uri(format!("{path}?certificate={}", self.certificate))
+            .uri(uri)
             .header(header::HOST, &self.address)
             .header(header::AUTHORIZATION, bearer)
             .header(header::CONNECTION, "close")
@@ -291,7 +298,7 @@ impl BundleSource for SignerClient {
 }
 
 fn refusal_error(status: u16, refusal: SignerApiRefusal) -> SourceError {
-    let [reason, message] = [refusal.reason, refusal.message].map(|text| text.chars().take(500).collect::<String>());
+    let [reason, message] = [refusal.reason, refusal.message].map(|text| text.chars().take(1000).collect::<String>());
     SourceError::new(Reason::SignerRequestRejected, format!("the signer refused the request: {message} [{reason}]"))
         // The token may be renewed soon, and the signer may not have observed a new pod yet.
         .retryable_if(matches!(status, 401 | 429 | 500..=599))

@@ -5,14 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
+use jiff::Timestamp;
+
 use crate::base::error_chain;
 use crate::cluster::Cluster;
 use crate::diagnosis::DoctorReport;
 use crate::health::Snapshot;
-use crate::kubernetes::{ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER};
+use crate::kubernetes::{ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, restored_at_key};
 use crate::operations::access::agent_reports::collect_clients;
 use crate::operations::access::client_checks;
-use crate::session::{ClusterSession, read_last_lines};
+use crate::session::{ClusterSession, published_data, read_last_lines};
 use crate::workloads::ClusterPod;
 
 pub(crate) async fn check_clients(
@@ -60,6 +62,13 @@ pub(crate) async fn check_applications(
     let api = session.api.with_namespace(&first.metadata.namespace);
     let log = read_last_lines(api, first.name().to_owned(), CLIENT_INIT_CONTAINER.to_owned()).await;
     report.add_check([client_checks::waiting_applications(&waiting, log.as_deref().ok())]);
+}
+
+/// Without the permission to read the ConfigMap, the settings are reported as unchecked already.
+pub(crate) async fn check_restore(session: &ClusterSession, report: &mut DoctorReport) {
+    let published = published_data(session).await.unwrap_or_default();
+    let restored_at = published.get(&restored_at_key(&session.cluster)).and_then(|text| text.parse().ok());
+    report.all.extend(restored_at.and_then(|at| client_checks::recent_restore(at, Timestamp::now())));
 }
 
 async fn list_applications(session: &ClusterSession, namespace: &str) -> ApiResult<Vec<ClusterPod>> {

@@ -36,6 +36,6 @@ pub(crate) use client_evidence::{ClientEvidence, RotationHold, UNKNOWN_CLIENTS};
 pub(crate) use commands::clients::{KubectlClientsArgs, run as show_clients};
 pub(crate) use commands::revoke::{KubectlRevokeArgs, run as revoke};
 pub use crl::CrlFile;
-pub(crate) use doctor::{check_applications, check_clients};
+pub(crate) use doctor::{check_applications, check_clients, check_restore};
 pub use init::{check_revocation_lists, plan_revocations};
 pub use revocation_report::{NodeCertificate, ReportedRevocation, RevocationReport};

@@ -14,33 +14,42 @@ use tokio::time::sleep;
 use crate::base::{Reason, ReportedError, Severity, network};
 use crate::cluster::{ProcessRoles, QuorumVoters};
 use crate::kafka::InitialVoter;
-use crate::node::NodeInputs;
-use crate::operations::recovery::messages::{MetadataCopy, NodePhase, RecoveryRequest, RecoveryResponse};
+use crate::node::{DiskOrigin, NodeInputs};
+use crate::operations::recovery::messages::{DiskReport, MetadataCopy, NodePhase, RecoveryRequest, RecoveryResponse};
 use crate::operations::recovery::node_start;
 use crate::operations::recovery::node_start::NodeStart;
 use crate::operations::recovery::participant::{RecoveryParticipant, read_recovery_record};
 use crate::program::{CommandError, Exit, print_note};
 use crate::state::RecoveryRecord;
 use crate::storage::{ClusterFormation, DesiredStorage, InitialVoters};
-use crate::{agent_api, program};
+use crate::{agent_api, program, storage};
 
 pub(crate) struct NodeRecovery {
     node: RecoveryParticipant,
     settings_file: PathBuf,
     record: RecoveryRecord,
     start: NodeStart,
+    /// The namespace to which the voters in the metadata log lead, if it is not that of this pod.
+    namespace_of_voters: Option<String>,
 }
 
 /// For the mounted record. A running command also sends each new one.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NodeRecovery {
-    pub(crate) fn new(settings_file: &Path, inputs: &NodeInputs) -> Result<Self, CommandError> {
+    pub(crate) fn new(
+        settings_file: &Path,
+        inputs: &NodeInputs,
+        origin: Option<DiskOrigin>,
+    ) -> Result<Self, CommandError> {
         Ok(Self {
             node: RecoveryParticipant::new(inputs)?,
             settings_file: settings_file.to_owned(),
             record: RecoveryRecord::empty(&inputs.cluster_id),
             start: NodeStart::AsUsual,
+            namespace_of_voters: origin
+                .filter(|origin| origin.has_foreign_voters(inputs))
+                .map(|origin| origin.namespace),
         })
     }
 
@@ -64,6 +73,7 @@ impl NodeRecovery {
                     .label(format_args!("the metadata log from before the recovery is now {path} [{reason}]")),
             );
         }
+        self.check_voters_are_here()?;
         inputs.cluster.formed |= self.record.epoch().is_some();
         if self.start == NodeStart::ControllerOnly {
             print_note(
@@ -98,7 +108,7 @@ impl NodeRecovery {
 
     /// A pod whose `init` fails has no process that could be asked, so `recover-quorum` reads this from its log.
     pub(crate) fn log_disk_report(&self, is_formed: bool, error: &CommandError) {
-        let report = self.node.disks.report();
+        let report = self.without_foreign_vote(self.node.disks.report());
         // A mistake at the first start of a new cluster needs no recovery, and the line would only distract from it.
         let has_no_own_data = (report.copy == MetadataCopy::Empty && !report.has_data)
             || error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch);
@@ -107,6 +117,32 @@ impl NodeRecovery {
         }
         // Standard error has only the errors. If the line cannot be written, the command reports the copy as unreadable.
         let _ = writeln!(io::stdout(), "{}", report.to_log_line());
+    }
+
+    pub(crate) fn noted_record(&self) -> Option<RecoveryRecord> {
+        self.node.disks.read_note().ok()?
+    }
+
+    /// During a recovery, each copy is either the seed, which has a new voter, or has been moved aside.
+    fn check_voters_are_here(&self) -> Result<(), ReportedError> {
+        let Some(namespace) = &self.namespace_of_voters else { return Ok(()) };
+        let path = &self.node.disks.metadata_log_dir;
+        if self.record.is_unfinished() || !storage::has_metadata_records(path) {
+            return Ok(());
+        }
+        let message = format!(
+            "log directory {} is from the namespace {namespace}, and Kafka would connect to the controllers there",
+            path.display()
+        );
+        Err(ReportedError::new(Reason::RecoveryNeeded, message))
+    }
+
+    /// A voter is known by its directory id. One that the others look for in another namespace cannot vote here.
+    fn without_foreign_vote(&self, mut report: DiskReport) -> DiskReport {
+        if self.namespace_of_voters.is_some() {
+            report.directory_id = None;
+        }
+        report
     }
 
     /// Serves the requests of the command until the record lets this node start.
@@ -144,7 +180,8 @@ impl NodeRecovery {
         let node = &self.node;
         match request {
             RecoveryRequest::Report => {
-                let report = node.report(NodePhase::Waiting { revision: self.record.revision }).await?;
+                let mut report = node.report(NodePhase::Waiting { revision: self.record.revision }).await?;
+                report.disk = self.without_foreign_vote(report.disk);
                 return Ok(RecoveryResponse::Report(Box::new(report)));
             }
             RecoveryRequest::ReadSeed { file, start, length } => return node.read_seed(file, start, length).await,

@@ -13,7 +13,8 @@ pub fn check_lost_quorum(
 ) -> Option<DoctorFinding> {
     let quorum = CheckedObject::new(DoctorArea::Disk, "quorum");
     let lost = || {
-        let cause = "most controllers have lost their metadata log, so no restart can bring a leader back";
+        let cause = "most controllers have lost their metadata log, or have one from another namespace, so no restart can \
+                     bring a leader back";
         quorum.finding(DoctorSeverity::Outage, Reason::RecoveryNeeded, cause).with_next(NextCommand::RecoverQuorum)
     };
     let finding = match assessment {

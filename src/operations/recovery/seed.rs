@@ -154,10 +154,11 @@ impl NodeDisks {
             .retryable_if(disk::is_retryable(error))
     }
 
-    /// A directory that cannot be searched has no note. The checks of every start refuse it, with a better message.
-    fn read_note(&self) -> Result<Option<RecoveryRecord>, ReportedError> {
+    /// A directory that cannot be searched, or is of another node, has no note. The checks of every start refuse it, with
+    /// a better message.
+    pub(crate) fn read_note(&self) -> Result<Option<RecoveryRecord>, ReportedError> {
         let path = self.metadata_log_dir.join(NOTE_FILE);
-        if path.symlink_metadata().is_err() {
+        if path.symlink_metadata().is_err() || self.identity().is_err() {
             return Ok(None);
         }
         let bytes =

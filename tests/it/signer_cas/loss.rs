@@ -14,7 +14,7 @@ use crate::signer_cas::{
 use crate::support::signer_bench::{BUNDLE, CONFIG_MAP, SETTINGS, SignerTestBench, TRUST};
 use crate::support::wait::wait_for;
 
-/// The order for the CA with these published trust anchors, as docs/how-to/back-up-ca.md creates it.
+/// The order for the CA with these published trust anchors, as docs/how-to/back-up-and-restore.md creates it.
 fn order(path: &str, anchors: &str) -> Value {
     secret(path, &[("replace-ca", &Fingerprint::of(anchors.as_bytes()).to_string())])
 }
@@ -37,7 +37,10 @@ fn a_lost_ca_is_refused_until_it_is_restored() {
     let anchors = published(&bench);
     lose_ca(&bench);
     let error = assert_refused(&bench, "CaLost");
-    assert!(error.contains("Secret cas/prod.events") && error.contains("docs/how-to/back-up-ca.md"), "{error}");
+    assert!(
+        error.contains("Secret cas/prod.events") && error.contains("docs/how-to/back-up-and-restore.md"),
+        "{error}"
+    );
     assert_eq!(wait_for_event(&bench, "CaLost")["type"], "Warning");
     let set_settings = |yaml: &str| bench.objects.edit(CONFIG_MAP, |map| map["data"]["cluster.yaml"] = json!(yaml));
     set_settings(&SETTINGS.replace("name: events", "name: audit"));
@@ -159,7 +162,7 @@ fn the_signers_own_ca_is_replaced_only_on_order() {
     bench.kill_signers();
     bench.spawn_signer("two", ARGUMENTS);
     let line = bench.log_line("CaLost");
-    assert!(line.contains("cas/kraftlet-serving") && line.contains("docs/how-to/back-up-ca.md"), "{line}");
+    assert!(line.contains("cas/kraftlet-serving") && line.contains("docs/how-to/back-up-and-restore.md"), "{line}");
     assert_eq!(bench.objects.get(SERVING_SECRET), None);
     assert_eq!(bench.serving_ca(), anchors);
     bench.objects.put(SERVING_SECRET, order(SERVING_SECRET, &anchors));

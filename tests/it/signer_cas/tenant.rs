@@ -145,6 +145,49 @@ fn ca_returns_with_its_names_and_its_unfinished_rotation() {
 }
 
 #[test]
+fn cluster_that_has_run_waits_for_its_own_ca() {
+    let original = start_signer();
+    let first = start_in_new_namespace(&original, "n-1", FIRST_ID);
+    let restored_at = |bench: &SignerTestBench| bench.objects.get(TRUST).unwrap()["data"]["events.restored-at"].clone();
+    assert_eq!(restored_at(&original), Value::Null);
+    let bench = start_signer();
+    wait_for_leader(&bench);
+    let mut node = bench.source(Duration::ZERO);
+    node.needs_existing_ca = true;
+    let check_refusal = |command: &str| {
+        create_cluster(&bench, "n-2", FIRST_ID);
+        let before = bench.objects.get(SECRET);
+        let error = node.fetch(&request(), SystemTime::now()).unwrap_err().to_string();
+        assert!(error.contains(command) && error.ends_with("[CaLost]"), "{error}");
+        assert_eq!(bench.objects.get(SECRET), before);
+    };
+    check_refusal("`kubectl create -f kraftlet-cas.yaml`");
+    start_in_new_namespace(&bench, "n-2", OTHER_ID);
+    check_refusal("kubectl delete secret prod.events -n cas`");
+    bench.objects.put(SECRET, stored(&original));
+    assert_eq!(node.fetch(&request(), SystemTime::now()).unwrap().anchors(), first);
+    assert!(restored_at(&bench).is_string());
+}
+
+#[test]
+fn only_trust_anchors_of_another_namespace_show_no_lost_ca() {
+    for (name, origin, is_lost) in [
+        ("kraftlet CA original.events 1a2b3c4d", "ofOneCluster", false),
+        ("kraftlet CA original.events 1a2b3c4d", "brought", true),
+        ("kraftlet CA prod.events 1a2b3c4d", "ofOneCluster", true),
+    ] {
+        let bench = start_signer();
+        let policy = json!({"maxLeafLifetimeSeconds": 7200, "maxNames": 64, "ca": origin, "allowedNames": []});
+        let data = json!({"events.crt": TestCa::new(name).certificate, "events.policy.json": policy.to_string()});
+        bench.objects.put(TRUST, json!({"data": data}));
+        match bench.fetch() {
+            Ok(bundle) => assert!(!is_lost && bundle.anchors() == certificates(&published(&bench)), "{name} {origin}"),
+            Err(error) => assert!(is_lost && error.ends_with("[CaLost]"), "{name} {origin}: {error}"),
+        }
+    }
+}
+
+#[test]
 fn ca_returns_after_the_next_tenant_was_removed() {
     let bench = start_signer();
     let first = start_in_new_namespace(&bench, "n-1", FIRST_ID);

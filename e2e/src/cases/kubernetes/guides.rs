@@ -135,18 +135,17 @@ fn rotate_ca(reader: &PageReader<'_>) -> Result<()> {
 
 /// Deletes the CA between the backup and the restore. The running signer must not replace it.
 fn restore_ca(reader: &PageReader<'_>) -> Result<()> {
-    let (backup, rest) = split_page("how-to/back-up-ca.md", "## Restore")?;
-    let (restore, _) = rest.split_once(ORDER_HEADING).context("the page has no order")?;
-    reader.follow_text(&backup)?;
+    reader.follow("how-to/back-up-and-restore.md#Back up")?;
     reader.follow_text(
         "```sh\nkubectl delete secret default.events -n kraftlet-ca\n```\n\nRepeat until the signer reports the loss:\n\n\
          ```sh\nkubectl events --for configmap/kraftlet-trust\n```\n```text\nCaLost\n```\n",
     )?;
-    reader.follow_text(restore)
+    reader.run("kubectl create -f kraftlet-cas.yaml || true\n", "events created")?;
+    reader.follow_text("Repeat:\n\n```sh\nkubectl kraftlet renew --all\n```\n```text\nevents-2: LeafRenewed\n```\n")
 }
 
 /// Locks out the clients of the other guides, so it comes after them.
 fn order_ca(reader: &PageReader<'_>) -> Result<()> {
-    let (_, order) = split_page("how-to/back-up-ca.md", ORDER_HEADING)?;
+    let (_, order) = split_page("how-to/back-up-and-restore.md", ORDER_HEADING)?;
     reader.follow_text(&order)
 }

@@ -1,0 +1,130 @@
+//! The way out if `init` refuses because the disks and the objects are of different times or installations.
+
+use serde_json::json;
+
+use crate::base::{Reason, Severity};
+use crate::cluster::ClusterIdentity;
+use crate::diagnosis::ShellQuoted;
+use crate::init::storage::has_records;
+use crate::kafka::{ClusterId, MetaProperties};
+use crate::node::NodeInputs;
+use crate::program::CommandError;
+use crate::state;
+use crate::state::{RecoveryRecord, STATE_CONFIG_MAP, StateRecord};
+use crate::storage::{ObservedFile, ObservedStorage};
+
+pub(crate) struct RefusedStart<'a> {
+    pub inputs: &'a NodeInputs,
+    pub found: &'a ObservedStorage,
+    /// The last recovery of the quorum that the disk remembers.
+    pub noted_recovery: Option<RecoveryRecord>,
+}
+
+const REVOCATIONS_MISSING: &str = "revocations are not on the disks, so they may be missing: restore the ConfigMap \
+                                   kraftlet-state instead if you have a backup, or revoke those certificates again";
+
+impl RefusedStart<'_> {
+    pub(crate) fn notes(&self, error: &CommandError) -> Vec<String> {
+        let advice = error.reasons().map(|reason| self.advice(reason)).find(|advice| !advice.is_empty());
+        advice.into_iter().flatten().map(|line| Severity::Note.label(line)).collect()
+    }
+
+    fn advice(&self, reason: Reason) -> Vec<String> {
+        match reason {
+            Reason::LogDirClusterIdMismatch => self.for_foreign_disk(),
+            Reason::RecoveryRecordMissing => self.for_lost_recovery(),
+            Reason::RecoveryNeeded => vec![format!(
+                "if this is a restore, give the quorum its new addresses: `kubectl kraftlet recover-quorum{} --cluster {} \
+                 --confirm`",
+                self.namespace_flag(),
+                self.inputs.cluster.name
+            )],
+            Reason::SignerNotTrusted => vec![format!(
+                "if kraftlet was installed again after this pod was created: `kubectl delete pod {}{}`",
+                self.inputs.node.pod,
+                self.namespace_flag()
+            )],
+            Reason::EmptyDiskOtherControllersMissing
+            | Reason::EmptyDiskLeaderMissing
+            | Reason::EmptyDiskPartitionsUnknown => self.for_empty_disk(),
+            _ => Vec::new(),
+        }
+    }
+
+    fn for_foreign_disk(&self) -> Vec<String> {
+        let cluster = &self.inputs.cluster;
+        if cluster.identity.is_none() {
+            let advice = "do not delete the disk. To continue with its data, set `clusterId` in the settings to its \
+                          cluster.id, and `formed: true`";
+            return vec![advice.to_owned()];
+        }
+        let mut advice = Vec::new();
+        if has_records(self.found)
+            && let Some(cluster_id) = self.foreign_id()
+        {
+            let identity = json!(ClusterIdentity::of_formed_cluster(cluster_id)).to_string();
+            let command = self.command_to_store(&state::identity_key(&cluster.name), &identity);
+            advice.push(format!("do not delete the disk. If all disks are of that cluster, continue it: `{command}`"));
+            advice.push(REVOCATIONS_MISSING.to_owned());
+        } else if !cluster.formed {
+            advice.push(format!("this disk has no records. Only if no disk has any: {}", self.steps_to_start_anew()));
+        }
+        if cluster.formed {
+            advice.push(format!(
+                "if the other nodes run, attach the right volume, or replace this one: `kubectl kraftlet replace {}{}`",
+                self.inputs.node.pod,
+                self.namespace_flag()
+            ));
+        }
+        advice
+    }
+
+    fn for_lost_recovery(&self) -> Vec<String> {
+        let Some(record) = &self.noted_recovery else { return Vec::new() };
+        let key = StateRecord::Recovery.state_key(&self.inputs.cluster.name);
+        let command = self.command_to_store(&key, record.encode().trim_end());
+        vec![
+            format!("unless another node shows a higher epoch, store its record: `{command}`"),
+            REVOCATIONS_MISSING.to_owned(),
+        ]
+    }
+
+    fn for_empty_disk(&self) -> Vec<String> {
+        let cluster = &self.inputs.cluster;
+        if !cluster.formed {
+            return Vec::new();
+        }
+        let remedy = match cluster.identity {
+            Some(_) => self.steps_to_start_anew(),
+            None => "set `formed: false`".to_owned(),
+        };
+        vec![format!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}")]
+    }
+
+    fn foreign_id(&self) -> Option<ClusterId> {
+        self.found.dirs.iter().find_map(|dir| {
+            let ObservedFile::Read(content) = &dir.contents()?.meta_properties else { return None };
+            let cluster_id: ClusterId = MetaProperties::decode(content.bytes()).ok()?.cluster_id.parse().ok()?;
+            (cluster_id != self.inputs.cluster_id).then_some(cluster_id)
+        })
+    }
+
+    /// Only a mounted identity shows that the ConfigMap exists.
+    fn command_to_store(&self, key: &str, text: &str) -> String {
+        let object = format!("configmap {STATE_CONFIG_MAP}{}", self.namespace_flag());
+        let patch = json!({"data": {key: text}}).to_string();
+        let command = format!("kubectl patch {object} --type merge -p {}", ShellQuoted(&patch));
+        match self.inputs.cluster.identity {
+            Some(_) => command,
+            None => format!("kubectl create {object}; {command}"),
+        }
+    }
+
+    fn steps_to_start_anew(&self) -> String {
+        state::steps_to_start_anew(self.inputs.node.namespace.as_deref(), &self.inputs.cluster.name)
+    }
+
+    fn namespace_flag(&self) -> String {
+        self.inputs.node.namespace.as_ref().map(|namespace| format!(" -n {namespace}")).unwrap_or_default()
+    }
+}
