@@ -13,6 +13,7 @@ pub mod kafka;
 pub mod production;
 pub mod pet_set;
 pub mod stand_ins;
+pub mod velero;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -25,6 +25,7 @@ mod power_failure;
 mod production;
 mod random_commits;
 mod random_faults;
+mod rehearsal;
 mod repairs;
 mod rotation_benchmark;
 mod runbooks;
@@ -81,6 +82,7 @@ pub fn cases() -> Vec<TestCase> {
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
         case(USUAL, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),
+        case(USUAL, "restore-elsewhere", COMBINED_PODS, rehearsal::run).needs([Prerequisite::Conda(HELM_4)]),
         case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
         case(USUAL, "runbooks", COMBINED_PODS, runbooks::run),
         case(USUAL, "upgrade-kafka", COMBINED_PODS, kafka_upgrade::run),
@@ -124,6 +126,8 @@ pub fn cases() -> Vec<TestCase> {
     let mut cases = vec![
         case(DEV, "signer", signer::PODS, signer::run),
         commits("commits", random_commits::one_seed),
+        commits("restores", random_commits::known_lives),
+        commits("random-restores", random_commits::random_lives).only_in_all(),
         commits("random-commits", random_commits::all_keys).only_in_all(),
     ];
     cases.extend(of_all.map(TestCase::only_in_all));

@@ -8,7 +8,7 @@ use crate::cases::kubernetes::random_commits::commit::{Commit, ValueChange};
 use crate::cases::kubernetes::random_commits::keys::{KeyCatalogue, ValuesKey};
 
 pub(super) struct CommitGenerator {
-    random: Rng,
+    pub random: Rng,
     pub catalogue: KeyCatalogue,
     /// The keys that this round has not drawn yet. So no key is drawn a second time before all others.
     deck: Vec<ValuesKey>,
@@ -72,7 +72,7 @@ impl CommitGenerator {
         self.change_among(values, |key| FREQUENT_KEYS.contains(&key.path.as_str()))
     }
 
-    fn change_among(&mut self, values: &Value, is_wanted: fn(&ValuesKey) -> bool) -> ValueChange {
+    pub(super) fn change_among(&mut self, values: &Value, is_wanted: fn(&ValuesKey) -> bool) -> ValueChange {
         loop {
             let key = self.catalogue.keys[self.random.usize(..self.catalogue.keys.len())].clone();
             if is_wanted(&key)

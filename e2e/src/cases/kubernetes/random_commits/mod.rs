@@ -6,6 +6,8 @@
 //! 1. While a node runs and is needed, its StatefulSet, its Services and its open ports remain (`serving_rule`).
 //! 2. Each changed key takes effect, or is named in a warning or a refusal (`effect_rule`).
 //! 3. After the revert of a refused commit, the objects are as before (`history`).
+//!
+//! `life` adds the steps that are no commits, with rules of their own.
 
 mod keys;
 mod commit;
@@ -17,6 +19,7 @@ mod agents;
 mod release;
 mod history;
 mod known_commits;
+mod life;
 
 use std::collections::BTreeMap;
 use std::env;
@@ -58,9 +61,19 @@ pub(super) fn one_seed(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 pub(super) fn all_keys(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let seed = env::var(SEED_VARIABLE).map_or(Ok(fastrand::u64(..1_000_000)), |text| text.parse());
-    let seed = seed.context(SEED_VARIABLE)?;
-    with_setup(kafka, |kafka, agents| run(kafka, agents, seed, 504, 24))
+    with_setup(kafka, |kafka, agents| run(kafka, agents, seed()?, 504, 24))
+}
+
+pub(super) fn known_lives(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    with_setup(kafka, life::run_known)
+}
+
+pub(super) fn random_lives(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    with_setup(kafka, |kafka, agents| life::run(kafka, agents, seed()?, 12))
+}
+
+fn seed() -> Result<u64> {
+    env::var(SEED_VARIABLE).map_or(Ok(fastrand::u64(..1_000_000)), |text| text.parse()).context(SEED_VARIABLE)
 }
 
 fn with_setup(

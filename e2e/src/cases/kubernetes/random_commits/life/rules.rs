@@ -1,0 +1,60 @@
+//! What the checker remembers of a life, and its rules on CAs and disks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use crate::cases::kubernetes::random_commits::life::copy::StartedCluster;
+use crate::cases::kubernetes::random_commits::life::disks::DiskFiles;
+use crate::cases::kubernetes::random_commits::objects::text;
+
+pub(super) const KEY_RULE: &str = "the key of a CA is lost";
+pub(super) const DISK_RULE: &str = "init has changed a disk";
+pub(super) const CA_RULE: &str = "a cluster has got another CA without an order";
+pub(super) const RESTORE_RULE: &str = "a complete restore does not give the former cluster";
+pub(super) const ADVICE_RULE: &str = "the advice does not lead out of a refusal";
+
+#[derive(Default)]
+pub(super) struct LifeChecker {
+    /// Those that no person has deleted.
+    keys: BTreeSet<String>,
+    /// The trust anchors with which each id has run.
+    anchors: BTreeMap<String, BTreeSet<String>>,
+    /// Whether a person has ordered a CA, with which no node has started yet.
+    pub is_ca_ordered: bool,
+}
+
+impl LifeChecker {
+    /// `saved` is the text of the files that advised commands have written.
+    pub(super) fn check_keys(&mut self, cas: &[Value], saved: &str) -> Result<()> {
+        let former = std::mem::replace(&mut self.keys, keys(cas));
+        ensure!(former.difference(&self.keys).all(|key| saved.contains(key)), KEY_RULE);
+        Ok(())
+    }
+
+    /// For the Secrets that a person deletes.
+    pub(super) fn forget_keys(&mut self, deleted: &[Value]) {
+        self.keys = &self.keys - &keys(deleted);
+    }
+
+    pub(super) fn check_ca(&mut self, node: &StartedCluster) -> Result<()> {
+        let is_ordered = std::mem::take(&mut self.is_ca_ordered);
+        let known = self.anchors.entry(node.id.clone()).or_default();
+        ensure!(known.is_empty() || known.contains(&node.trust_anchors) || is_ordered, CA_RULE);
+        known.insert(node.trust_anchors.clone());
+        Ok(())
+    }
+}
+
+/// `init` may only add files, and only if it succeeds. A format would give `meta.properties` another directory id.
+pub(super) fn check_disk(before: &DiskFiles, after: &DiskFiles, has_succeeded: bool) -> Result<()> {
+    ensure!(before.iter().all(|(path, content)| after.get(path) == Some(content)), DISK_RULE);
+    ensure!(has_succeeded || before == after, "{DISK_RULE}, although it has refused");
+    Ok(())
+}
+
+fn keys(secrets: &[Value]) -> BTreeSet<String> {
+    let entries = secrets.iter().filter_map(|secret| secret["data"].as_object()).flatten();
+    entries.filter(|(name, _)| name.ends_with(".key")).map(|(_, key)| text(key).to_owned()).collect()
+}
