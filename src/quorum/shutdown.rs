@@ -63,11 +63,14 @@ impl ShutdownPhase {
         let is_peer = |blocker: &StopFinding| {
             matches!(blocker.reason.known(), Some(Reason::PeerStopping | Reason::PeerStopAnnounced))
         };
+        if blockers.iter().any(is_peer) { self.following_peer() } else { self }
+    }
+
+    /// Allows the longer wait.
+    pub fn following_peer(self) -> Self {
         match self {
-            Self::Waiting { announced_at, .. } if blockers.iter().any(is_peer) => {
-                Self::Waiting { announced_at, follows_peer: true }
-            }
-            Self::NotAnnounced | Self::Waiting { .. } | Self::Released { .. } => self,
+            Self::Waiting { announced_at, .. } => Self::Waiting { announced_at, follows_peer: true },
+            Self::NotAnnounced | Self::Released { .. } => self,
         }
     }
 

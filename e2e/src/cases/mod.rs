@@ -5,6 +5,7 @@ pub mod renewals;
 pub mod demo;
 pub mod faulty_nodes;
 pub mod rolling_stop;
+pub mod joint_stop;
 pub mod faults;
 pub mod empty_disk;
 pub mod last_replica;
@@ -80,6 +81,7 @@ pub fn all() -> Vec<TestCase> {
         settings_changes::cases(),
         faults::cases(),
         rolling_stop::cases(),
+        joint_stop::cases(),
         renewal_faults::cases(),
         revocation::cases(),
         expired_leaf::cases(),

@@ -7,6 +7,8 @@ pub(super) mod partition_reader;
 pub(super) mod partition_watch;
 pub(super) mod listener_checks;
 pub(super) mod peer_queries;
+pub(super) mod peer_addresses;
+pub(super) mod handover_limit;
 pub(super) mod stop_check;
 pub(super) mod peer_loop;
 pub(super) mod port_checks;

@@ -7,6 +7,7 @@
 //! This file does I/O.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -17,13 +18,17 @@ use crate::agent::SidecarContext;
 use crate::agent_api::PeerCheckRequest;
 use crate::base::steady_now;
 use crate::cluster::ClusterNode;
-use crate::sidecar::quorum::peer_queries::{PeerQueries, peers};
+use crate::kafka::NodeId;
+use crate::quorum::ShutdownPhase;
+use crate::sidecar::quorum::peer_addresses::PeerAddresses;
+use crate::sidecar::quorum::peer_queries::{PeerQueries, PeerReports, peers};
 use crate::sidecar::quorum::stop_check::StopCheck;
 
 struct PeerLoop {
     context: Rc<SidecarContext>,
     stop_check: Rc<RefCell<StopCheck>>,
     queries: PeerQueries,
+    addresses: PeerAddresses,
     /// When the last query began that was completed.
     queried_at: Option<Instant>,
     /// The number of queries of a few peers.
@@ -50,7 +55,14 @@ pub(crate) async fn run(
     mut requests: mpsc::Receiver<PeerCheckRequest>,
 ) {
     let heartbeat = context.state.watchdog.watch_loop("peers", HEARTBEAT_TIMEOUT, Instant::now());
-    let mut state = PeerLoop { context, stop_check, queries: PeerQueries::default(), queried_at: None, turn: 0 };
+    let mut state = PeerLoop {
+        context,
+        stop_check,
+        queries: PeerQueries::default(),
+        addresses: PeerAddresses::default(),
+        queried_at: None,
+        turn: 0,
+    };
     loop {
         heartbeat.record(Instant::now());
         // A request cancels a regular query, which may be waiting for a failed peer.
@@ -80,13 +92,17 @@ impl PeerLoop {
         }
         self.turn = self.turn.wrapping_add(1);
         let selected = select_peers(peers(&self.context), &self.stop_check.borrow(), self.turn);
-        self.query(&selected).await;
+        let responded = self.query(&selected).await;
+        self.addresses.refresh(&self.context, &selected, &responded).await;
     }
 
-    async fn query(&mut self, selected: &[ClusterNode]) {
+    /// Returns the peers whose agents have responded.
+    async fn query(&mut self, selected: &[ClusterNode]) -> Vec<NodeId> {
         let began = Instant::now();
         let began_at = steady_now();
         let reports = self.queries.query(&self.context, selected).await;
+        self.record_presences(selected, &reports).await;
+        let responded = reports.stops.iter().map(|stop| stop.node_id).collect();
         self.queried_at = Some(began);
         let all = peers(&self.context);
         let mut stop_check = self.stop_check.borrow_mut();
@@ -95,6 +111,20 @@ impl PeerLoop {
             stop_check.all_queried_at = Some(began_at);
         }
         self.context.publisher.update(|snapshot| stop_check.publish(snapshot));
+        responded
+    }
+
+    async fn record_presences(&self, selected: &[ClusterNode], reports: &PeerReports) {
+        let mut phases = BTreeMap::from_iter(reports.stops.iter().map(|stop| (stop.node_id, stop.phase)));
+        let is_waiting = matches!(self.stop_check.borrow().shutdown, ShutdownPhase::Waiting { .. });
+        let silent = Vec::from_iter(selected.iter().filter(|node| !phases.contains_key(&node.node_id)));
+        if is_waiting && !silent.is_empty() {
+            phases.extend(self.addresses.query(&self.context, &silent).await);
+        }
+        let presences = &mut self.stop_check.borrow_mut().presences;
+        for node in selected {
+            presences.record(node.node_id, phases.get(&node.node_id).copied(), steady_now());
+        }
     }
 }
 
@@ -119,7 +149,6 @@ mod tests {
     use crate::base::Reason;
     use crate::quorum::PeerLink;
     use crate::quorum::testing::{at, failed_link, node, node_config};
-    use crate::sidecar::quorum::peer_queries::PeerReports;
 
     #[test]
     fn idle_agent_queries_two_of_a_hundred_peers() {

@@ -20,10 +20,11 @@ use crate::node::QuorumClientConfig;
 use crate::operations::membership;
 use crate::operations::membership::{UpgradeCheck, VoterChanges};
 use crate::quorum::{
-    BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, ListenerPort, ListenerState, NodeConfig,
-    OwnListenerObservation, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller, QuorumState,
-    ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
+    BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, JointStop, ListenerPort, ListenerState,
+    NodeConfig, OwnListenerObservation, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller,
+    QuorumState, ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
 };
+use crate::sidecar::quorum::handover_limit::HandoverLimit;
 use crate::sidecar::quorum::partition_watch::PartitionWatch;
 use crate::sidecar::quorum::port_checks::{access_obstacles, check_ports};
 use crate::sidecar::quorum::stop_check::StopCheck;
@@ -66,6 +67,7 @@ struct QuorumLoop {
     disk_task: BackgroundTask<(Option<Uuid>, bool)>,
     partitions: PartitionWatch,
     stop_check: Rc<RefCell<StopCheck>>,
+    handover: HandoverLimit,
     voter_changes: VoterChanges,
     upgrade: UpgradeCheck,
     kafka: ListenerState,
@@ -91,6 +93,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<Stop
         disk_task: BackgroundTask::default(),
         partitions: PartitionWatch::default(),
         stop_check,
+        handover: HandoverLimit::default(),
         voter_changes: VoterChanges::default(),
         upgrade: UpgradeCheck::default(),
         kafka: ListenerState::Unknown,
@@ -262,10 +265,19 @@ impl QuorumLoop {
         let are_peers_queried =
             context.inputs.is_none() || is_after_announcement(self.stop_check.borrow().all_queried_at);
         let is_observed = is_after_announcement(stop.observed_at) && are_peers_queried;
-        let may_stop = (is_observed && stop.blockers.is_empty()) || stop.is_unobservable();
-        let phase = self.shutdown().with_blockers(&stop.blockers);
+        let mut may_stop = (is_observed && stop.blockers.is_empty()) || stop.is_unobservable();
+        let mut phase = self.shutdown().with_blockers(&stop.blockers);
+        let joint_stop = self.stop_check.borrow().joint_stop(&self.controllers.nodes);
+        if let Some(turn) = joint_stop {
+            may_stop = turn == JointStop::Now;
+            phase = phase.following_peer();
+        }
+        if phase.released_at().is_none() {
+            self.handover.is_joint_stop = joint_stop.is_some();
+        }
         let phase = phase.after_observation(may_stop, self.kafka, context.shutdown_timeouts, steady_now());
         self.enter_phase(&context.publisher, phase, &stop.blockers);
+        self.handover.advance(context, &self.evaluator, phase);
     }
 
     /// Sets the phase of this node's shutdown, and logs a new one. `blockers` are the reasons against it.
@@ -276,6 +288,9 @@ impl QuorumLoop {
                 let message =
                     "a shutdown of this node was announced; it waits until the cluster can run without this node";
                 publisher.publish_info(Reason::StopAnnounced, message);
+            }
+            (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) if self.handover.is_joint_stop => {
+                publisher.publish_info(Reason::StopAllowed, "this node shuts down together with all others");
             }
             (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) if blockers.is_empty() => {
                 publisher.publish_info(Reason::StopAllowed, "this node may shut down");

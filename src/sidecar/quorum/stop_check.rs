@@ -11,8 +11,8 @@ use crate::cluster::ClusterNode;
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
 use crate::quorum::{
-    NodeConfig, PeerLinks, PeerShutdown, PeerShutdownPhase, QuorumEvaluation, QuorumEvaluator, ShutdownPhase,
-    StopDecision, StopInputs, UnknownPeer,
+    JointStop, NodeConfig, PeerLinks, PeerPresences, PeerShutdown, PeerShutdownPhase, QuorumEvaluation,
+    QuorumEvaluator, ShutdownPhase, StopDecision, StopInputs, UnknownPeer,
 };
 use crate::sidecar::quorum::peer_queries::{PeerReports, unknown_peer};
 
@@ -21,6 +21,7 @@ pub(crate) struct StopCheck {
     evaluator: QuorumEvaluator,
     pub shutdown: ShutdownPhase,
     stops: BTreeMap<NodeId, PeerShutdown>,
+    pub presences: PeerPresences,
     links: PeerLinks,
     unknown: Vec<UnknownPeer>,
     /// Those of the last query, until the quorum loop has compared them with its own.
@@ -35,6 +36,7 @@ impl StopCheck {
             evaluator: QuorumEvaluator::new(config),
             shutdown: ShutdownPhase::default(),
             stops: BTreeMap::new(),
+            presences: PeerPresences::default(),
             links: PeerLinks::default(),
             unknown: peers.iter().map(|node| unknown_peer(node, "its agent has not been queried yet")).collect(),
             quorums: None,
@@ -90,6 +92,18 @@ impl StopCheck {
             now: steady_now(),
         };
         StopDecision { released_at: self.shutdown.released_at(), ..inputs.evaluate() }
+    }
+
+    /// This node's turn, if it waits to stop and all its peers stop too.
+    pub(crate) fn joint_stop(&self, nodes: &[ClusterNode]) -> Option<JointStop> {
+        let ShutdownPhase::Waiting { announced_at, .. } = self.shutdown else { return None };
+        if self.all_queried_at? <= announced_at {
+            return None;
+        }
+        let own = &self.evaluator.config;
+        let peers = nodes.iter().filter(|node| node.node_id != own.node_id).map(|node| (node.node_id, node.pool.roles));
+        let fetching = Vec::from_iter(self.evaluator.unknown_peers().map(|(peer, _)| peer.node_id));
+        self.presences.joint_stop(own.roles, peers, &fetching, steady_now())
     }
 
     pub(crate) fn publish(&self, snapshot: &mut Snapshot) {

@@ -35,6 +35,7 @@ final class NodeAccess {
     final ClientTable clients = new ClientTable();
     private final Path reportFolder;
     private final Path listFile;
+    private final ControlledShutdownLimit shutdownLimit;
 
     /** The certificates of each open connection that has some. Guarded by {@code this}, as changes of the list are. */
     private final Map<GuardedEngine, List<CertificateId>> open = new HashMap<>();
@@ -52,6 +53,7 @@ final class NodeAccess {
     private NodeAccess(Path reportFolder) {
         this.reportFolder = reportFolder;
         listFile = reportFolder.resolveSibling(RevocationList.FILE_NAME);
+        shutdownLimit = new ControlledShutdownLimit(reportFolder);
         reloadList(Collections.emptyList());
     }
 
@@ -121,6 +123,7 @@ final class NodeAccess {
             clientsReportedNanos = now;
             write(ClientTable.FILE_NAME, clients.render());
         }
+        shutdownLimit.update();
     }
 
     /** If the file cannot be read, the previous list stays in force, and the next round tries again. */
