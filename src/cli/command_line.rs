@@ -235,7 +235,11 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
 /// Writes the error to the termination log. That file exists only in a container, and is not created.
 fn write_termination_log(failure: &CommandError) {
     let mut text = failure.to_string();
-    text.truncate(text.floor_char_boundary(MAX_TERMINATION_BYTES));
+    if text.len() > MAX_TERMINATION_BYTES {
+        // The end has the remedy.
+        let half = (MAX_TERMINATION_BYTES - "…".len()) / 2;
+        text.replace_range(text.floor_char_boundary(half)..text.ceil_char_boundary(text.len() - half), "…");
+    }
     let file = std::fs::OpenOptions::new().write(true).truncate(true).open(TERMINATION_LOG);
     let _ = file.and_then(|mut file| file.write_all(text.as_bytes()));
 }

@@ -5,11 +5,24 @@ use crate::cluster;
 
 /// A line of a log up to the first place where a password or a key may follow. People paste findings into tickets.
 pub(crate) fn without_secrets(line: &str) -> BoundedText {
+    BoundedText::new(redacted(line))
+}
+
+/// The same, but a line that is too long loses its beginning.
+pub(crate) fn end_without_secrets(line: &str) -> BoundedText {
+    let text = redacted(line);
+    match text.chars().count().saturating_sub(BoundedText::MAX_CHARS) {
+        0 => BoundedText::new(text),
+        surplus => BoundedText::new(format_args!("…{}", String::from_iter(text.chars().skip(surplus + 1)))),
+    }
+}
+
+fn redacted(line: &str) -> String {
     if let Some((before, rest)) = line.split_once("Invalid value ")
         && let Some((_, after)) = rest.rsplit_once(" for configuration ")
         && let Some(key) = after.split([':', ' ']).next().filter(|key| cluster::is_secret(key))
     {
-        return BoundedText::new(format_args!("{before}Invalid value <redacted> for configuration {key}"));
+        return format!("{before}Invalid value <redacted> for configuration {key}");
     }
     let is_secret_value = |position: &usize| {
         let before = line.get(..*position).unwrap_or_default().trim_end();
@@ -22,8 +35,8 @@ pub(crate) fn without_secrets(line: &str) -> BoundedText {
     let quote = if line.contains("JAAS") { line.find(['\'', '"']) } else { None };
     let secret = [value.map(|position| position + 1), quote, line.find("-----BEGIN")].into_iter().flatten().min();
     match secret.and_then(|position| line.get(..position)) {
-        Some(harmless) => BoundedText::new(format_args!("{harmless}<redacted>")),
-        None => BoundedText::new(line),
+        Some(harmless) => format!("{harmless}<redacted>"),
+        None => line.to_owned(),
     }
 }
 

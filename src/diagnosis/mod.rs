@@ -11,6 +11,6 @@ mod log_line;
 pub(crate) use fault_stage::{FaultStage, FindingRank};
 pub(crate) use finding::CheckedObject;
 pub use finding::{DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-pub(crate) use log_line::without_secrets;
+pub(crate) use log_line::{end_without_secrets, without_secrets};
 pub use next_command::{DoctorLocation, ShellQuoted};
 pub use report::DoctorReport;

@@ -3,8 +3,10 @@
 use std::time::{Duration, SystemTime};
 
 use crate::base::reporting::{BoundedText, pluralize, rfc3339};
-use crate::base::{Reason, error_chain};
-use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand, without_secrets};
+use crate::base::{Reason, Severity, error_chain};
+use crate::diagnosis::{
+    CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand, end_without_secrets, without_secrets,
+};
 use crate::doctor::checks::kafka_log;
 use crate::doctor::checks::kafka_log::LoggedError;
 use crate::health::Snapshot;
@@ -83,8 +85,7 @@ impl ContainerFault {
         let object = |area, name| CheckedObject::of_pod(area, pod, name);
         let mut finding = match self {
             Self::InitFailed(exit) => {
-                let cause = format!("Kafka cannot start, because `init` has {}", describe_kraftlet_exit(exit, log));
-                object(DoctorArea::Kafka, "init").critical(Reason::InitFailed, cause).with_evidence(history(pod, exit))
+                init_failure(&object(DoctorArea::Kafka, "init"), exit, log).with_evidence(history(pod, exit))
             }
             Self::AgentEnded(exit) => {
                 let cause =
@@ -122,6 +123,22 @@ fn failure_severity(exit: &ContainerExit, is_ready: bool, now: SystemTime) -> Op
         return Some(DoctorSeverity::Critical);
     }
     (age < WARNING_DURATION).then_some(DoctorSeverity::Warning)
+}
+
+/// The remedy is at the end of `init`'s first error, or in the lines after its errors. So these come first in the evidence.
+fn init_failure(init: &CheckedObject, exit: &ContainerExit, log: &ContainerLog) -> DoctorFinding {
+    let mut lines = exit.message.trim().lines();
+    let first = lines.next().unwrap_or_default();
+    let shortened = ContainerExit { message: first.to_owned(), ..exit.clone() };
+    let cause = format!("Kafka cannot start, because `init` has {}", describe_kraftlet_exit(&shortened, log));
+    let mut evidence = Vec::from_iter(lines.filter(|line| !line.trim().is_empty()));
+    let labels = [Severity::Refusal, Severity::Warning].map(|severity| severity.label(""));
+    evidence.sort_by_key(|line| labels.iter().any(|label| line.starts_with(label)));
+    let mut finding = init.critical(Reason::InitFailed, &cause);
+    if cause.chars().count() > BoundedText::MAX_CHARS {
+        finding = finding.with_evidence(end_without_secrets(first));
+    }
+    finding.with_evidence_lines(evidence.into_iter().map(end_without_secrets))
 }
 
 fn evaluate_kafka_exit(kafka: &CheckedObject, exit: &ContainerExit, log: &ContainerLog) -> DoctorFinding {

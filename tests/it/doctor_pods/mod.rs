@@ -264,6 +264,15 @@ fn error_of_init_explains_the_pod_and_its_agent() {
     let next = "kubectl logs events-1 --container kraftlet-init --previous --namespace prod";
     let text = "`init` has ended with exit code 2: the key does not belong to leaf 5f3a91c2 [KeyMismatch]";
     assert_eq!(check_first(&proxied, 1, "InitFailed", text, next).len(), 1);
+
+    let error = format!("error: {}; want a leader [EmptyDiskLeaderMissing]\n", "Connection refused, ".repeat(40));
+    let note = "note: run `kubectl kraftlet remove events -n prod --confirm`";
+    last_state["terminated"]["message"] = json!(error.repeat(3) + note);
+    proxied
+        .objects
+        .edit(POD, |pod| pod["status"]["initContainerStatuses"][0] = crash_loop("kraftlet-init", &last_state));
+    let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+    assert!(printed.contains(note) && printed.contains("want a leader [EmptyDiskLeaderMissing]"), "{printed}");
 }
 
 #[test]
