@@ -102,7 +102,8 @@
 //! 1. A refusal has changed no log directory, no store and no property file. After a recovery of the quorum, `init`
 //!    first moves an older metadata log aside (`src/operations/recovery/node_start.rs`).
 //! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data. Only
-//!    `kubectl kraftlet replace` deletes a volume, and only while other nodes have its data (`src/operations/replacement`).
+//!    two commands delete a volume: `replace` while other nodes have its data (`src/operations/replacement`), and `remove`
+//!    after its cluster is uninstalled (`src/plugin/life`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
 //!    (`src/storage/broker_disk.rs`).

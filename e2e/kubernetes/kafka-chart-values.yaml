@@ -123,3 +123,13 @@
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: "-javaagent:/opt/jmx-agent.jar=$(PORT):/rules"}]}
   want: {POD/spec/containers/0/env/1/value: "-javaagent:/opt/jmx-agent.jar=$(PORT):/rules"}
 - {values: {metrics: {jmx: true}, extraListeners: [{name: A, port: 9404, for: [clients]}]}, refusal: which metrics.jmx needs}
+
+# A stopped cluster
+- values: {stopped: true, pools: [{roles: [controller]}, {name: broker, roles: [broker], replicas: 4, nodeIds: {first: 1000}}]}
+  want:
+    StatefulSet/events/spec/replicas: 0
+    StatefulSet/events-broker/spec/replicas: 0
+    StatefulSet/events-broker/metadata/annotations/kraftlet.dev~1stopped-replicas: "4"
+    ConfigMap/events/metadata/annotations/kraftlet.dev~1stopped: "true"
+- {values: {pools: [{roles: [broker, controller], stopped: true}]}, refusal: stopped}
+- {values: {stopped: "false"}, refusal: stopped}

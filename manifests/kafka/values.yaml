@@ -46,6 +46,9 @@ serviceAccount:
 # Requests and limits of kraftlet's init container and sidecar, merged into their defaults: docs/reference/annotations.md.
 agentResources: {}
 
+# Stops all nodes, and keeps their disks: docs/how-to/stop-enlarge-remove.md.
+stopped: false
+
 # Each pool is a StatefulSet. It has the name of the cluster, followed by the pool's `name` if it has one. A pool can also have
 # `nodeIds` and `rack` as in the settings, and its own value for each key from `replicas` to `extraContainers`.
 # Its cpu, memory and resources are merged into the common ones. Each other value replaces the common one as a whole.
@@ -58,7 +61,8 @@ cpu: 500m
 memory: 4Gi
 # Requests and limits of Kafka's container, in place of `cpu` and `memory` or beside them. One amount of memory counts for both.
 resources: {}
-# Kubernetes cannot change these three in an existing StatefulSet: docs/how-to/restart-nodes.md. The class "-" means none.
+# Kubernetes cannot change these three in an existing StatefulSet. Run `kubectl kraftlet enlarge` before you raise a size.
+# The class "-" means none.
 storage: 10Gi
 storageClassName: ""
 # Further disks, as in examples/two-disks.yaml.

@@ -122,8 +122,7 @@ impl Cluster {
     /// How a cluster without a `clusterId` starts anew. Its record outlasts an uninstallation.
     pub(crate) fn reinstallation_advice(&self) -> String {
         format!(
-            "uninstall it, delete its claims and the key {}.{IDENTITY_KEY} of ConfigMap kraftlet-state, and install it \
-             again",
+            "uninstall it, run kubectl kraftlet remove {} --confirm in its namespace, and install it again",
             self.name
         )
     }

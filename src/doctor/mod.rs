@@ -35,7 +35,8 @@ pub use checks::restart_advice::withdraw_harmful_restarts;
 pub use checks::settings::check_settings;
 pub use checks::single_failure::{PlacedNode, check_single_failures};
 pub use checks::stateful_sets::{
-    blocked_update, outdated_template, pod_not_injected, pods_missing, stateful_sets_unknown, template_unknown,
+    blocked_update, cluster_stopped, outdated_template, pod_not_injected, pods_missing, stateful_sets_unknown,
+    template_unknown,
 };
 pub use output::DoctorView;
 

@@ -50,7 +50,8 @@ impl DoctorView<'_> {
         for what in &self.report.unchecked {
             let _ = writeln!(text, "{DIMMED}not checked: {what}{DIMMED:#}");
         }
-        let (checks, nodes) = (pluralize(self.report.check_count, "check"), self.nodes.join(", "));
+        let checks = pluralize(self.report.check_count, "check");
+        let nodes = if self.nodes.is_empty() { "a cluster without pods".to_owned() } else { self.nodes.join(", ") };
         let checked = format!("{checks} of {nodes} in {} ms", self.duration.as_millis());
         let _ = if findings.is_empty() {
             writeln!(text, "{GREEN}healthy{GREEN:#}: {checked}, no findings")

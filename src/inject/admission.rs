@@ -10,13 +10,13 @@ use crate::cluster::{Cluster, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set, variables};
-use crate::inject::claims::check_claims;
+use crate::inject::claims::{check_claims, is_recreation};
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
-use crate::inject::scale::{ScaleDown, check_ordinals, ordinals_warning};
+use crate::inject::scale::{ScaleDown, check_ordinals, node_count, ordinals_warning};
 use crate::inject::stored_settings::{SettingsResult, parse_settings, settings_missing};
 use crate::inject::{injection_request, plan, reinjection, settings_warnings};
 use crate::kubernetes::{CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, annotation, object_name, text};
@@ -58,19 +58,22 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     if request.resource.resource == "pods" {
         return plan_pod(object, namespace, cluster, config);
     }
-    check_claims(request)?;
+    if is_recreation(request) {
+        return Ok(InjectionPlan::default());
+    }
+    let config_map = annotation(pod(request), CLUSTER_ANNOTATION).unwrap_or_default();
+    check_claims(request, cluster.as_ref().map_or(config_map, |cluster| &cluster.name))?;
     // Missing settings may follow in the same file, or exist only in the same dry run. But if the pods already used
     // settings before, the next pod would be refused.
     let before = request.old_object.pointer("/spec/template").map(injection_request::parse);
     let may_be_missing = request.dry_run || !matches!(before, Some(Ok(InjectionRequest::Manage { .. })));
-    let config_map = annotation(pod(request), CLUSTER_ANNOTATION).unwrap_or_default();
     let cluster = match cluster {
         Err(refusal) if may_be_missing && refusal == settings_missing(namespace, config_map) => {
             return Ok(InjectionPlan { operations: Vec::new(), warnings: vec![refusal.to_string()] });
         }
         cluster => cluster?,
     };
-    ScaleDown::of(request).map_or(Ok(()), |change| change.check_settings(&cluster))?;
+    ScaleDown::of(request).map_or(Ok(()), |change| change.check_settings(&cluster, namespace))?;
     plan::pool(object_name(object), &cluster).map_or(Ok(()), |pool| check_ordinals(request, pool))?;
     if let Some(old) = request.old_object.pointer("/spec/template") {
         variables::check_update(old, pod(request), &cluster)?;
@@ -141,7 +144,10 @@ pub fn plan_template(
     plan.warnings.extend(assumed_container_warning(template));
     let pool = plan::pool(name, cluster)?;
     plan.warnings.extend(settings_warnings::of_template(template, cluster, pool, namespace));
-    let replicas = spec.get("replicas").and_then(Value::as_u64).unwrap_or(1);
+    let replicas = match spec.get("replicas").and_then(Value::as_u64) {
+        Some(0) => node_count(set).into(),
+        stated => stated.unwrap_or(1),
+    };
     plan.warnings.extend(ordinals_warning(set, replicas, pool, cluster)?);
     let wanted = pool.scaled(u32::try_from(replicas).unwrap_or(u32::MAX)).ordinals().len() as u64;
     if replicas != wanted {

@@ -2,6 +2,9 @@
 //!
 //! The agents move replicas and remove votes only of nodes that have left the settings, and that takes time. A node
 //! that stops before the end takes its replicas and its vote with it.
+//!
+//! A stopped StatefulSet counts with the replicas that it starts with. So a stop removes no node, and a start with fewer
+//! replicas does.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -12,7 +15,9 @@ use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::companions::CompanionDeletion;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::NodeId;
-use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists, is_dns_name, lists, object_name};
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, STOPPED_REPLICAS_ANNOTATION, annotation, annotation_lists, is_dns_name, lists, object_name,
+};
 use crate::workloads::StatefulSet;
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas, or the deletion of a StatefulSet.
@@ -84,9 +89,7 @@ impl ManagedStatefulSet {
 impl ScaleDown {
     /// `None` if the request is another change, or needs no check.
     pub fn of(request: &AdmissionRequest) -> Option<Self> {
-        // A `Scale` omits the number 0, and a new StatefulSet has no old object.
-        let replicas = |object: &Value| object.pointer("/spec/replicas").and_then(|one| u32::deserialize(one).ok());
-        let [before, after] = [&request.old_object, &request.object].map(|object| replicas(object).unwrap_or(0));
+        let [before, after] = [&request.old_object, &request.object].map(node_count);
         let accepts = |reason: Reason| annotation_lists(&request.object, ACCEPT_ANNOTATION, reason.name());
         let is_deletion = request.operation == "DELETE";
         let name = object_name(if is_deletion { &request.old_object } else { &request.object });
@@ -125,16 +128,21 @@ impl ScaleDown {
     }
 
     /// Refuses fewer replicas than the pool has.
-    pub fn check_settings(&self, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    pub fn check_settings(&self, cluster: &Cluster, namespace: &str) -> Result<(), InjectionRefusal> {
         let Self { stateful_set: name, after, .. } = self;
         let pool = cluster.pools.iter().find(|pool| pool.stateful_set == *name);
         let wanted = pool.map_or(0, |pool| pool.ordinals().len());
         if *after as usize >= wanted {
             return Ok(());
         }
+        let advice = if *after == 0 {
+            format!("To stop the whole cluster: `kubectl kraftlet stop {} -n {namespace} --confirm`", cluster.name)
+        } else {
+            format!("To remove nodes: kubectl kraftlet scale {name} --replicas {after} (docs/scaling.md)")
+        };
         let message = format!(
-            "StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. To remove nodes: \
-             kubectl kraftlet scale {name} --replicas {after} (docs/scaling.md). To stop them only for a while: {}",
+            "StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. {advice}. To stop \
+             only these nodes for a while: {}",
             self.accept_command(BELOW_SETTINGS)
         );
         Err(InjectionRefusal::new(BELOW_SETTINGS, message))
@@ -149,6 +157,11 @@ impl ScaleDown {
         namespace: &str,
     ) -> Result<impl Iterator<Item = RemovedPod> + use<>, InjectionRefusal> {
         let end = if self.accepts_undrained || set.accepts_undrained { self.after } else { self.before };
+        if set.replicas == 0 && end > self.after {
+            let cause =
+                format!("it is stopped, and only running nodes are drained; start it with {end} replicas first");
+            return Err(self.undrained_refusal(&cause));
+        }
         let has_voters = |pool: &Pool| pool.stateful_set == self.stateful_set && pool.roles.is_controller();
         // Each agent checks only that the quorum can do without its own node.
         if end - self.after > 1 && cluster.quorum == QuorumVoters::Static && cluster.pools.iter().any(has_voters) {
@@ -204,6 +217,14 @@ impl ScaleDown {
 
     fn accept_command(&self, reason: Reason) -> String {
         format!("kubectl annotate statefulset {} {}={reason}", self.stateful_set, ACCEPT_ANNOTATION)
+    }
+}
+
+/// [`StatefulSet::node_count`] of an object in a review. A `Scale` omits the number 0, and has no annotations.
+pub(crate) fn node_count(set: &Value) -> u32 {
+    match set.pointer("/spec/replicas").and_then(|replicas| u32::deserialize(replicas).ok()) {
+        None | Some(0) => annotation(set, STOPPED_REPLICAS_ANNOTATION).and_then(|text| text.parse().ok()).unwrap_or(0),
+        Some(replicas) => replicas,
     }
 }
 

@@ -10,7 +10,9 @@ use crate::base::{Finding, Reason};
 use crate::cluster::{Cluster, ClusterIdentity, Pool, SettingsUpdate, id_refusal};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::stored_settings::parse_settings;
-use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation, annotation_lists, object_name};
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, REVISION_ANNOTATION, STOPPED_ANNOTATION, annotation, annotation_lists, object_name,
+};
 use crate::workloads::StatefulSet;
 
 /// The change from one ConfigMap with valid settings to another.
@@ -22,6 +24,8 @@ pub struct ChangeReview<'a> {
     /// Those of the new pools, in their order. Only the chart writes them.
     revisions: Vec<String>,
     has_other_revisions: bool,
+    /// Whether the same commit stops the cluster, or keeps it stopped.
+    is_stopped: bool,
     findings: Vec<Finding>,
 }
 
@@ -54,7 +58,8 @@ impl<'a> ChangeReview<'a> {
         let revisions = annotation(new_map, REVISION_ANNOTATION).unwrap_or_default().split(',');
         let revisions = revisions.take(now.pools.len()).map(str::to_owned).collect();
         let has_other_revisions = annotation(old_map, REVISION_ANNOTATION) != annotation(new_map, REVISION_ANNOTATION);
-        Ok(Self { before, now, is_of_chart, revisions, has_other_revisions, findings })
+        let is_stopped = annotation(new_map, STOPPED_ANNOTATION) == Some("true");
+        Ok(Self { before, now, is_of_chart, revisions, has_other_revisions, is_stopped, findings })
     }
 
     /// The name of the cluster whose record [`Self::decide`] needs. Most changes need none.
@@ -67,12 +72,29 @@ impl<'a> ChangeReview<'a> {
         }
     }
 
-    /// The StatefulSets that [`Self::admit_revert`] needs. A change that is not refused needs none.
+    /// The StatefulSets that [`Self::check_stopped`] and [`Self::admit_revert`] need. Most changes need none.
     pub fn needed_stateful_sets(&self) -> BTreeSet<String> {
-        if !self.is_of_chart || !self.findings.iter().any(protects_pods) {
+        let may_be_revert = self.is_of_chart && self.findings.iter().any(protects_pods);
+        if !may_be_revert && !self.has_other_nodes() {
             return BTreeSet::new();
         }
         self.before.pools.iter().chain(&self.now.pools).map(|pool| pool.stateful_set.clone()).collect()
+    }
+
+    /// Refuses other nodes for a stopped cluster. A node that leaves could not be drained, and neither could an added one
+    /// after a revert. Settings may still return to the nodes that the `stored` StatefulSets have.
+    pub fn check_stopped(&mut self, stored: &[StatefulSet]) {
+        let is_stopped = self.is_stopped || stored.iter().any(|set| set.stopped_replicas().is_some());
+        let found = stored.iter().map(|set| (&set.metadata.name, set.node_count() as usize));
+        if is_stopped && self.has_other_nodes() && pool_sizes(&self.now) != found.collect() {
+            let message = "the number of nodes cannot change while the cluster stops, is stopped, or starts; change it in \
+                           a step of its own, while the cluster runs";
+            self.findings.push(Finding::refusal(Reason::NodeNotDrained, message));
+        }
+    }
+
+    fn has_other_nodes(&self) -> bool {
+        pool_sizes(self.before) != pool_sizes(&self.now)
     }
 
     /// Admits the way back after half a commit, whose settings were stored but reached no StatefulSet. `stored` are those
@@ -80,7 +102,7 @@ impl<'a> ChangeReview<'a> {
     pub fn admit_revert(&mut self, stored: &[StatefulSet]) {
         let pools = self.now.pools.iter().zip(&self.revisions);
         let wanted = pools.map(|(pool, revision)| (&pool.stateful_set, pool.ordinals().len(), Some(revision.as_str())));
-        let found = stored.iter().map(|set| (&set.metadata.name, set.spec.replicas as usize, set.settings_revision()));
+        let found = stored.iter().map(|set| (&set.metadata.name, set.node_count() as usize, set.settings_revision()));
         if BTreeSet::from_iter(wanted) != BTreeSet::from_iter(found) {
             return;
         }
@@ -122,6 +144,10 @@ impl<'a> ChangeReview<'a> {
         let message = format!("{message}. {lead} set the annotation {ACCEPT_ANNOTATION}: {reasons} {place}");
         Err(InjectionRefusal::new(first.reason, message))
     }
+}
+
+fn pool_sizes(cluster: &Cluster) -> BTreeSet<(&String, usize)> {
+    cluster.pools.iter().map(|pool| (&pool.stateful_set, pool.ordinals().len())).collect()
 }
 
 fn is_acceptable(reason: Reason) -> bool {

@@ -71,8 +71,15 @@ pub const REVISION_ANNOTATION: &str = "kraftlet.dev/settings-revision";
 /// On an object that a node needs until it is drained: `pod/<name>` or `statefulset/<name>`.
 pub const SERVES_ANNOTATION: &str = "kraftlet.dev/serves";
 
-/// On a ConfigMap that only tries settings: the ConfigMap that will get them.
+/// On a ConfigMap that only tries settings: the ConfigMap that will get them. On a StatefulSet that `enlarge` creates
+/// again: the uid of the former one.
 pub const REPLACES_ANNOTATION: &str = "kraftlet.dev/replaces";
+
+/// On a StatefulSet with 0 replicas whose cluster is stopped: the replicas that it starts with.
+pub const STOPPED_REPLICAS_ANNOTATION: &str = "kraftlet.dev/stopped-replicas";
+
+/// On the chart's ConfigMap while the value `stopped` is true.
+pub const STOPPED_ANNOTATION: &str = "kraftlet.dev/stopped";
 
 /// On the chart's ConfigMap: `<release>/<chart>`, where a dependency has its alias as the name of the chart.
 pub const CHART_ANNOTATION: &str = "kraftlet.dev/chart";

@@ -25,8 +25,9 @@ pub use annotations::{
     LOGIN_SECRET_ANNOTATION, MODE_ANNOTATION, POD_ANNOTATIONS, REFUSED_ANNOTATION, REPLACES_ANNOTATION,
     RESOURCES_ANNOTATION, REVISION_ANNOTATION, RUN_FOLDER_VARIABLE, RUN_VOLUME, SECRETS_ANNOTATION,
     SERVER_PROPERTIES_ANNOTATION, SERVES_ANNOTATION, SERVING_CA_CONFIG_MAP, SETTINGS_FOLDER, SETTINGS_KEY,
-    SIDECAR_CONTAINER, SIGNER_LEASE, TRUST_CONFIG_MAP, UNUSED_VALUES_ANNOTATION, USER_ANNOTATION, ZONE_ANNOTATION,
-    ZONE_LABEL, policy_key, restored_at_key, roots_key, trust_bundle_name,
+    SIDECAR_CONTAINER, SIGNER_LEASE, STOPPED_ANNOTATION, STOPPED_REPLICAS_ANNOTATION, TRUST_CONFIG_MAP,
+    UNUSED_VALUES_ANNOTATION, USER_ANNOTATION, ZONE_ANNOTATION, ZONE_LABEL, policy_key, restored_at_key, roots_key,
+    trust_bundle_name,
 };
 pub use api_client::{ApiClient, SERVICE_ACCOUNT_DIR, TENANT_PAGE_SIZE};
 pub use client_pod::{
@@ -42,6 +43,6 @@ pub use object_meta::{ObjectMeta, OwnerReference};
 pub use pod::downward_api::{read_downward_api, read_environment};
 pub use pod::metadata::{PodMetadata, parse_pod_metadata};
 pub use pod::name::{MAX_ORDINAL, PodName, is_dns_name};
-pub use quantity::{positive_number, quantity_bytes};
+pub use quantity::{STORAGE_REQUEST, positive_number, quantity_bytes, requested_storage};
 pub use resource::{ApiResource, ResourcePath};
 pub use response::{MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES, WatchStream, with_timeout};

@@ -1,5 +1,15 @@
 //! The quantities of Kubernetes, in which resources are written.
 
+use serde_json::Value;
+
+/// The JSON pointer to the size in a claim or its template.
+pub const STORAGE_REQUEST: &str = "/spec/resources/requests/storage";
+
+/// Empty if the claim has no size.
+pub fn requested_storage(claim: &Value) -> &str {
+    claim.pointer(STORAGE_REQUEST).and_then(Value::as_str).unwrap_or_default()
+}
+
 /// The value of a quantity such as `512Mi`, `1.5G` or `1e9`.
 pub fn quantity_bytes(quantity: &str) -> Option<f64> {
     const UNITS: [(&str, &str); 6] = [("k", "Ki"), ("M", "Mi"), ("G", "Gi"), ("T", "Ti"), ("P", "Pi"), ("E", "Ei")];

@@ -50,7 +50,7 @@ pub type AgentResponse = (SelectedAgent, Result<Snapshot, AgentError>);
 
 /// `missing` is `None` if there is no API server to query.
 pub fn show(responses: Vec<AgentResponse>, missing: Option<MissingPods>, output: OutputFormat) -> CommandOutput {
-    let view = StatusView { responses, missing, now: SystemTime::now() };
+    let view = StatusView { responses, missing, is_stopped: false, now: SystemTime::now() };
     CommandOutput { text: output.render(|| view.table(), || view.json()), exit_error: view.evaluate().1 }
 }
 
@@ -67,10 +67,15 @@ pub async fn fetch_statuses(agents: Vec<SelectedAgent>, timeout: Duration) -> Ve
 pub struct StatusView {
     pub responses: Vec<AgentResponse>,
     pub missing: Option<MissingPods>,
+    pub is_stopped: bool,
     pub now: SystemTime,
 }
 
 impl StatusView {
+    pub fn of_stopped_cluster() -> Self {
+        Self { responses: Vec::new(), missing: Some(Ok(Vec::new())), is_stopped: true, now: SystemTime::now() }
+    }
+
     pub fn snapshots(&self) -> Vec<&Snapshot> {
         self.responses.iter().filter_map(|(_, status)| status.as_ref().ok()).collect()
     }
@@ -206,6 +211,7 @@ impl StatusView {
         let error = missing.and_then(Result::err);
         json!({
             "nodes": nodes.collect::<Json>(),
+            "stopped": self.is_stopped,
             "missing": missing.and_then(Result::ok),
             "missingError": error.map(|one| json!({"reason": one.reason(), "message": missing_pods_unknown(one)})),
             "disagreements": agent_api::disagreements(&self.snapshots()),

@@ -22,6 +22,8 @@ struct ClusterSummary {
     reason: Option<Reason>,
 }
 
+const STOPPED: &str = "stopped";
+
 pub(crate) async fn show(sessions: Vec<ClusterSession>, output: OutputFormat) -> CommandOutput {
     let queries = sessions.into_iter().map(ClusterSummary::fetch);
     let clusters = program::run_concurrently(MAX_CONCURRENT_CLUSTERS, queries).await;
@@ -32,7 +34,8 @@ pub(crate) async fn show(sessions: Vec<ClusterSession>, output: OutputFormat) ->
 }
 
 fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {
-    let failed: Vec<&ClusterSummary> = clusters.iter().filter(|one| !one.health.is_healthy()).collect();
+    let failed: Vec<&ClusterSummary> =
+        clusters.iter().filter(|one| !one.health.is_healthy() && !one.status.is_stopped).collect();
     let ClusterSummary { session: first, health, .. } = failed.iter().rev().max_by_key(|one| one.health)?;
     let message = format!("{} of {} clusters are not known to be healthy", failed.len(), clusters.len());
     let command = format!("kubectl kraftlet doctor{} --cluster {}", first.flags, first.cluster);
@@ -41,9 +44,17 @@ fn exit_error(clusters: &[ClusterSummary]) -> Option<CommandError> {
 
 impl ClusterSummary {
     async fn fetch(session: ClusterSession) -> Self {
+        if session.is_stopped() {
+            return Self {
+                session,
+                status: StatusView::of_stopped_cluster(),
+                health: NodeHealth::Unknown,
+                reason: None,
+            };
+        }
         let missing = Some(session.missing_pods(&session.pods).await);
         let responses = session.fetch_statuses(&session.pods).await;
-        let status = StatusView { responses, missing, now: SystemTime::now() };
+        let status = StatusView { responses, missing, is_stopped: false, now: SystemTime::now() };
         let (health, failure) = status.evaluate();
         Self { session, status, health, reason: failure.map(|failure| failure.reason()) }
     }
@@ -67,7 +78,7 @@ impl ClusterSummary {
         [
             Cell::plain(self.session.api.namespace()),
             Cell::plain(&self.session.cluster),
-            Cell::status(label.1, label),
+            if self.status.is_stopped { Cell::plain(STOPPED) } else { Cell::status(label.1, label) },
             Cell::plain(self.session.pods.len()),
             Cell::plain(healthy),
             Cell::optional(quorum),
@@ -80,7 +91,7 @@ impl ClusterSummary {
         json!({
             "namespace": self.session.api.namespace(),
             "name": self.session.cluster,
-            "verdict": self.health.name(),
+            "verdict": if self.status.is_stopped { STOPPED } else { self.health.name() },
             "status": self.status.json(),
         })
     }

@@ -48,7 +48,7 @@ struct Deployments {
 const NO_SIGNER: &str = "the signer, which is not installed";
 
 /// The names in manifests/chart.
-const NAMESPACE: &str = "kraftlet-system";
+pub(crate) const NAMESPACE: &str = "kraftlet-system";
 const CONFIGURATION: &str = "kraftlet";
 
 /// The webhook configurations exclude these namespaces.

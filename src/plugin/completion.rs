@@ -37,7 +37,9 @@ pub(crate) fn complete(root: &Command, words: &[String]) -> String {
         }
         None => command.get_subcommands().map(|one| one.get_name().to_owned()).collect(),
         Some(argument) if has_value_name(argument, "FILE") => return FILE_NAMES.to_owned(),
-        Some(argument) if argument.get_id() == "cluster" => names().into_iter().map(|(cluster, _)| cluster).collect(),
+        Some(argument) if argument.get_id() == "cluster" || has_value_name(argument, "CLUSTER") => {
+            names().into_iter().map(|(cluster, _)| cluster).collect()
+        }
         Some(argument) if has_value_name(argument, "POD") => {
             let kind = if prefix.starts_with("pod/") { "pod/" } else { "" };
             names().into_iter().flat_map(|(_, pods)| pods).map(|pod| format!("{kind}{pod}")).collect()

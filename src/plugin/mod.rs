@@ -20,6 +20,7 @@ mod rotate_ca;
 mod forget_old_trust;
 mod log_level;
 mod restart;
+mod life;
 mod completion;
 
 pub use decisions::restart_order::{ObservedPod, check_restarted};
@@ -40,6 +41,7 @@ use crate::plugin::client::KubectlClientArgs;
 use crate::plugin::doctor::KubectlDoctorArgs;
 use crate::plugin::explain::KubectlExplainArgs;
 use crate::plugin::forget_old_trust::KubectlForgetOldTrustArgs;
+use crate::plugin::life::{KubectlEnlargeArgs, KubectlRemoveArgs, KubectlStartArgs, KubectlStopArgs};
 use crate::plugin::log_level::KubectlLogLevelArgs;
 use crate::plugin::renew::KubectlRenewArgs;
 use crate::plugin::restart::KubectlRestartArgs;
@@ -95,6 +97,14 @@ enum KubectlCommand {
     Rebalance(KubectlRebalanceArgs),
     /// Check and finalize the features of a new Kafka release, or make the quorum dynamic
     Upgrade(KubectlUpgradeArgs),
+    /// Enlarge the disks of a cluster while it runs
+    Enlarge(KubectlEnlargeArgs),
+    /// Stop all nodes of a cluster, and keep their disks
+    Stop(KubectlStopArgs),
+    /// Start a cluster that was stopped
+    Start(KubectlStartArgs),
+    /// Delete the disks, the records and the CA of a cluster that is uninstalled
+    Remove(KubectlRemoveArgs),
     /// Check Kubernetes before the installation of kraftlet, or webhook and signer after it
     Check(KubectlCheckArgs),
     /// Serve the status as a web page on this machine
@@ -166,6 +176,10 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         }
         KubectlCommand::Doctor(args) => doctor::run(cluster, args),
         KubectlCommand::Check(args) => check::run(cluster, args),
+        KubectlCommand::Enlarge(args) => life::enlarge(cluster, args),
+        KubectlCommand::Stop(args) => life::stop(cluster, args),
+        KubectlCommand::Start(args) => life::start(cluster, args),
+        KubectlCommand::Remove(args) => life::remove(cluster, args),
         KubectlCommand::Adopt(args) => adoption::adopt(cluster, args),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Revoke(args) => access::revoke(cluster, args),

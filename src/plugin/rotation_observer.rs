@@ -39,7 +39,7 @@ pub(crate) struct ObservedRotation {
 }
 
 /// That of `manifests/install`.
-const CA_NAMESPACE: &str = "kraftlet-ca";
+pub(crate) const CA_NAMESPACE: &str = "kraftlet-ca";
 
 impl<'a> RotationObserver<'a> {
     /// Refuses a cluster whose certificates are not from the signer.

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 
 use crate::base::reporting::BoundedText;
 use crate::on_call;
-use crate::on_call::Cell;
+use crate::on_call::{Cell, StatusView};
 use crate::plugin::all_clusters;
 use crate::program::{CommandError, CommandOutput, OutputFormat};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, with_api};
@@ -19,9 +19,9 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet status --all-namespaces
   kubectl kraftlet status --namespace prod --cluster events --output json | jq '.nodes[].verdict'
 
-Required permissions: list pods; get and create pods/portforward; to detect missing pods also get \
+Required permissions: list pods; get and create pods/portforward; to detect missing pods also get and list \
 statefulsets.
-Exit codes: 0 healthy, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
+Exit codes: 0 healthy, stopped, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
 node is unknown; 64 wrong usage.")]
 pub(crate) struct KubectlStatusArgs {
     #[command(flatten)]
@@ -55,15 +55,24 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<Com
             let pods: Vec<ClusterPod> = sessions.iter().flat_map(|session| session.pods.clone()).collect();
             return Ok(args.output.render(&pods, async |format| all_clusters::show(sessions, format).await).await);
         }
-        let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
+        let session = ClusterSession::open_even_without_pods(cluster, api, CommandAccess::ReadOnly).await?;
         let pods: Vec<ClusterPod> = args.selection.select(&session).await?.into_iter().cloned().collect();
         let show = async |format| {
+            if session.is_stopped() {
+                return show_stopped(&session, format);
+            }
             // The exit code is for the selected pods, so missing ones do not count then.
             let missing = if args.selection.is_empty() { Some(session.missing_pods(&pods).await) } else { None };
             on_call::show(session.fetch_statuses(&pods).await, missing, format)
         };
         Ok(args.output.render(&pods, show).await)
     })
+}
+
+fn show_stopped(session: &ClusterSession, format: OutputFormat) -> CommandOutput {
+    let ending: String = session.pods.iter().map(|pod| format!("{} has not ended yet\n", pod.name())).collect();
+    let text = || format!("cluster {} is stopped; {}\n{ending}", session.cluster, session.start_advice());
+    format.render(text, || StatusView::of_stopped_cluster().json()).into()
 }
 
 impl StatusFormat {

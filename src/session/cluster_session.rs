@@ -17,13 +17,14 @@ use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::DEFAULT_ORDERS_PORT;
 use crate::diagnosis::DoctorLocation;
 use crate::health::Snapshot;
-use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ObjectMeta};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, ObjectMeta, ResourcePath};
 use crate::on_call::{AgentResponse, SelectedAgent};
 use crate::program::{CommandError, Exit};
 use crate::session::object_name::ObjectName;
-use crate::session::pod_owner::PodOwner;
+use crate::session::pod_owner::{PodOwner, owner_reference};
 use crate::session::proxy::{KubeconfigArgs, KubectlProxy};
-use crate::workloads::ClusterPod;
+use crate::session::stateful_sets::{SetsByCluster, sets_by_cluster};
+use crate::workloads::{ClusterPod, StatefulSet};
 use crate::{agent_api, on_call, program, workloads};
 
 #[derive(Debug, Clone, Args)]
@@ -55,6 +56,8 @@ pub(crate) struct ClusterSession {
     pub cluster: String,
     /// The cluster's pods when the command started, sorted by StatefulSet and ordinal.
     pub pods: Vec<ClusterPod>,
+    /// Its StatefulSets at that time. Empty in attach mode, and without the permission to list them.
+    pub sets: Vec<StatefulSet>,
     /// The kubectl flags for this context and namespace, each with a leading space.
     pub flags: String,
     pub access: CommandAccess,
@@ -133,17 +136,49 @@ pub(crate) fn until_signal<T>(
 }
 
 impl ClusterSession {
-    /// The selected cluster.
+    /// The selected cluster, which must have pods.
     pub(crate) async fn open(args: &ClusterArgs, api: ApiClient, access: CommandAccess) -> Result<Self, CommandError> {
+        let session = Self::open_even_without_pods(args, api, access).await?;
+        if !session.pods.is_empty() {
+            return Ok(session);
+        }
+        let Self { cluster, flags, .. } = &session;
+        let exit = if access == CommandAccess::ReadOnly { Exit::Undetermined } else { Exit::Usage };
+        if session.is_stopped() {
+            let message = format!("cluster {cluster} is stopped; {}", session.start_advice());
+            return Err(CommandError::new(exit, Reason::ClusterStopped, message));
+        }
+        let error = CommandError::new(exit, Reason::PodsMissing, format!("cluster {cluster} has no pod"));
+        Err(error.with_advice(&format!("kubectl kraftlet doctor{flags} --cluster {cluster}")))
+    }
+
+    /// Without `--cluster`, a cluster with pods is preferred.
+    pub(crate) async fn open_even_without_pods(
+        args: &ClusterArgs,
+        api: ApiClient,
+        access: CommandAccess,
+    ) -> Result<Self, CommandError> {
         let namespace = api.namespace().to_owned();
         let pods = list_labelled_pods(&for_first_request(&api)).await;
         let pods = pods.map_err(|error| access.api_failure("cannot list pods", &error))?;
         // All pods may be missing. For a command that only reads, that is not wrong usage.
         let is_unknown = access == CommandAccess::ReadOnly && pods.is_empty();
         let exit = if is_unknown { Exit::Undetermined } else { Exit::Usage };
-        let (cluster, pods) = workloads::choose_cluster(pods, args.cluster.as_deref(), &namespace)
+        let sets = visible_sets(&api, &ApiResource::STATEFUL_SETS.in_namespace(&namespace)?, &pods, access).await;
+        let mut clusters = workloads::pods_by_cluster(pods);
+        let has_pods = clusters.keys().any(|(_, name)| args.cluster.as_ref().is_none_or(|wanted| wanted == name));
+        // Pods name their owners, so a command for them must not fail for this list.
+        let mut sets = if has_pods { sets.unwrap_or_default() } else { sets? };
+        if !has_pods {
+            for key in sets.keys() {
+                clusters.entry(key.clone()).or_default();
+            }
+        }
+        let (cluster, pods) = workloads::choose_cluster(clusters, args.cluster.as_deref(), &namespace)
             .map_err(|message| CommandError::new(exit, Reason::ClusterNotFound, message))?;
-        Ok(Self { api, cluster, pods, flags: args.kubeconfig.flags(&namespace), access })
+        let flags = args.kubeconfig.flags(&namespace);
+        let sets = sets.remove(&(namespace, cluster.clone())).unwrap_or_default();
+        Ok(Self { api, cluster, pods, sets, flags, access })
     }
 
     /// The clusters of all namespaces, sorted by namespace and name. `--cluster` selects those with one name. It is an
@@ -151,7 +186,11 @@ impl ClusterSession {
     pub(crate) async fn open_all(args: &ClusterArgs, api: &ApiClient) -> Result<Vec<Self>, CommandError> {
         let pods = for_first_request(api).list(&ApiResource::PODS.all(), CLUSTER_ANNOTATION).await;
         let pods = pods.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot list pods", &error))?;
+        let mut sets = visible_sets(api, &ApiResource::STATEFUL_SETS.all(), &pods, CommandAccess::ReadOnly).await?;
         let mut clusters = workloads::pods_by_cluster(pods);
+        for key in sets.keys() {
+            clusters.entry(key.clone()).or_default();
+        }
         clusters.retain(|(_, cluster), _| args.cluster.as_ref().is_none_or(|wanted| wanted == cluster));
         if clusters.is_empty() {
             let name = args.cluster.as_ref().map(|name| format!("={name}")).unwrap_or_default();
@@ -160,6 +199,7 @@ impl ClusterSession {
         }
         let open = |((namespace, cluster), pods): ((String, String), _)| Self {
             api: api.with_namespace(&namespace),
+            sets: sets.remove(&(namespace.clone(), cluster.clone())).unwrap_or_default(),
             cluster,
             pods,
             flags: args.kubeconfig.flags(&namespace),
@@ -168,10 +208,26 @@ impl ClusterSession {
         Ok(clusters.into_iter().map(open).collect())
     }
 
+    /// Whether no StatefulSet has replicas, and all pods have ended or are being deleted.
+    pub(crate) fn is_stopped(&self) -> bool {
+        !self.sets.is_empty()
+            && self.sets.iter().all(|set| set.spec.replicas == 0)
+            && self.pods.iter().all(|pod| pod.metadata.deletion_timestamp.is_some())
+    }
+
+    pub(crate) fn start_advice(&self) -> String {
+        let command = format!("`kubectl kraftlet start {}{}`", self.cluster, self.flags);
+        if self.sets.iter().any(|set| set.settings_revision().is_some()) {
+            return format!("to start it, set the chart's value stopped to false; if it is false, run {command}");
+        }
+        format!("to start it, run {command}")
+    }
+
     pub(crate) async fn list_pods(&self) -> Result<Vec<ClusterPod>, ApiError> {
         let pods = list_labelled_pods(&self.api).await?;
         // The error means that the cluster has no pods any more.
-        let chosen = workloads::choose_cluster(pods, Some(&self.cluster), self.api.namespace());
+        let chosen =
+            workloads::choose_cluster(workloads::pods_by_cluster(pods), Some(&self.cluster), self.api.namespace());
         Ok(chosen.map(|(_, pods)| pods).unwrap_or_default())
     }
 
@@ -203,10 +259,12 @@ impl ClusterSession {
         Ok(self.pods.iter().filter(is_named).collect())
     }
 
-    /// The owners (StatefulSets) of the pods that the cluster had when the command started. Deleted ones are omitted.
+    /// The StatefulSets, and the other owners of pods, that the cluster had when the command started.
+    /// Deleted ones are omitted.
     pub(crate) async fn owners(&self) -> Result<Vec<PodOwner>, ApiError> {
         let references = self.pods.iter().filter_map(|pod| pod.metadata.controlling_owner());
-        let references: BTreeMap<_, _> = references.map(|owner| (owner.uid.as_str(), owner)).collect();
+        let listed = Vec::from_iter(self.sets.iter().map(owner_reference));
+        let references: BTreeMap<_, _> = references.chain(&listed).map(|owner| (owner.uid.as_str(), owner)).collect();
         let mut owners = Vec::new();
         for reference in references.into_values() {
             let found = self.api.find(&ApiResource::owner_path(self.api.namespace(), reference)?).await?;
@@ -279,6 +337,19 @@ pub(crate) fn for_first_request(api: &ApiClient) -> ApiClient {
 
 pub(crate) async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod>, ApiError> {
     api.list(&ApiResource::PODS.in_namespace(api.namespace())?, CLUSTER_ANNOTATION).await
+}
+
+/// Earlier releases did not need the permission to list StatefulSets. Without it, only clusters with pods are found.
+async fn visible_sets(
+    api: &ApiClient,
+    path: &ResourcePath,
+    pods: &[ClusterPod],
+    access: CommandAccess,
+) -> Result<SetsByCluster, CommandError> {
+    match sets_by_cluster(api, path, pods).await {
+        Err(error) if error.is_forbidden() || error.is_not_found() => Ok(SetsByCluster::new()),
+        listed => listed.map_err(|error| access.api_failure("cannot list StatefulSets", &error)),
+    }
 }
 
 /// Waits for a signal that ends the command, and returns its name.

@@ -10,10 +10,24 @@ pub(crate) struct PodOwner {
     pub set: StatefulSet,
 }
 
+/// How its pods would refer to a StatefulSet.
+pub(crate) fn owner_reference(set: &StatefulSet) -> OwnerReference {
+    OwnerReference {
+        api_version: "apps/v1".to_owned(),
+        kind: "StatefulSet".to_owned(),
+        name: set.metadata.name.clone(),
+        uid: set.metadata.uid.clone(),
+        controller: true,
+    }
+}
+
 impl PodOwner {
     /// A message if it has fewer of these pods than replicas.
     pub(crate) fn missing_pods(&self, pods: &[ClusterPod]) -> Option<String> {
         let OwnerReference { kind, name, .. } = &self.reference;
+        if self.set.stopped_replicas().is_some() {
+            return Some(format!("{kind} {name} is stopped, but its cluster is not"));
+        }
         let (count, replicas) = (pods.iter().filter(|pod| self.owns(pod)).count(), self.set.spec.replicas as usize);
         (count < replicas).then(|| format!("{kind} {name} has {count} pods; want {replicas}"))
     }

@@ -48,6 +48,7 @@ pub use ca_secret::{COMPONENT, COMPONENT_CA, LEAVES_UNTIL, new_ca_secret, parse_
 pub use ca_store::CaStore;
 pub use ca_tenant::CaRequester;
 pub use client_certificates::{ClientRequest, new_client_request, parse_client_name};
+pub(crate) use former_ca::selector as former_ca_selector;
 pub use lease_client::Leadership;
 pub use lost_cas::LostCas;
 pub use metrics::SignerMetrics;

@@ -104,11 +104,7 @@ pub fn identity_key(cluster: &str) -> String {
 /// The steps after which a cluster with a recorded identity starts as a new one. An uninstallation keeps that record.
 pub fn steps_to_start_anew(namespace: Option<&str>, cluster: &str) -> String {
     let flag = namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
-    let patch = json!({"data": {identity_key(cluster): null}});
-    format!(
-        "uninstall it, delete its claims, run `kubectl patch configmap {STATE_CONFIG_MAP}{flag} --type merge -p \
-         '{patch}'`, and install it again"
-    )
+    format!("uninstall it, run `kubectl kraftlet remove {cluster}{flag} --confirm`, and install it again")
 }
 
 /// Where a pod with this settings file has that record.

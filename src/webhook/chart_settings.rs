@@ -9,12 +9,14 @@ use kube::core::params::ListParams;
 use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
+use crate::cluster::IDENTITY_KEY;
 use crate::inject;
 use crate::inject::{AdmissionRequest, InjectionRefusal};
 use crate::kubernetes::{
-    ACCEPT_ANNOTATION, ApiResource, CHART_ANNOTATION, CLUSTER_ANNOTATION, REPLACES_ANNOTATION, annotation,
-    annotation_lists, is_dns_name,
+    ACCEPT_ANNOTATION, ApiResource, CHART_ANNOTATION, CLUSTER_ANNOTATION, REPLACES_ANNOTATION, STOPPED_ANNOTATION,
+    annotation, annotation_lists, is_dns_name,
 };
+use crate::state::STATE_CONFIG_MAP;
 use crate::webhook::settings_changes::SettingsChange;
 use crate::workloads::Pod;
 
@@ -43,8 +45,8 @@ pub(crate) fn turn_into_change(trial: &mut AdmissionRequest, name: &str, stored:
     trial.old_object = stored;
 }
 
-/// Refuses new settings while the same chart of the same release has pods under another name. The tool would create an
-/// empty cluster, and then delete the running one as in an uninstallation.
+/// Refuses new settings while the same chart of the same release has a cluster of another name. The tool would create
+/// an empty cluster, and then delete the running one as in an uninstallation.
 pub(crate) async fn check_name<F: Fn() -> Result<(), InjectionRefusal>>(
     change: &SettingsChange<'_, F>,
 ) -> Result<(), InjectionRefusal> {
@@ -56,10 +58,18 @@ pub(crate) async fn check_name<F: Fn() -> Result<(), InjectionRefusal>>(
     }
     let Some(release) = chart.split('/').next().filter(|release| is_dns_name(release)) else { return Ok(()) };
     let Ok(cluster) = inject::parse_settings(object) else { return Ok(()) };
-    for other in other_settings(change, release, &cluster.name).await? {
-        let stored = change.read(&other).await?;
-        // The chart of 0.3.0 does not set the annotation.
-        if !stored.is_null() && annotation(&stored, CHART_ANNOTATION).is_none_or(|found| found == chart) {
+    let running = other_settings(change, release, &cluster.name).await?;
+    let recorded = other_recorded_clusters(&change.read(STATE_CONFIG_MAP).await?, &cluster.name);
+    for other in running.union(&recorded) {
+        let stored = change.read(other).await?;
+        let is_replaced = match annotation(&stored, CHART_ANNOTATION) {
+            Some(found) => {
+                found == chart && (running.contains(other) || annotation(&stored, STOPPED_ANNOTATION).is_some())
+            }
+            // The chart of 0.3.0 does not set the annotation.
+            None => !stored.is_null() && running.contains(other),
+        };
+        if is_replaced {
             let message = format!(
                 "release {release} runs the cluster {other}, which the empty cluster {} would replace; want the former \
                  fullnameOverride and nameOverride. If a new cluster is intended, set {ACCEPT_ANNOTATION}: {reason} \
@@ -70,6 +80,17 @@ pub(crate) async fn check_name<F: Fn() -> Result<(), InjectionRefusal>>(
         }
     }
     Ok(())
+}
+
+/// A stopped cluster has no pods, and the webhook may not list ConfigMaps. Those of the chart have their clusters' names.
+fn other_recorded_clusters(state: &Value, cluster: &str) -> BTreeSet<String> {
+    let keys = state.get("data").and_then(Value::as_object).into_iter().flat_map(|data| data.keys());
+    let names = keys.filter_map(|key| key.strip_suffix(IDENTITY_KEY)?.strip_suffix('.'));
+    names
+        .filter(|name| *name != cluster && is_dns_name(name))
+        .take(MAX_CLUSTERS_OF_RELEASE)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// The ConfigMaps of the release's pods that belong to other clusters.

@@ -63,7 +63,9 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         let Ok(cluster) = inject::parse_settings(before) else { return Ok(warnings) };
         if !after.is_null() {
             let mut review = ChangeReview::new(&cluster, before, after, namespace)?;
-            review.admit_revert(&self.read_stateful_sets(review.needed_stateful_sets()).await?);
+            let sets = self.read_stateful_sets(review.needed_stateful_sets()).await?;
+            review.check_stopped(&sets);
+            review.admit_revert(&sets);
             let mut recorded = None;
             if let Some(name) = review.needed_identity() {
                 (self.count_read)()?;

@@ -72,14 +72,13 @@ pub fn pods_by_cluster(mut pods: Vec<ClusterPod>) -> BTreeMap<(String, String), 
     clusters
 }
 
-/// Selects the cluster `wanted`, or the only one, from the pods of a namespace. Returns its name and its pods.
-pub fn choose_cluster(
-    pods: Vec<ClusterPod>,
+/// Selects the cluster `wanted`, or the only one, among those of a namespace.
+pub fn choose_cluster<T>(
+    clusters: BTreeMap<(String, String), T>,
     wanted: Option<&str>,
     namespace: &str,
-) -> Result<(String, Vec<ClusterPod>), String> {
-    let mut clusters: BTreeMap<_, _> =
-        pods_by_cluster(pods).into_iter().map(|((_, name), pods)| (name, pods)).collect();
+) -> Result<(String, T), String> {
+    let mut clusters = BTreeMap::from_iter(clusters.into_iter().map(|((_, name), objects)| (name, objects)));
     let existing = Vec::from_iter(clusters.keys().cloned()).join(", ");
     let chosen = match wanted {
         Some(wanted) => clusters.remove_entry(wanted),
@@ -94,7 +93,7 @@ pub fn choose_cluster(
                  status -A lists all clusters"
             )
         }
-        Some(wanted) => format!("namespace {namespace} has no pod of cluster {wanted}; it has pods of {existing}"),
+        Some(wanted) => format!("namespace {namespace} has no cluster {wanted}; it has {existing}"),
         None => format!("namespace {namespace} has the clusters {existing}; want one of them with --cluster"),
     })
 }
@@ -181,7 +180,7 @@ mod tests {
     fn cluster_name_is_needed_only_if_there_are_several() {
         let check = |pods: &[(&str, &str)], wanted: Option<&str>, want: Result<&str, &str>| {
             let pods = pods.iter().map(|(cluster, name)| of(cluster, name)).collect();
-            let got = choose_cluster(pods, wanted, "prod").map(|(name, pods)| {
+            let got = choose_cluster(pods_by_cluster(pods), wanted, "prod").map(|(name, pods)| {
                 let pods: Vec<_> = pods.iter().map(ClusterPod::name).collect();
                 format!("{name}: {}", pods.join(" "))
             });
@@ -192,7 +191,7 @@ mod tests {
         check(&one, None, Ok("events: broker-0 events-2 events-10"));
         check(&two, Some("logs"), Ok("logs: logs-0"));
         check(&two, None, Err("namespace prod has the clusters events, logs; want one of them with --cluster"));
-        check(&two, Some("x"), Err("namespace prod has no pod of cluster x; it has pods of events, logs"));
+        check(&two, Some("x"), Err("namespace prod has no cluster x; it has events, logs"));
         let none = "namespace prod has no pod with the label kraftlet.dev/cluster; select another one with -n. kubectl kraftlet \
              status -A lists all clusters";
         check(&[], None, Err(none));

@@ -58,6 +58,8 @@ pub struct KnownAnnotations {
     pub container: Option<String>,
     #[serde(rename = "kraftlet.dev/settings-revision", deserialize_with = "bounded::optional_name")]
     pub settings_revision: Option<String>,
+    #[serde(rename = "kraftlet.dev/stopped-replicas", deserialize_with = "bounded::name")]
+    pub stopped_replicas: String,
     #[serde(rename = "kraftlet.dev/client", deserialize_with = "bounded::optional_name")]
     pub client: Option<String>,
     #[serde(rename = "kraftlet.dev/zone", deserialize_with = "bounded::optional_name")]

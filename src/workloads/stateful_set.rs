@@ -65,6 +65,23 @@ impl StatefulSet {
         self.spec.ordinals.start
     }
 
+    /// The replicas that it starts with, if it is stopped with its cluster.
+    pub fn stopped_replicas(&self) -> Option<u32> {
+        if self.spec.replicas == 0 { self.metadata.annotations.stopped_replicas.parse().ok() } else { None }
+    }
+
+    /// Its nodes, whether they run or are stopped.
+    pub fn node_count(&self) -> u32 {
+        self.stopped_replicas().unwrap_or(self.spec.replicas)
+    }
+
+    /// The pod for which it would use this claim, also beyond its replicas.
+    pub fn pod_of_claim(&self, claim: &str) -> Option<String> {
+        let ordinal: u32 = claim.rsplit('-').next()?.parse().ok()?;
+        let pod = format!("{}-{ordinal}", self.metadata.name);
+        self.claim_names(&pod).iter().any(|name| name == claim).then_some(pod)
+    }
+
     /// Whether it has a pod with this ordinal among its replicas.
     pub fn includes(&self, ordinal: u32) -> bool {
         ordinal.checked_sub(self.first_ordinal()).is_some_and(|index| index < self.spec.replicas)

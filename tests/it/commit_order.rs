@@ -135,6 +135,10 @@ async fn other_claims_are_refused_with_400_also_in_a_dry_run() {
     update["dryRun"] = json!(true);
     let status = review(&webhook, update.clone()).await["status"].take();
     assert_eq!([&status["code"], &status["reason"]], [&json!(400), &json!("ClaimsChanged")]);
+    let command = "`kubectl kraftlet enlarge events -n prod --pool events --size 1Ti`";
+    assert!(status["message"].as_str().unwrap().contains(command), "{status}");
+    let smaller = review(&webhook, request("UPDATE", "statefulsets", &larger, &example("StatefulSet"))).await;
+    assert!(smaller.to_string().contains("set the size to 1Ti"), "{smaller}");
     update["object"]["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "ClaimsChanged"});
     assert_eq!(refusal(&webhook, update).await, Value::Null);
 }
@@ -153,4 +157,52 @@ async fn only_settings_that_no_pod_template_has_are_reverted() {
         let found = refusal(&webhook, request("UPDATE", "configmaps", &bad, &good)).await;
         assert_eq!(found, json!(want), "{of_bad_settings} {of_template}");
     }
+}
+
+fn with_replicas(replicas: u32, stopped_replicas: Option<&str>) -> Value {
+    let mut set = example("StatefulSet");
+    set["spec"]["replicas"] = json!(replicas);
+    if let Some(count) = stopped_replicas {
+        set["metadata"]["annotations"] = json!({"kraftlet.dev/stopped-replicas": count});
+    }
+    set
+}
+
+#[tokio::test]
+async fn stop_and_start_keep_all_nodes() {
+    let (objects, webhook) = cluster();
+    let running = with_replicas(3, None);
+    let stopped = with_replicas(0, Some("3"));
+    let scale_to_zero = json!({"metadata": {"name": "events"}, "spec": {}});
+    for (before, after, want) in [
+        (&running, &stopped, None),
+        (&stopped, &running, None),
+        (&running, &with_replicas(0, None), Some("ReplicasBelowSettings")),
+        (&running, &with_replicas(0, Some("2")), Some("ReplicasBelowSettings")),
+        (&with_replicas(3, Some("3")), &scale_to_zero, Some("ReplicasBelowSettings")),
+        (&with_replicas(0, Some("4")), &running, Some("NodeNotDrained")),
+    ] {
+        objects.put(STATEFUL_SET, before.clone());
+        let response = review(&webhook, request("UPDATE", "statefulsets", before, after)).await;
+        assert_eq!(response["status"]["reason"], json!(want), "{response}");
+        assert!(!response["warnings"].to_string().contains("replicas"), "{response}");
+    }
+}
+
+#[tokio::test]
+async fn stopped_cluster_keeps_its_nodes_and_its_name() {
+    let (objects, webhook) = cluster();
+    let three = objects.get(SETTINGS).unwrap();
+    let four = settings_with("replicas: 3", "replicas: 4");
+    let mut stopping = four.clone();
+    stopping["metadata"]["annotations"]["kraftlet.dev/stopped"] = json!("true");
+    assert_eq!(refusal(&webhook, request("UPDATE", "configmaps", &three, &stopping)).await, "NodeNotDrained");
+    objects.put(STATEFUL_SET, with_replicas(0, Some("3")));
+    assert_eq!(refusal(&webhook, request("UPDATE", "configmaps", &three, &four)).await, "NodeNotDrained");
+    assert_eq!(refusal(&webhook, request("UPDATE", "configmaps", &four, &three)).await, Value::Null);
+
+    objects.put(SETTINGS, stopping);
+    objects.put("/api/v1/namespaces/prod/configmaps/kraftlet-state", json!({"data": {"events.identity.json": "{}"}}));
+    let renamed = settings_with("name: events", "name: orders");
+    assert_eq!(refusal(&webhook, request("CREATE", "configmaps", &Value::Null, &renamed)).await, "ClusterIdChanged");
 }

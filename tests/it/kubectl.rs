@@ -163,7 +163,7 @@ fn commands_flags_pods_and_clusters_are_completed() {
     let socket = folder.path().join("api");
     let _served = fake_kubectl_proxy::serve(&cluster(), &socket);
     for (line, want) in [
-        ("re", "renew restart revoke replace recover-quorum rebalance :4"),
+        ("re", "renew restart revoke replace recover-quorum rebalance remove :4"),
         ("-n renew signer p", "policy :4"),
         ("restart --only", "--only-pending :4"),
         ("status -o w", "wide :4"),
@@ -221,7 +221,7 @@ fn unknown_cluster_is_wrong_usage_only_if_it_was_named() {
     let none = "error: namespace prod has no pod with the label kraftlet.dev/cluster; select another one with -n. \
                 kubectl kraftlet status -A lists all clusters \
                 [ClusterNotFound]\n";
-    let other = "error: namespace prod has no pod of cluster x; it has pods of events [ClusterNotFound]\n";
+    let other = "error: namespace prod has no cluster x; it has events [ClusterNotFound]\n";
     for (proxied, line, code, want) in [
         (FakeCluster::default(), "status", 2, none),
         (FakeCluster::default(), "doctor", 2, none),

@@ -47,6 +47,8 @@ mod inject;
 #[cfg(test)]
 mod manifest_forms;
 #[cfg(test)]
+mod life;
+#[cfg(test)]
 mod manifest_checks;
 #[cfg(test)]
 mod webhook;

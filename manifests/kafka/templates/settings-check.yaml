@@ -14,6 +14,9 @@ metadata:
     kraftlet.dev/replaces: {{ include "kraftlet.kafka.configMap" . | quote }}
     kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revisions" . | quote }}
     kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
+    {{- if .Values.stopped }}
+    kraftlet.dev/stopped: "true"
+    {{- end }}
     {{- include "kraftlet.kafka.annotations" (list . .Values.settingsAnnotations) | nindent 4 }}
 data:
   cluster.yaml: |

@@ -23,10 +23,13 @@ metadata:
     {{- with and (eq $index 0) (include "kraftlet.kafka.unusedValues" $ | trim) }}
     kraftlet.dev/unused-values: {{ quote . }}
     {{- end }}
+    {{- if $.Values.stopped }}
+    kraftlet.dev/stopped-replicas: {{ .replicas | quote }}
+    {{- end }}
     {{- include "kraftlet.kafka.annotations" (list $ .annotations) | nindent 4 }}
 spec:
   serviceName: {{ $name | quote }}
-  replicas: {{ .replicas }}
+  replicas: {{ if $.Values.stopped }}0{{ else }}{{ .replicas }}{{ end }}
   podManagementPolicy: Parallel
   selector:
     matchLabels:

@@ -73,6 +73,16 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Set `--namespace` and `--cluster`.
     ClusterNotFound,
 
+    /// `kubectl kraftlet remove` deletes nothing of a cluster that runs or is only stopped, nor a claim that is in use.
+    ///
+    /// [Uninstall the cluster](../how-to/stop-enlarge-remove.md#remove-a-cluster) first.
+    ClusterStillInstalled,
+
+    /// All StatefulSets of the cluster have 0 replicas. Its disks and its CA are kept.
+    ///
+    /// Nothing, or [start it](../how-to/stop-enlarge-remove.md#stop-and-start).
+    ClusterStopped,
+
     /// The command failed without a more exact reason.
     ///
     /// Read the message.
@@ -82,6 +92,17 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     ///
     /// Run it again if needed.
     CommandInterrupted,
+
+    /// Kubernetes has not completed a step of `stop`, `start`, `enlarge` or `remove` in time.
+    ///
+    /// Repair what the message names, and run the command again.
+    CommandTimedOut,
+
+    /// `kubectl kraftlet enlarge` cannot give the disks that size, or does not know which disks are meant.
+    ///
+    /// Do what the message names. If the storage cannot grow, [add a pool](../scaling.md) with larger disks, and remove
+    /// the old one.
+    DisksNotEnlarged,
 
     /// `kubectl kraftlet drain` was given pods that a smaller StatefulSet would not remove.
     ///

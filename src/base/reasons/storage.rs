@@ -66,7 +66,7 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The file system has too little space, or too few free inodes.
     ///
-    /// [Enlarge the volume](../how-to/restart-nodes.md#enlarge-the-disks). Do not delete files of Kafka by hand.
+    /// [Enlarge the volume](../how-to/stop-enlarge-remove.md#enlarge-the-disks). Do not delete files of Kafka by hand.
     DiskFull,
 
     /// kraftlet may not write a file.

@@ -27,8 +27,8 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The change would give a StatefulSet other `volumeClaimTemplates`. Kubernetes refuses that too, but tools with a
     /// "force" option answer its refusal by deleting all pods.
     ///
-    /// [Enlarge the disks](../how-to/restart-nodes.md#enlarge-the-disks), or move the nodes to a new pool. To leave the
-    /// decision to Kubernetes, set `kraftlet.dev/accept: ClaimsChanged` on the StatefulSet.
+    /// [Enlarge the disks](../how-to/stop-enlarge-remove.md#enlarge-the-disks), or move the nodes to a new pool. To
+    /// leave the decision to Kubernetes, set `kraftlet.dev/accept: ClaimsChanged` on the StatefulSet.
     ClaimsChanged,
 
     /// The variable `CLASSPATH` of the Kafka container uses `valueFrom`, so kraftlet cannot add its jar.
@@ -179,8 +179,9 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The StatefulSet would have fewer pods than its pool in the settings. The replicas and votes of the stopped nodes
     /// would be missing.
     ///
-    /// [Remove the nodes](../scaling.md#remove-nodes), or [stop them for a
-    /// while](../how-to/restart-nodes.md#stop-nodes-for-a-while).
+    /// [Remove the nodes](../scaling.md#remove-nodes), [stop them for a
+    /// while](../how-to/restart-nodes.md#stop-nodes-for-a-while), or [stop the
+    /// cluster](../how-to/stop-enlarge-remove.md#stop-and-start).
     ReplicasBelowSettings,
 
     /// The StatefulSet has more controllers than its pool in the settings, and the quorum is static.

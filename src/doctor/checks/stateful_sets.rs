@@ -19,6 +19,10 @@ pub fn stateful_sets_unknown(error: &ApiError) -> DoctorFinding {
     CheckedObject::new(DoctorArea::Kafka, "StatefulSet").unknown(error.reason(), cause)
 }
 
+pub fn cluster_stopped(advice: &str) -> DoctorFinding {
+    CheckedObject::new(DoctorArea::Kafka, "cluster").warning(Reason::ClusterStopped, format!("it is stopped; {advice}"))
+}
+
 /// `message` has the numbers of pods and replicas. `failed_creations` are the StatefulSet's Events `FailedCreate`.
 pub fn pods_missing(message: &str, failed_creations: &[Value]) -> DoctorFinding {
     let time = |event| text(event, "lastTimestamp").unwrap_or_default();

@@ -19,6 +19,9 @@ use crate::workloads::ClusterPod;
 use crate::{doctor, program, session};
 
 pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) -> DoctorReport {
+    if session.pods.is_empty() || session.is_stopped() {
+        return check_without_nodes(session).await;
+    }
     let mut report = DoctorReport::default();
     let (mut responses, faults, machines, outdated) = tokio::join!(
         agents::query_agents(session, session.pods.iter()),
@@ -62,6 +65,19 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     report.add_checks(of_dependencies.check_count, of_dependencies.all);
     report.unchecked.extend(of_dependencies.unchecked);
     doctor::withdraw_harmful_restarts(&mut report.all);
+    report
+}
+
+/// Checks why there are no pods, and whether they could start.
+async fn check_without_nodes(session: &ClusterSession) -> DoctorReport {
+    let mut report = DoctorReport::default();
+    if session.is_stopped() {
+        report.add_check([doctor::cluster_stopped(&session.start_advice())]);
+    } else {
+        stateful_sets::check_stateful_sets(session, &mut report).await;
+    }
+    let settings = dependencies::check_settings(session, &[], &mut report).await;
+    dependencies::check_services(session, &settings, &mut report).await;
     report
 }
 

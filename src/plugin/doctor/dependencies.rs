@@ -14,7 +14,7 @@ use crate::health::Snapshot;
 use crate::kubernetes::SETTINGS_KEY;
 use crate::plugin::check;
 use crate::session::ClusterSession;
-use crate::workloads::ClusterPod;
+use crate::workloads::{ClusterPod, StatefulSet};
 
 /// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
 pub(super) type ClusterSettings = BTreeMap<String, Cluster>;
@@ -25,7 +25,8 @@ pub(super) async fn check_settings(
     report: &mut DoctorReport,
 ) -> ClusterSettings {
     let is_managed = |pod: &&ClusterPod| !pod.metadata.annotations.is_attached();
-    let names = session.pods.iter().filter(is_managed).filter_map(|pod| pod.metadata.annotations.cluster.as_ref());
+    let names = session.pods.iter().filter(is_managed).filter_map(|pod| pod.metadata.annotations.cluster.as_deref());
+    let names = names.chain(session.sets.iter().filter_map(StatefulSet::config_map));
     let mut valid = ClusterSettings::new();
     for name in BTreeSet::from_iter(names) {
         let text = match session.config_map(name).await {
@@ -38,7 +39,7 @@ pub(super) async fn check_settings(
         };
         let settings = doctor::check_settings(name, text.as_deref(), snapshots);
         report.add_check(settings.as_ref().err().map(|finding| DoctorFinding::clone(finding)));
-        valid.extend(settings.ok().map(|settings| (name.clone(), settings)));
+        valid.extend(settings.ok().map(|settings| (name.to_owned(), settings)));
     }
     valid
 }

@@ -37,7 +37,7 @@ settings, webhook and signer. It changes nothing; to test the webhook, it sends 
   kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet doctor
 
 Required permissions: list pods; get and create pods/portforward; get statefulsets. Without the following, a check \
-is left out: get pods/log, configmaps and nodes; list events; the permissions of kubectl kraftlet check.
+is left out: get pods/log, configmaps and nodes; list events and statefulsets; the permissions of kubectl kraftlet check.
 Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong usage.")]
 pub(crate) struct KubectlDoctorArgs {
@@ -54,7 +54,7 @@ pub(crate) struct KubectlDoctorArgs {
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlDoctorArgs) -> Result<CommandOutput, CommandError> {
     with_api(cluster, CommandAccess::ReadOnly, async |api| {
         if !args.all_namespaces {
-            let session = ClusterSession::open(cluster, api, CommandAccess::ReadOnly).await?;
+            let session = ClusterSession::open_even_without_pods(cluster, api, CommandAccess::ReadOnly).await?;
             return Ok(CheckedCluster::check(session, args.orders.port).await.view().render(args.output));
         }
         let sessions = ClusterSession::open_all(cluster, &api).await?;

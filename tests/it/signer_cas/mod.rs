@@ -3,6 +3,7 @@
 mod format;
 mod loss;
 mod migration;
+mod removal;
 mod tenant;
 
 use std::time::SystemTime;

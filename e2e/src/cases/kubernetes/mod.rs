@@ -16,6 +16,7 @@ mod getting_started;
 mod guides;
 mod incident;
 mod kafka_upgrade;
+mod life;
 mod machines;
 mod mounts;
 mod overload;
@@ -74,6 +75,7 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
         case(USUAL, "getting-started", COMBINED_PODS, getting_started::run).needs_programs(&[apt::KCAT]),
+        case(USUAL, "life", COMBINED_PODS, life::run).needs_programs(&[apt::KCAT]),
         case(USUAL, "guides", COMBINED_PODS, guides::run).needs([GO]).needs_programs(&[apt::KCAT, apt::PIP]),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),

@@ -1,0 +1,243 @@
+//! The life of a cluster of the chart, by the guides: it is enlarged, stopped, started, deleted with its namespace and with
+//! kraftlet, restored, removed, and installed anew.
+//!
+//! The volumes are folders that outlive their claims, in place of snapshots. A stand-in reports their growth.
+
+use std::fmt::Write;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+
+use crate::cases::joint_stop::{CLEAN_SHUTDOWN_FILE, JOINT_STOP_LINE};
+use crate::cases::kubernetes::combined::create_volumes;
+use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::kubernetes::kafka::KafkaPods;
+use crate::process::ChildProcess;
+use crate::{repository, wait};
+
+/// The namespace of the guides.
+const NAMESPACE: &str = "kafka";
+
+const GUIDE: &str = "how-to/stop-enlarge-remove.md";
+const BACKUP_GUIDE: &str = "how-to/back-up-and-restore.md";
+
+/// As in `e2e/kubernetes/life-values.yaml`.
+const LEAF_LIFETIME: Duration = Duration::from_mins(2);
+
+const STORAGE_CLASS: &str = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: growing}, \
+    provisioner: kubernetes.io/no-provisioner, allowVolumeExpansion: true}";
+
+/// In place of a driver: each claim gets the capacity that it requests.
+const RESIZER: &str = r#"for claim in $(kubectl get pvc -o name); do
+      kubectl wait $claim --for=jsonpath='{.spec.resources.requests.storage}'=20Gi --timeout=5m
+      kubectl patch $claim --subresource=status -p '{"status": {"capacity": {"storage": "20Gi"}}}'
+    done > resizer.log 2>&1 &
+"#;
+
+const DEDICATED_POOLS: &str = r#"--set-json 'pools=[{"roles": ["broker"], "replicas": 2},
+    {"name": "controller", "roles": ["controller"], "replicas": 1, "nodeIds": {"first": 1000}}]'"#;
+
+pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let own_namespace = std::mem::replace(&mut kafka.namespace, NAMESPACE.to_owned());
+    live(kafka).inspect_err(|_| kafka.context.note(kafka.cluster.pods_and_logs(NAMESPACE)))?;
+    kafka.namespace = own_namespace;
+    Ok(())
+}
+
+fn live(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    kafka.apply(&format!("---\n{STORAGE_CLASS}"))?;
+    delete_disks(kafka)?;
+    install(kafka, &reader, "")?;
+    let first = identity(kafka)?;
+    write_and_revoke(kafka, &reader)?;
+    enlarge(kafka, &reader)?;
+    stop_and_start(kafka, &reader)?;
+    restore(kafka, &reader)?;
+    kafka.context.verify("the restored cluster has its id and its CA", identity(kafka)? == first)?;
+
+    reader.run("kubectl kraftlet remove events --confirm || echo exit code $?\n", "exit code 2")?;
+    let (uninstall, removal) = split_page(&format!("{GUIDE}#Remove a cluster"), "Then list")?;
+    expect_clean_stop(kafka, "helm uninstall", || reader.follow_text(&uninstall))?;
+    reader.follow_text(&removal)?;
+    kafka.context.verify("no claim remains", kafka.list("pvc")?.is_empty())?;
+    delete_disks(kafka)?;
+    install_anew(kafka, &first)
+}
+
+fn install(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, flags: &str) -> Result<()> {
+    create_volumes(kafka)?;
+    for pod in &kafka.pods {
+        let patch = r#"{"spec": {"storageClassName": "growing"}}"#;
+        kafka.kubectl(&["patch", "pv", &format!("{NAMESPACE}-{pod}"), "-p", patch])?;
+    }
+    let values = repository().join("e2e/kubernetes/life-values.yaml");
+    reader.run(
+        &format!("helm install events manifests/kafka --create-namespace -f {} {flags}\n", values.display()),
+        "",
+    )?;
+    kafka.expect_ready()
+}
+
+fn write_and_revoke(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let issue = r#"for client in shop thief; do
+          mkdir $client
+          kubectl kraftlet client $client | kubectl apply --server-side -f -
+          for file in ca.crt tls.crt tls.key librdkafka.conf; do
+            kubectl get secret events-client-$client -o go-template="{{index .data \"$file\" | base64decode}}" > $client/$file
+          done
+        done
+"#;
+    reader.run(issue, "")?;
+    let create_topic = "unset KAFKA_HEAP_OPTS; /opt/kafka/bin/kafka-topics.sh --bootstrap-server events-bootstrap:9092 \
+        --command-config /run/kraftlet/client.properties --create --topic orders --partitions 2 --replication-factor 3";
+    kafka.in_kafka("events-0", create_topic)?;
+    publish_addresses(kafka, reader)?;
+    reader.run("cd thief; seq 1000 | kcat -F librdkafka.conf -X enable.idempotence=true -P -t orders\n", "")?;
+    reader.run("kubectl kraftlet revoke --file thief/tls.crt\n", "")
+}
+
+fn enlarge(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let pods = || kafka.kubectl(&["get", "pods", "-o", "jsonpath={.items[*].metadata.uid}"]);
+    let before = pods()?;
+    let early_commit = "! helm upgrade events manifests/kafka --reuse-values --set storage=20Gi\n";
+    reader.run(early_commit, "kubectl kraftlet enlarge events -n kafka --pool events --size 20Gi`")?;
+    reader.run(RESIZER, "")?;
+    reader.follow(&format!("{GUIDE}#Enlarge the disks"))?;
+    reader.run("kubectl rollout status statefulset events --timeout=5m\n", "")?;
+    kafka.context.verify("the enlargement has replaced no pod", pods()? == before)?;
+    kafka.expect_no_restarts(true)
+}
+
+fn stop_and_start(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let revision = || kafka.field("statefulset", "events", "{.status.updateRevision}");
+    let before = revision()?;
+    let (stop, rest) = split_page(&format!("{GUIDE}#Stop and start"), "To start it again")?;
+    let (start, rest) = rest.split_once("Without the chart").context("the guide has no command to stop")?;
+    let (stop_command, start_command) =
+        rest.split_once("The counterpart").context("the guide has no command to start")?;
+    reader
+        .run("! kubectl scale statefulset events --replicas=0\n", "kubectl kraftlet stop events -n kafka --confirm`")?;
+    expect_clean_stop(kafka, "the value stopped", || reader.follow_text(&stop))?;
+    let stopped_at = Instant::now();
+    kafka.context.verify("the stop has changed no pod template", revision()? == before)?;
+    reader.run("kubectl kraftlet status -A; kubectl kraftlet doctor\n", "kafka ... stopped\nClusterStopped")?;
+    reader.run("! kubectl kraftlet remove events --confirm\n", "is only stopped")?;
+    reader.run("! helm upgrade events manifests/kafka --reuse-values --set replicas=2\n", "cannot change while")?;
+    kafka
+        .context
+        .eventually("all leaves have expired", || wait::holds(stopped_at.elapsed() > LEAF_LIFETIME, String::new))?;
+    reader.follow_text(start)?;
+    expect_records(kafka, reader)?;
+
+    expect_clean_stop(kafka, "kubectl kraftlet stop", || reader.follow_text(stop_command))?;
+    reader.run("kubectl create quota none --hard=pods=0; ! kubectl kraftlet start events --timeout 3s\n", "0 of 3")?;
+    kafka
+        .context
+        .eventually("doctor names the quota", || reader.run("! kubectl kraftlet doctor\n", "FailedCreate...quota"))?;
+    kafka.kubectl(&["delete", "quota", "none"])?;
+    reader.follow_text(start_command)
+}
+
+fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    reader.follow(&format!("{BACKUP_GUIDE}#Back up"))?;
+    expect_clean_stop(kafka, "the deletion of the namespace", || reader.run("kubectl delete namespace kafka\n", ""))?;
+    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
+    delete_volumes(kafka)?;
+    reader.follow(&format!("{BACKUP_GUIDE}#Restore"))?;
+    kafka.cluster.install(kafka.context)?;
+    install(kafka, reader, "")?;
+    reader.follow(&format!("{BACKUP_GUIDE}#Check the restore"))?;
+    expect_records(kafka, reader)
+}
+
+/// The new cluster has a dedicated controller, and is removed after its namespace.
+fn install_anew(kafka: &mut KafkaPods<'_>, former: &[String; 2]) -> Result<()> {
+    kafka.pods = ["events-0", "events-1", "events-controller-0"].map(str::to_owned).into();
+    let reader = PageReader::resume(kafka);
+    install(kafka, &reader, DEDICATED_POOLS)?;
+    let is_new = identity(kafka)?.iter().all(|part| !former.contains(part));
+    kafka.context.verify("the same name has a new id and a new CA", is_new)?;
+    expect_clean_stop(kafka, "helm uninstall of two pools", || reader.run("helm uninstall events\n", ""))?;
+    reader.run("kubectl delete namespace kafka; kubectl kraftlet remove events --confirm\n", "is removed")?;
+    reader.run("! kubectl get secret kafka.events -n kraftlet-ca\n", "NotFound")?;
+    kafka.kubectl(&["delete", "storageclass", "growing"])?;
+    delete_disks(kafka)
+}
+
+/// Reports the time until `step` has ended and no pod is left.
+fn expect_clean_stop(kafka: &KafkaPods<'_>, name: &str, step: impl FnOnce() -> Result<()>) -> Result<()> {
+    let context = kafka.context;
+    kafka.expect_plugin_succeeds(&["doctor"])?;
+    let log_of = |pod: &str| context.folder.join(format!("{pod} at {name}.log"));
+    let mut followers = Vec::new();
+    for pod in &kafka.pods {
+        let mut logs = kafka.cluster.node.kubectl(&["logs", "-n", NAMESPACE, pod, "--all-containers", "--follow"]);
+        followers.push(ChildProcess::start("kubectl logs", &mut logs, &log_of(pod))?);
+    }
+    let begun = Instant::now();
+    step()?;
+    context.eventually("no pod is left", || wait::holds(kafka.list("pods")?.is_empty(), String::new))?;
+    context.report(&format!("{name}: {} s\n", begun.elapsed().as_secs()));
+    drop(followers);
+    for pod in &kafka.pods {
+        let is_joint = fs::read_to_string(log_of(pod))?.contains(JOINT_STOP_LINE);
+        context.verify(&format!("at {name}, {pod} knows that all nodes stop"), is_joint)?;
+        if !pod.contains("controller") {
+            let is_clean = disks(kafka).join(pod).join("log").join(CLEAN_SHUTDOWN_FILE).exists();
+            context.verify(&format!("at {name}, {pod} ends cleanly"), is_clean)?;
+        }
+    }
+    Ok(())
+}
+
+/// Both clients have the files that they got at the beginning.
+fn expect_records(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    publish_addresses(kafka, reader)?;
+    let read = "cd shop; timeout 30 kcat -F librdkafka.conf -C -t orders -e | sort -n | cmp - <(seq 1000)\n";
+    kafka.context.eventually("a client reads every record", || reader.run(read, ""))?;
+    for pod in &kafka.pods {
+        let server = format!("bootstrap.servers={pod}.events.{NAMESPACE}.svc.cluster.local:9092");
+        let refused = reader.run(&format!("cd thief; ! kcat -F librdkafka.conf -X {server} -L -m 3\n"), "alert");
+        kafka.context.verify_that(&format!("{pod} refuses the revoked client"), refused)?;
+    }
+    Ok(())
+}
+
+/// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.
+fn publish_addresses(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let service = kafka.field("service", "events-bootstrap", "{.spec.clusterIP}")?;
+    let mut hosts = format!("127.0.0.1 localhost\n{service} events-bootstrap.{NAMESPACE}.svc.cluster.local\n");
+    for pod in &kafka.pods {
+        writeln!(hosts, "{} {pod}.events.{NAMESPACE}.svc.cluster.local", kafka.field("pod", pod, "{.status.podIP}")?)?;
+    }
+    Ok(fs::write(reader.folder.join("hosts"), hosts)?)
+}
+
+/// The cluster id and the CA.
+fn identity(kafka: &KafkaPods<'_>) -> Result<[String; 2]> {
+    let cluster_id = kafka.status_at("events-0", "/node/clusterId")?.to_string();
+    Ok([cluster_id, kafka.field("configmap", "kraftlet-trust", r"{.data.events\.crt}")?])
+}
+
+fn disks(kafka: &KafkaPods<'_>) -> PathBuf {
+    kafka.cluster.node.folder.join("disks").join(NAMESPACE)
+}
+
+/// Their folders remain.
+fn delete_volumes(kafka: &KafkaPods<'_>) -> Result<()> {
+    for pod in &kafka.pods {
+        kafka.kubectl(&["delete", "pv", &format!("{NAMESPACE}-{pod}"), "--ignore-not-found"])?;
+    }
+    Ok(())
+}
+
+fn delete_disks(kafka: &KafkaPods<'_>) -> Result<()> {
+    delete_volumes(kafka)?;
+    if disks(kafka).exists() {
+        fs::remove_dir_all(disks(kafka))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,90 @@
+//! The sizes of claims and of their templates, and how far a claim has grown.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde_json::Value;
+
+use crate::base::reporting::BoundedText;
+use crate::kubernetes::{STORAGE_REQUEST, list, object_name, quantity_bytes, requested_storage, text};
+
+#[derive(Debug, Clone)]
+pub(crate) struct DiskSize {
+    text: String,
+    bytes: f64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ClaimGrowth {
+    /// Kubernetes refuses another size until the claim has a volume.
+    Unbound,
+    NotRequested,
+    /// With the last error of the driver, if there is one.
+    AwaitsVolume(Option<BoundedText>),
+    /// The kubelet enlarges the file system while a pod uses it. With some drivers it does so only when the pod starts.
+    AwaitsFileSystem,
+    Complete,
+}
+
+/// A smaller size is rather a number whose unit was forgotten.
+const MIN_BYTES: f64 = 1e6;
+
+impl DiskSize {
+    pub(crate) fn is_below(&self, quantity: &str) -> bool {
+        quantity_bytes(quantity) > Some(self.bytes)
+    }
+
+    pub(crate) fn equals(&self, quantity: &str) -> bool {
+        quantity_bytes(quantity) == Some(self.bytes)
+    }
+
+    pub(crate) fn growth_of(&self, claim: &Value) -> ClaimGrowth {
+        let conditions = list(claim.get("status"), "conditions");
+        let condition = |kind| conditions.iter().find(|condition| text(condition, "type") == Some(kind));
+        let error = condition("ControllerResizeError").or(condition("NodeResizeError"));
+        if capacity(claim).is_empty() {
+            ClaimGrowth::Unbound
+        } else if quantity_bytes(capacity(claim)) >= Some(self.bytes) {
+            ClaimGrowth::Complete
+        } else if !self.equals(requested_storage(claim)) {
+            ClaimGrowth::NotRequested
+        } else if error.is_none() && condition("FileSystemResizePending").is_some() {
+            ClaimGrowth::AwaitsFileSystem
+        } else {
+            ClaimGrowth::AwaitsVolume(error.and_then(|error| text(error, "message")).map(BoundedText::new))
+        }
+    }
+
+    /// Gives this size to a template of the StatefulSet. Returns whether it had another one.
+    pub(crate) fn write_to(&self, set: &mut Value, template: &str) -> bool {
+        let templates = set.pointer_mut("/spec/volumeClaimTemplates").and_then(Value::as_array_mut);
+        let found = templates.into_iter().flatten().find(|found| object_name(found) == template);
+        match found.and_then(|found| found.pointer_mut(STORAGE_REQUEST)) {
+            Some(Value::String(size)) if !self.equals(size) => {
+                size.clone_from(&self.text);
+                true
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Empty if the claim has no volume.
+pub(crate) fn capacity(claim: &Value) -> &str {
+    claim.pointer("/status/capacity/storage").and_then(Value::as_str).unwrap_or_default()
+}
+
+impl FromStr for DiskSize {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let bytes = quantity_bytes(text).filter(|bytes| *bytes >= MIN_BYTES).ok_or("want a size such as 200Gi")?;
+        Ok(Self { text: text.to_owned(), bytes })
+    }
+}
+
+impl fmt::Display for DiskSize {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}

@@ -1,0 +1,241 @@
+//! `kubectl kraftlet enlarge`: gives a larger size to the claims of a cluster, and then to their templates.
+//!
+//! This file does I/O.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use crate::base::Reason;
+use crate::kubernetes::{ApiError, ApiResource, ApiResult, ResourcePath, list, object_name, requested_storage};
+use crate::plugin::life::disk_sizes::{ClaimGrowth, DiskSize, capacity};
+use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
+use crate::plugin::life::recreation::Recreation;
+use crate::program::{CommandError, CommandOutput, Exit};
+use crate::session::{ClusterArgs, ObjectName, StepError};
+use crate::workloads::StatefulSet;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  kubectl kraftlet enlarge events --namespace prod --size 200Gi
+  kubectl kraftlet enlarge events --namespace prod --size 2Ti --pool events-broker
+
+The StorageClass needs allowVolumeExpansion, and disks cannot shrink again. The command restarts no pod. It replaces \
+each StatefulSet by one with the new size, and waits until the claims report it. Afterwards, set the same size in your \
+values or manifests. After an interruption, run it again.
+
+Required permissions: list pods; get configmaps; list and patch persistentvolumeclaims; get, list, create, patch and \
+delete statefulsets; get, create and delete secrets.
+Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub(crate) struct KubectlEnlargeArgs {
+    #[command(flatten)]
+    cluster: NamedClusterArgs,
+    /// The new size of each disk
+    #[arg(long)]
+    size: DiskSize,
+    /// Only this pool, by its StatefulSet or its name in the chart; may be repeated
+    #[arg(long, value_parser = ObjectName::parse_stateful_set)]
+    pool: Vec<String>,
+    /// The name of the volumeClaimTemplate; needed if a pool has several
+    #[arg(long, value_name = "NAME")]
+    claim: Option<String>,
+}
+
+struct Enlargement<'a> {
+    cluster: &'a NamedCluster,
+    size: &'a DiskSize,
+    pools: Vec<PoolDisks>,
+}
+
+/// One claim template of a StatefulSet.
+struct PoolDisks {
+    set: StatefulSet,
+    path: ResourcePath,
+    template: Value,
+}
+
+/// A tool that repairs drift can be faster, and create the StatefulSet with its former size.
+const MAX_RECREATIONS: usize = 3;
+
+pub(crate) fn enlarge(global: &ClusterArgs, args: &KubectlEnlargeArgs) -> Result<CommandOutput, CommandError> {
+    let mut notes = Vec::new();
+    let result = args.cluster.run(global, "enlarge", async |cluster| {
+        if let Some(interrupted) = Recreation::find(cluster).await.map_err(|error| cluster.failure(&error))? {
+            interrupted.complete().await?;
+        }
+        let enlargement = Enlargement { cluster, size: &args.size, pools: select_pools(cluster, args).await? };
+        enlargement.check_sizes(args.pool.is_empty()).await?;
+        cluster.progress.retry_until("changing the claims", async || enlargement.request_sizes().await).await?;
+        notes.push("run the same command again: until then, a StatefulSet may be missing".to_owned());
+        for pool in &enlargement.pools {
+            enlargement.replace_template(pool).await?;
+        }
+        let commit = format!("Set the size to {} in your values or manifests too.", args.size);
+        notes = vec!["run the same command again to continue".to_owned(), commit.clone()];
+        let lines = cluster.progress.retry_until("waiting", async || enlargement.verify().await).await?;
+        lines.iter().chain([&commit]).for_each(|line| cluster.progress.print(line));
+        Ok(())
+    });
+    result.map_err(|error| error.with_notes(notes))
+}
+
+async fn select_pools(cluster: &NamedCluster, args: &KubectlEnlargeArgs) -> Result<Vec<PoolDisks>, CommandError> {
+    let sets = cluster.stateful_sets().await?;
+    let names = Vec::from_iter(sets.iter().map(|set| set.metadata.name.clone()));
+    let mut wanted = Vec::new();
+    for pool in &args.pool {
+        let found = [pool.clone(), format!("{}-{pool}", cluster.name)].into_iter().find(|name| names.contains(name));
+        wanted
+            .push(found.ok_or_else(|| misuse(&format!("there is no pool {pool}; want one of {}", names.join(", "))))?);
+    }
+    let mut pools = Vec::new();
+    for set in sets.into_iter().filter(|set| wanted.is_empty() || wanted.contains(&set.metadata.name)) {
+        let path = ApiResource::STATEFUL_SETS.named(cluster.api.namespace(), &set.metadata.name)?;
+        let manifest = cluster.api.get(&path).await.map_err(|error| cluster.failure(&error))?;
+        // A replacement needs the settings, so their absence has to be found before it begins.
+        let settings = ApiResource::CONFIG_MAPS.named(cluster.api.namespace(), set.config_map().unwrap_or_default())?;
+        cluster.api.get::<Value>(&settings).await.map_err(|error| cluster.failure(&error))?;
+        pools.push(PoolDisks { set, path, template: select_template(&manifest, args.claim.as_deref())?.clone() });
+    }
+    Ok(pools)
+}
+
+fn select_template<'a>(set: &'a Value, wanted: Option<&str>) -> Result<&'a Value, CommandError> {
+    let name = object_name(set);
+    let templates = list(set.get("spec"), "volumeClaimTemplates");
+    match templates {
+        [] => Err(misuse(&format!("StatefulSet {name} has no volumeClaimTemplates"))),
+        [only] if wanted.is_none() => Ok(only),
+        _ => templates.iter().find(|template| Some(object_name(template)) == wanted).ok_or_else(|| {
+            let names = Vec::from_iter(templates.iter().map(object_name)).join(", ");
+            misuse(&format!("StatefulSet {name} has the volumeClaimTemplates {names}; want one of them with --claim"))
+        }),
+    }
+}
+
+impl Enlargement<'_> {
+    /// A size below that of the template corrects a request that the storage could not fulfil.
+    async fn check_sizes(&self, has_all_pools: bool) -> Result<(), CommandError> {
+        let size = self.size;
+        let mut former = BTreeSet::new();
+        for pool in &self.pools {
+            let before = requested_storage(&pool.template);
+            let claims = self.claims_of(pool).await.map_err(|error| self.cluster.failure(&error))?;
+            if size.is_below(before)
+                && let Some((_, claim)) = claims.iter().find(|(_, claim)| size.is_below(capacity(claim)))
+            {
+                let name = object_name(claim);
+                return Err(misuse(&format!("claim {name} has {}, and cannot shrink to {size}", capacity(claim))));
+            }
+            if !size.equals(before) {
+                former.insert(before);
+            }
+        }
+        if has_all_pools && former.len() > 1 {
+            let sizes = self
+                .pools
+                .iter()
+                .map(|pool| format!("{} {}", pool.set.metadata.name, requested_storage(&pool.template)));
+            let sizes = Vec::from_iter(sizes).join(", ");
+            return Err(misuse(&format!(
+                "the pools have different sizes ({sizes}); want --pool for each one to enlarge"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn request_sizes(&self) -> Result<(), StepError> {
+        let api = &self.cluster.api;
+        let patch = json!({"spec": {"resources": {"requests": {"storage": self.size.to_string()}}}});
+        for (_, claim) in self.claims().await? {
+            let name = object_name(&claim);
+            if self.size.growth_of(&claim) != ClaimGrowth::NotRequested {
+                continue;
+            }
+            match api.patch(&ApiResource::CLAIMS.named(api.namespace(), name)?, &patch).await {
+                Err(ApiError::Rejected { code: 403 | 422, message }) => {
+                    let message = format!("claim {name} cannot get {}: {message}", self.size);
+                    let error = CommandError::new(Exit::ActionRequired, Reason::DisksNotEnlarged, message);
+                    let advice = "if its StorageClass cannot have allowVolumeExpansion, add a pool with larger disks, and \
+                                  then remove this one (docs/scaling.md)";
+                    return Err(StepError::Failed(error.with_advice(advice)));
+                }
+                patched => patched?,
+            }
+            self.cluster.progress.print(&format!("claim {name} requests {}", self.size));
+        }
+        Ok(())
+    }
+
+    async fn replace_template(&self, pool: &PoolDisks) -> Result<(), CommandError> {
+        let Self { cluster, size, .. } = self;
+        let name = &pool.set.metadata.name;
+        for _ in 0..MAX_RECREATIONS {
+            let mut manifest = cluster.api.get(&pool.path).await.map_err(|error| cluster.failure(&error))?;
+            if !size.write_to(&mut manifest, object_name(&pool.template)) {
+                cluster.progress.print(&format!("StatefulSet {name} gives {size} to new pods"));
+                return Ok(());
+            }
+            let recreation = Recreation::new(cluster, manifest)?;
+            recreation.begin().await.map_err(|error| cluster.failure(&error))?;
+            recreation.complete().await?;
+        }
+        let message = format!("another program keeps writing StatefulSet {name}; set the size to {size} there first");
+        Err(CommandError::new(Exit::ActionRequired, Reason::DisksNotEnlarged, message))
+    }
+
+    /// Returns a line for each claim. Only a claim with a pod can complete its growth, so only those are awaited.
+    async fn verify(&self) -> Result<Vec<String>, StepError> {
+        // A claim may have been created or bound meanwhile.
+        self.request_sizes().await?;
+        let pods = self.cluster.pods().await?;
+        let mut lines = Vec::new();
+        for (pod, claim) in self.claims().await? {
+            let name = object_name(&claim);
+            let state = format!("claim {name} has {}", capacity(&claim));
+            lines.push(match self.size.growth_of(&claim) {
+                ClaimGrowth::Complete => state,
+                ClaimGrowth::Unbound => {
+                    format!("claim {name} has no volume, and is unchanged; repeat this when it has one")
+                }
+                ClaimGrowth::AwaitsFileSystem if pods.iter().all(|found| found.name() != pod) => {
+                    format!("{state}; its file system grows when {pod} starts")
+                }
+                ClaimGrowth::AwaitsFileSystem => {
+                    let NamedCluster { name: cluster, flags, .. } = self.cluster;
+                    let restart = format!("kubectl kraftlet restart{flags} --cluster {cluster} {pod}");
+                    return Err(
+                        format!("{state}; if its file system does not grow within minutes, run `{restart}`").into()
+                    );
+                }
+                ClaimGrowth::AwaitsVolume(Some(error)) => return Err(format!("{state}: {error}").into()),
+                ClaimGrowth::AwaitsVolume(None) | ClaimGrowth::NotRequested => {
+                    return Err(format!("{state}, and its driver has not enlarged the volume yet").into());
+                }
+            });
+        }
+        Ok(lines)
+    }
+
+    async fn claims(&self) -> ApiResult<Vec<(String, Value)>> {
+        let mut claims = Vec::new();
+        for pool in &self.pools {
+            claims.extend(self.claims_of(pool).await?);
+        }
+        Ok(claims)
+    }
+
+    /// Each with the name of its pod. Those of removed pods count too, because a scale-up uses them again.
+    async fn claims_of(&self, pool: &PoolDisks) -> ApiResult<Vec<(String, Value)>> {
+        let with_pod = |claim: Value| {
+            let pod = pool.set.pod_of_claim(object_name(&claim))?;
+            (object_name(&claim) == format!("{}-{pod}", object_name(&pool.template))).then_some((pod, claim))
+        };
+        Ok(self.cluster.list(ApiResource::CLAIMS).await?.into_iter().filter_map(with_pod).collect())
+    }
+}
+
+fn misuse(message: &str) -> CommandError {
+    CommandError::new(Exit::Usage, Reason::DisksNotEnlarged, message)
+}

@@ -1,0 +1,181 @@
+//! `kubectl kraftlet remove`: deletes the data, the records and the CA of a cluster that is uninstalled.
+//!
+//! This file does I/O.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::Value;
+use tokio::time::sleep;
+
+use crate::base::Reason;
+use crate::diagnosis::ShellQuoted;
+use crate::inject;
+use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, REPLACES_ANNOTATION, annotation, object_name};
+use crate::on_call::{Cell, render_table};
+use crate::plugin::life::claim_owners;
+use crate::plugin::life::leftovers::{CaLocation, Leftovers};
+use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
+use crate::program::{CommandError, CommandOutput, Exit};
+use crate::session::{ClusterArgs, StepError, sets_of_cluster};
+use crate::workloads::StatefulSet;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  helm uninstall events --namespace prod
+  kubectl kraftlet remove events --namespace prod             # only lists what remains
+  kubectl kraftlet remove events --namespace prod --confirm
+
+This cannot be undone. The command refuses while the cluster runs or is only stopped. It also works after the namespace \
+was deleted. After an interruption, run it again.
+
+Required permissions: list pods, statefulsets and persistentvolumeclaims; get and list configmaps and secrets, the latter \
+also in the namespace of the CAs; with --confirm also patch configmaps and secrets, and delete what is listed.
+Exit codes: 0 listed, or removed; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub(crate) struct KubectlRemoveArgs {
+    #[command(flatten)]
+    cluster: NamedClusterArgs,
+    /// Delete what is listed
+    #[arg(long)]
+    confirm: bool,
+    /// The namespace of the CAs; by default the one that the signer has published, or else kraftlet-ca
+    #[arg(long, value_name = "NAMESPACE")]
+    ca_namespace: Option<String>,
+}
+
+/// A signer that has read the CA just before its deletion publishes the trust anchors once more, within milliseconds.
+const SIGNER_DELAY: Duration = Duration::from_secs(1);
+
+/// The garbage collector needs less than a second, unless it has a long queue.
+const COLLECTOR_SECONDS: usize = 10;
+
+pub(crate) fn remove(global: &ClusterArgs, args: &KubectlRemoveArgs) -> Result<CommandOutput, CommandError> {
+    let mut notes = Vec::new();
+    let result = args.cluster.run(global, "remove", async |cluster| {
+        let NamedCluster { name, progress, .. } = cluster;
+        let ca =
+            CaLocation::find(cluster, args.ca_namespace.as_deref()).await.map_err(|error| cluster.failure(&error))?;
+        await_garbage_collector(cluster).await.map_err(|error| cluster.failure(&error))?;
+        let found = progress.retry_until("reading", async || find_unused(cluster, &ca).await).await?;
+        print_list(cluster, &found);
+        let command = format!("{}{} --confirm", cluster.command("remove"), ca.flag());
+        if found.all().next().is_none() {
+            progress.print(&format!(
+                "Found nothing to delete of a cluster {name} in namespace {}.",
+                cluster.api.namespace()
+            ));
+        } else if args.confirm {
+            notes.push(format!("to continue: {command}"));
+            cluster.wait_for_end_of_pods().await?;
+            progress.retry_until("waiting for the deletion", async || delete_all(cluster, &ca).await).await?;
+            progress.print(&format!("Cluster {name} is removed."));
+        } else {
+            progress
+                .print(&format!("Nothing has been changed. To delete all this, which cannot be undone:\n  {command}"));
+        }
+        Ok(())
+    });
+    result.map_err(|error| error.with_notes(notes))
+}
+
+/// `helm uninstall` returns a moment before Kubernetes deletes the pods of its StatefulSets.
+async fn await_garbage_collector(cluster: &NamedCluster) -> ApiResult<()> {
+    for _ in 0..COLLECTOR_SECONDS {
+        let sets: Vec<StatefulSet> = cluster.list(ApiResource::STATEFUL_SETS).await?;
+        let pods = cluster.pods().await?;
+        let mut owners =
+            pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).filter_map(|pod| pod.stateful_set());
+        if owners.all(|owner| sets.iter().any(|set| set.metadata.name == owner.name)) {
+            break;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    Ok(())
+}
+
+fn print_list(cluster: &NamedCluster, found: &Leftovers) {
+    let NamedCluster { name, flags, progress, .. } = cluster;
+    let rows = Vec::from_iter(found.all().map(|one| [Cell::plain(&one.title), Cell::plain(one.content)]));
+    if !rows.is_empty() {
+        progress.print(&render_table(["TO DELETE", "CONTENT"], &rows));
+    }
+    if !found.doubtful_claims.is_empty() {
+        progress.print(&format!(
+            "Kept, because their labels are not those of {name}: {}",
+            found.doubtful_claims.join(", ")
+        ));
+    }
+    if !found.doubtful_claims.is_empty() || (found.claims.is_empty() && !rows.is_empty()) {
+        progress.print(&format!("To include a claim: kubectl label pvc CLAIM {CLUSTER_ANNOTATION}={name}{flags}"));
+    }
+    if !found.claims.is_empty() {
+        progress.print("A volume with the reclaim policy Retain keeps its data after its claim.");
+    }
+    if !found.unchecked.is_empty() {
+        progress.print(&format!("Not checked, for lack of permission: {}", found.unchecked.join(", ")));
+    }
+}
+
+/// Each attempt repeats the checks, because a deployment tool may install the cluster again at any time.
+async fn delete_all(cluster: &NamedCluster, ca: &CaLocation) -> Result<(), StepError> {
+    for leftover in find_unused(cluster, ca).await?.all() {
+        leftover.delete(&cluster.api).await?;
+    }
+    sleep(SIGNER_DELAY).await;
+    let remaining = Leftovers::find(cluster, ca).await?;
+    let titles = Vec::from_iter(remaining.all().map(|leftover| leftover.title.as_str()));
+    if titles.is_empty() { Ok(()) } else { Err(titles.join(", ").into()) }
+}
+
+async fn find_unused(cluster: &NamedCluster, ca: &CaLocation) -> Result<Leftovers, StepError> {
+    let refusal =
+        |message| StepError::Failed(CommandError::new(Exit::ActionRequired, Reason::ClusterStillInstalled, message));
+    if let Some(message) = describe_installation(cluster).await? {
+        return Err(refusal(message));
+    }
+    let mut found = Leftovers::find(cluster, ca).await?;
+    let mut sets: Vec<StatefulSet> = cluster.list(ApiResource::STATEFUL_SETS).await?;
+    sets.retain(|set| set.metadata.deletion_timestamp.is_none());
+    let pods: Vec<Value> = cluster.list(ApiResource::PODS).await?;
+    for claim in &found.claims {
+        if let Some(user) = claim_owners::user_of(&claim.name, &sets, &pods) {
+            return Err(refusal(format!("{user} uses the claim {}; delete it first", claim.name)));
+        }
+    }
+    found.doubtful_claims.retain(|claim| claim_owners::user_of(claim, &sets, &pods).is_none());
+    Ok(found)
+}
+
+/// What shows that the cluster is not uninstalled, and how to do that.
+async fn describe_installation(cluster: &NamedCluster) -> ApiResult<Option<String>> {
+    let NamedCluster { api, name, flags, .. } = cluster;
+    let mut sets = sets_of_cluster(api, name).await?;
+    sets.retain(|set| set.metadata.deletion_timestamp.is_none());
+    let mut pods = cluster.pods().await?;
+    pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
+    let mut settings: Vec<Value> = cluster.list(ApiResource::CONFIG_MAPS).await?;
+    settings.retain(|map| inject::parse_settings(map).is_ok_and(|found| found.name == *name));
+    // Helm does not uninstall the ConfigMap of an interrupted hook.
+    settings.retain(|map| annotation(map, REPLACES_ANNOTATION).is_none());
+    let mut objects = Vec::from_iter(sets.iter().map(|set| format!("statefulset/{}", set.metadata.name)));
+    if sets.is_empty() {
+        objects.extend(pods.iter().map(|pod| format!("pod/{}", pod.name())));
+    }
+    objects.extend(settings.iter().map(|map| format!("configmap/{}", object_name(map))));
+    if objects.is_empty() {
+        return Ok(None);
+    }
+    let is_stopped = pods.is_empty() && !sets.is_empty() && sets.iter().all(|set| set.spec.replicas == 0);
+    let state = if is_stopped { "is only stopped" } else { "is still installed" };
+    let step = match settings.iter().find_map(|map| annotation(map, "meta.helm.sh/release-name")) {
+        Some(release) => {
+            format!("helm uninstall {}{}", ShellQuoted(release), for_helm(flags))
+        }
+        None => format!("kubectl delete {}{flags}", objects.join(" ")),
+    };
+    Ok(Some(format!("cluster {name} {state}; first remove it from git if it is there, or run `{step}`")))
+}
+
+fn for_helm(kubectl_flags: &str) -> String {
+    kubectl_flags.replace(" --context ", " --kube-context ").replace(" --as ", " --kube-as-user ")
+}

@@ -1,0 +1,144 @@
+//! `kubectl kraftlet stop` and `start`: what the chart's value `stopped` does, for any manifests.
+//!
+//! This file does I/O.
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use crate::base::Reason;
+use crate::base::reporting::pluralize;
+use crate::cluster::Pool;
+use crate::kubernetes::{ApiResource, ApiResult, STOPPED_REPLICAS_ANNOTATION};
+use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
+use crate::program::{CommandError, CommandOutput, Exit};
+use crate::session::{ClusterArgs, FieldOwners};
+use crate::state::StoredSettings;
+use crate::workloads::StatefulSet;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  kubectl kraftlet stop events --namespace prod --confirm
+
+Each StatefulSet gets 0 replicas, and an annotation with those that it had. A tool that applies the manifests again \
+starts the cluster; so with the chart, set its value stopped instead. After an interruption, run the command again.
+
+Required permissions: list and delete pods; get configmaps; get, list and patch statefulsets.
+Exit codes: 0 planned, or all pods have ended; 1 may succeed if tried again; 2 a person must change something; \
+64 wrong usage.")]
+pub(crate) struct KubectlStopArgs {
+    #[command(flatten)]
+    cluster: NamedClusterArgs,
+    /// Stop the nodes, instead of listing them
+    #[arg(long)]
+    confirm: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  kubectl kraftlet start events --namespace prod
+
+Each StatefulSet gets the replicas that it had before the stop, including those that an autoscaler had added.
+
+Required permissions: list pods; get configmaps; get, list and patch statefulsets.
+Exit codes: 0 all pods are ready; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+pub(crate) struct KubectlStartArgs {
+    #[command(flatten)]
+    cluster: NamedClusterArgs,
+}
+
+pub(crate) fn stop(global: &ClusterArgs, args: &KubectlStopArgs) -> Result<CommandOutput, CommandError> {
+    args.cluster.run(global, "stop", async |cluster| {
+        let sets = cluster.stateful_sets().await?;
+        let running = Vec::from_iter(sets.iter().filter(|set| set.spec.replicas > 0));
+        for set in &running {
+            // The webhook refuses each change of a pool that is being removed. No other pool may have stopped by then.
+            pool_of(cluster, set).await?;
+            let nodes = pluralize(set.spec.replicas as usize, "node");
+            cluster.progress.print(&format!("StatefulSet {} has {nodes} to stop", set.metadata.name));
+        }
+        if !args.confirm {
+            let command = cluster.command("stop");
+            cluster.progress.print(&format!("Nothing has been changed. To proceed:\n  {command} --confirm"));
+            return Ok(());
+        }
+        for set in running {
+            scale(cluster, set, 0, set.spec.replicas.to_string().into()).await?;
+        }
+        delete_pods(cluster).await.map_err(|error| cluster.failure(&error))?;
+        cluster.wait_for_end_of_pods().await?;
+        let command = cluster.command("start");
+        cluster.progress.print(&format!("Cluster {} is stopped. To start it:\n  {command}", cluster.name));
+        Ok(())
+    })
+}
+
+pub(crate) fn start(global: &ClusterArgs, args: &KubectlStartArgs) -> Result<CommandOutput, CommandError> {
+    args.cluster.run(global, "start", async |cluster| {
+        let mut wanted = 0;
+        for set in cluster.stateful_sets().await? {
+            let replicas = match set.node_count() {
+                // It was scaled down by hand.
+                0 => pool_of(cluster, &set).await?.ordinals().len(),
+                count => count as usize,
+            };
+            if set.spec.replicas == 0 {
+                scale(cluster, &set, replicas, Value::Null).await?;
+            }
+            wanted += replicas;
+        }
+        let are_ready = async || {
+            let pods = cluster.pods().await?;
+            let ready = pods.iter().filter(|pod| pod.is_ready() && pod.metadata.deletion_timestamp.is_none()).count();
+            if ready >= wanted { Ok(()) } else { Err(format!("{ready} of {wanted} are ready").into()) }
+        };
+        let doctor = format!("kubectl kraftlet doctor{} --cluster {}", cluster.flags, cluster.name);
+        cluster
+            .progress
+            .retry_until("waiting for pods", are_ready)
+            .await
+            .map_err(|error| error.with_advice(&doctor))?;
+        cluster.progress.print(&format!("All pods of cluster {} are ready.", cluster.name));
+        Ok(())
+    })
+}
+
+async fn pool_of(cluster: &NamedCluster, set: &StatefulSet) -> Result<Pool, CommandError> {
+    let name = &set.metadata.name;
+    let config_map = set.config_map().unwrap_or_default();
+    let pools = StoredSettings::read(&cluster.api, config_map).await?.map(|settings| settings.cluster.pools);
+    pools.into_iter().flatten().find(|pool| pool.stateful_set == *name).ok_or_else(|| {
+        let message = format!(
+            "ConfigMap {config_map} has no valid settings with the pool {name}; restore them, or complete the removal of \
+             that StatefulSet"
+        );
+        CommandError::new(Exit::ActionRequired, Reason::SettingsMissing, message)
+    })
+}
+
+/// If an autoscaler has just added a broker, the webhook checks this as a scale-down to `stopped_replicas`.
+async fn scale(
+    cluster: &NamedCluster,
+    set: &StatefulSet,
+    replicas: usize,
+    stopped_replicas: Value,
+) -> Result<(), CommandError> {
+    let api = &cluster.api;
+    let path = ApiResource::STATEFUL_SETS.named(api.namespace(), &set.metadata.name)?;
+    let metadata = json!({"annotations": {STOPPED_REPLICAS_ANNOTATION: stopped_replicas}});
+    let owners = FieldOwners::read(api, &path).await;
+    let patched = api.patch(&path, &json!({"metadata": metadata, "spec": {"replicas": replicas}})).await;
+    patched.map_err(|error| cluster.failure(&error))?;
+    owners.restore(api, &path).await;
+    Ok(())
+}
+
+/// With `OrderedReady`, Kubernetes would delete one pod after the other, and each node would wait for the one before it.
+async fn delete_pods(cluster: &NamedCluster) -> ApiResult<()> {
+    for pod in cluster.pods().await?.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
+        match cluster.api.delete(&ApiResource::PODS.named(cluster.api.namespace(), pod.name())?, &json!({})).await {
+            Err(error) if error.is_not_found() => {}
+            deleted => deleted?,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,207 @@
+//! `stop`, `start`, `enlarge` and `remove`, and `status` and `doctor` without pods, with a fake API server.
+
+use serde_json::{Value, json};
+
+use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::plugin::{CONFIG_MAP, PODS, PROXY_SCRIPT, STATEFUL_SET, cluster, run_plugin};
+
+const CLAIMS: &str = "/api/v1/namespaces/prod/persistentvolumeclaims";
+const SECRETS: &str = "/api/v1/namespaces/prod/secrets";
+const CAS: &str = "/api/v1/namespaces/kraftlet-ca/secrets";
+const STATE: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-state";
+const TRUST: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-trust";
+
+fn stateful_set(name: &str, size: &str) -> Value {
+    let pod = json!({"annotations": {"kraftlet.dev/inject": "true", "kraftlet.dev/cluster": "events"}});
+    let claim = json!({"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": size}}}});
+    json!({
+        "metadata": {
+            "name": name, "namespace": "prod", "uid": "x", "generation": 4, "annotations": {"team": "a"},
+            "labels": {"app": "events"}, "managedFields": [{"manager": "helm", "operation": "Apply"}],
+        },
+        "spec": {"replicas": 2, "template": {"metadata": pod}, "volumeClaimTemplates": [claim]},
+    })
+}
+
+fn put(proxied: &FakeCluster, collection: &str, name: &str, labels: &Value) {
+    let metadata = json!({"name": name, "namespace": collection.split('/').nth(4), "labels": labels});
+    proxied.objects.put(&format!("{collection}/{name}"), json!({"metadata": metadata}));
+}
+
+fn names(proxied: &FakeCluster, collection: &str) -> Vec<Value> {
+    proxied.objects.objects_below(collection).iter().map(|object| object["metadata"]["name"].clone()).collect()
+}
+
+fn set_claim_status(proxied: &FakeCluster, status: &Value) {
+    for name in ["data-events-0", "data-events-1"] {
+        proxied.objects.edit(&format!("{CLAIMS}/{name}"), |claim| claim["status"] = status.clone());
+    }
+}
+
+/// Two running pods with disks of 10Gi.
+fn installed() -> FakeCluster {
+    let proxied = cluster();
+    proxied.objects.put(STATEFUL_SET, stateful_set("events", "10Gi"));
+    proxied.objects.edit(CONFIG_MAP, |settings| settings["metadata"]["name"] = json!("events"));
+    for name in ["data-events-0", "data-events-1"] {
+        put(&proxied, CLAIMS, name, &json!({"app": "events", "pool": "events"}));
+    }
+    set_claim_status(&proxied, &json!({"capacity": {"storage": "10Gi"}}));
+    proxied
+}
+
+#[track_caller]
+fn check(proxied: &FakeCluster, line: &str, want_code: i32, want: &str) {
+    let (code, printed, failed) = run_plugin(proxied, PROXY_SCRIPT, line);
+    let output = printed + &failed;
+    assert!(code == want_code && output.contains(want), "{line}: exit code {code}: {output}");
+}
+
+#[test]
+fn stopped_cluster_differs_from_one_that_lacks_its_pods() {
+    let proxied = installed();
+    proxied.objects.edit(STATEFUL_SET, |set| set["spec"]["replicas"] = json!(5));
+    check(&proxied, "stop events", 0, "kubectl kraftlet stop events --namespace prod --confirm");
+    assert_eq!(names(&proxied, PODS).len(), 2);
+    for _ in 0..2 {
+        check(&proxied, "stop events --confirm", 0, "Cluster events is stopped");
+    }
+    check(&proxied, "status", 0, "is stopped; to start it, run `kubectl kraftlet start events --namespace prod`");
+    check(&proxied, "status -o json", 0, r#""stopped": true"#);
+    check(&proxied, "status -A", 0, "events   stopped");
+    check(&proxied, "doctor", 0, "ClusterStopped");
+    check(&proxied, "restart", 64, "ClusterStopped");
+
+    check(&proxied, "start events --timeout 1s", 1, "0 of 5 are ready");
+    proxied.objects.put("/api/v1/namespaces/prod/events/one", json!({"message": "minimum cpu usage is 50m"}));
+    check(&proxied, "status", 1, "StatefulSet events has 0 pods; want 5");
+    check(&proxied, "status -A", 1, "PodsMissing");
+    check(&proxied, "doctor", 1, "minimum cpu usage is 50m");
+}
+
+#[test]
+fn one_stopped_pool_is_a_fault() {
+    let proxied = installed();
+    let mut pool = stateful_set("events-broker", "10Gi");
+    pool["metadata"]["uid"] = json!("y");
+    pool["metadata"]["annotations"]["kraftlet.dev/stopped-replicas"] = json!("2");
+    pool["spec"]["replicas"] = json!(0);
+    proxied.objects.put(&format!("{STATEFUL_SET}-broker"), pool);
+    check(&proxied, "status", 1, "StatefulSet events-broker is stopped, but its cluster is not");
+}
+
+#[test]
+fn enlarge_reports_only_the_sizes_that_claims_have() {
+    let proxied = installed();
+    let line = "enlarge events --size 20Gi --timeout 1s";
+    check(&proxied, line, 1, "claim data-events-0 has 10Gi, and its driver has not enlarged the volume yet");
+    let pending = json!({"capacity": {"storage": "10Gi"}, "conditions": [{"type": "FileSystemResizePending"}]});
+    set_claim_status(&proxied, &pending);
+    check(&proxied, line, 1, "`kubectl kraftlet restart --namespace prod --cluster events events-0`");
+    check(&proxied, "stop events --confirm", 0, "");
+    check(&proxied, line, 0, "has 10Gi; its file system grows when events-1 starts");
+    set_claim_status(&proxied, &json!({"capacity": {"storage": "20Gi"}}));
+    check(&proxied, line, 0, "claim data-events-1 has 20Gi");
+    let mut deletions = proxied.deletions.lock().unwrap().clone();
+    deletions.retain(|(path, _)| path == STATEFUL_SET);
+    assert_eq!(Vec::from_iter(deletions.iter().map(|(_, options)| &options["propagationPolicy"])), ["Orphan"]);
+}
+
+#[test]
+fn interrupted_enlargement_brings_the_stateful_set_back() {
+    for was_deleted in [false, true] {
+        let proxied = installed();
+        set_claim_status(&proxied, &json!({"capacity": {"storage": "20Gi"}}));
+        proxied.objects.set_writes_until_outage(Some(1));
+        check(&proxied, "enlarge events --size 20Gi", 1, "run the same command again");
+        proxied.objects.set_writes_until_outage(None);
+        if was_deleted {
+            proxied.objects.remove(STATEFUL_SET);
+        }
+        check(&proxied, "enlarge events --size 20Gi", 0, "StatefulSet events gives 20Gi to new pods");
+        let found = proxied.objects.get(STATEFUL_SET).unwrap();
+        for part in ["/spec", "/metadata/labels", "/metadata/annotations", "/metadata/managedFields"] {
+            assert_eq!(found.pointer(part), stateful_set("events", "20Gi").pointer(part));
+        }
+        assert!(names(&proxied, SECRETS).is_empty());
+    }
+}
+
+#[test]
+fn refused_enlargement_keeps_the_stateful_sets() {
+    let proxied = installed();
+    proxied.objects.put(&format!("{STATEFUL_SET}-controller"), stateful_set("events-controller", "1Gi"));
+    proxied.objects.set_refusal(&format!("{CLAIMS}/data-events-0"), 403, "the class does not support resize");
+    check(&proxied, "enlarge events --size 20", 64, "want a size such as 200Gi");
+    check(&proxied, "enlarge events --size 5Gi", 64, "cannot shrink to 5Gi");
+    check(&proxied, "enlarge events --size 20Gi", 64, "(events 10Gi, events-controller 1Gi); want --pool");
+    check(&proxied, "enlarge events --size 20Gi --pool broker", 64, "want one of events, events-controller");
+    check(&proxied, "enlarge events --size 20Gi --claim logs", 64, "has the volumeClaimTemplates data");
+    check(&proxied, "enlarge events --size 20Gi --pool events", 2, "the class does not support resize");
+    check(&proxied, "enlarge orders --size 20Gi", 64, "ClusterNotFound");
+    assert!(proxied.deletions.lock().unwrap().is_empty());
+    check(&proxied, "enlarge events --size 2Gi --pool controller", 0, "StatefulSet events-controller gives 2Gi");
+}
+
+#[test]
+fn remove_refuses_until_nothing_uses_the_disks() {
+    let proxied = installed();
+    let line = "remove events --confirm";
+    check(&proxied, line, 2, "`kubectl delete statefulset/events configmap/events --namespace prod`");
+    check(&proxied, "stop events --confirm", 0, "");
+    check(&proxied, line, 2, "cluster events is only stopped");
+    proxied.objects.remove(STATEFUL_SET);
+    proxied
+        .objects
+        .edit(CONFIG_MAP, |map| map["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "shop"}));
+    check(&proxied, line, 2, "`helm uninstall shop --namespace prod`");
+    proxied.objects.remove(CONFIG_MAP);
+    let pod = format!("{PODS}/copy");
+    let volumes = json!([{"persistentVolumeClaim": {"claimName": "data-events-1"}}]);
+    proxied.objects.put(&pod, json!({"metadata": {"name": "copy"}, "spec": {"volumes": volumes}}));
+    check(&proxied, line, 2, "pod copy uses the claim data-events-1");
+    proxied.objects.remove(&pod);
+    proxied.objects.set_refusal(CAS, 403, "no permission");
+    check(&proxied, "remove events --ca-namespace kraftlet-ca --confirm", 2, "no permission");
+    assert_eq!(names(&proxied, CLAIMS).len(), 2);
+    check(&proxied, line, 0, "Not checked, for lack of permission: Secrets in kraftlet-ca");
+    assert!(names(&proxied, CLAIMS).is_empty());
+}
+
+#[test]
+fn remove_deletes_nothing_of_another_cluster() {
+    let proxied = FakeCluster::default();
+    for (name, labels) in [
+        ("data-events-7", json!({"app": "events"})),
+        ("data-events-broker-0", json!({"app": "events", "role": "broker"})),
+        ("more-events-big-0", json!({"app": "events", "pool": "events-big"})),
+        ("disk-kafka-0", json!({"kraftlet.dev/cluster": "events"})),
+        ("data-events-db-0", json!({"app": "events"})),
+        ("data-events-eu-0", json!({"app": "events-eu", "pool": "events-eu"})),
+    ] {
+        put(&proxied, CLAIMS, name, &labels);
+    }
+    for name in ["events-client-shop", "events-node-tls"] {
+        put(&proxied, SECRETS, name, &json!({"kraftlet.dev/cluster": "events"}));
+    }
+    for (index, (namespace, name)) in [("prod", "events"), ("prod", "events.eu"), ("test", "events")].iter().enumerate()
+    {
+        put(&proxied, CAS, &format!("{namespace}.{name}"), &json!({}));
+        let labels = json!({"kraftlet.dev/former-namespace": namespace, "kraftlet.dev/former-cluster": name});
+        put(&proxied, CAS, &format!("former-ca-{index}"), &labels);
+    }
+    proxied.objects.put(STATE, json!({"data": {"events.identity.json": "", "events.eu.identity.json": ""}}));
+    proxied.objects.put(TRUST, json!({"data": {"events.crt": "", "events.roots.pem": "", "events.eu.crt": ""}}));
+    let before = proxied.objects.objects_below("/api");
+    check(&proxied, "remove events", 0, "not those of events: data-events-db-0, data-events-eu-0");
+    check(&proxied, "remove events.identity --confirm", 0, "Found nothing");
+    assert_eq!(proxied.objects.objects_below("/api"), before);
+
+    check(&proxied, "remove events --confirm", 0, "Cluster events is removed");
+    assert_eq!(names(&proxied, CLAIMS), ["data-events-db-0", "data-events-eu-0"]);
+    assert_eq!(names(&proxied, SECRETS), ["events-node-tls"]);
+    assert_eq!(names(&proxied, CAS), ["former-ca-1", "former-ca-2", "prod.events.eu", "test.events"]);
+    assert_eq!(proxied.objects.get(STATE).unwrap()["data"], json!({"events.eu.identity.json": ""}));
+    assert_eq!(proxied.objects.get(TRUST).unwrap()["data"], json!({"events.eu.crt": ""}));
+    check(&proxied, "remove events --confirm", 0, "Found nothing");
+}
