@@ -51,7 +51,7 @@
 //! | [`certificates`] | certificate sources, preflight checks, installation, renewal and CA rotation |
 //! | [`reload`] | the TLS channels of a node, how they reload their stores, and how a reload is verified |
 //! | [`clients`] | the clients that the nodes have seen |
-//! | [`state`] | the stored records of a cluster: its identity, its revocations, and its last recovery |
+//! | [`state`] | the stored records of a cluster: its identity, revocations and last recovery, and the ends of its logs |
 //! | [`quorum`] | observations of controllers, brokers and partitions, their evaluation, and whether a node may stop |
 //! | [`health`] | the snapshot of a node, and its probes, metrics and status |
 //! | [`agent_api`] | the agent's HTTP routes, orders, server, client and page |
@@ -106,7 +106,7 @@
 //!    after its cluster is uninstalled (`src/plugin/life`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
-//!    (`src/storage/broker_disk.rs`).
+//!    (`src/storage/broker_disk.rs`). A disk that is known to be outdated waits as well (`src/storage/outdated_disk.rs`).
 //! 4. Keys and passwords are never logged, and never in `server.properties` or on a command line.
 //! 5. Key and chain are in one file, which is replaced by a rename. So Kafka never reads the key of one leaf with the
 //!    chain of another.

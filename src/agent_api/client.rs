@@ -31,7 +31,7 @@ use crate::health::{
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
 use crate::quorum::{PeerShutdownPhase, REMEDIES};
-use crate::state::RevocationList;
+use crate::state::{LogEnds, MAX_LOG_ENDS_BYTES, RevocationList};
 
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]
@@ -164,6 +164,11 @@ pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Resul
 pub async fn fetch_formation(target: &AgentTarget, deadline: Instant) -> Result<FormationReport, AgentError> {
     let request = AgentRequest { prefers_minimal: true, max_bytes: MAX_PEER_BYTES, ..AgentRequest::get("/v1/status") };
     fetch(target, request, health::parse_formation, deadline).await
+}
+
+pub async fn fetch_log_ends(target: &AgentTarget, deadline: Instant) -> Result<LogEnds, AgentError> {
+    let request = AgentRequest { max_bytes: MAX_LOG_ENDS_BYTES, ..AgentRequest::get(routes::LOG_ENDS_PATH) };
+    fetch(target, request, health::parse_log_ends, deadline).await
 }
 
 /// Reads from the read port of another agent what matters in a CA rotation.

@@ -39,6 +39,7 @@ pub(crate) enum HttpRoute {
     Status,
     /// The part of the status that another agent needs before a stop.
     PeerStatus,
+    LogEnds,
     Metrics,
     OrderStatus(u64),
     /// One of [`OrderKind::PATHS`].
@@ -68,8 +69,9 @@ pub struct HostNames {
 pub(crate) enum RouteRefusal {
     #[error(
         "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, \
-         /v1/safe-to-stop, /v1/safe-to-remove and /metrics, the orders port {PRESTOP_PATH}, {}, {CLIENTS_PATH}, \
-         {REVOCATIONS_PATH}, {REVOKE_PATH}, {RECOVERY_PATH} and {ORDERS_PATH}<number>, and both {SCALE_DOWN_PATH}",
+         /v1/safe-to-stop, /v1/safe-to-remove, {LOG_ENDS_PATH} and /metrics, the orders port {PRESTOP_PATH}, {}, \
+         {CLIENTS_PATH}, {REVOCATIONS_PATH}, {REVOKE_PATH}, {RECOVERY_PATH} and {ORDERS_PATH}<number>, and both \
+         {SCALE_DOWN_PATH}",
         OrderKind::PATHS.join(", ")
     )]
     NotFound,
@@ -95,6 +97,7 @@ pub(crate) const PREFER_MINIMAL: &str = "return=minimal";
 
 pub const PRESTOP_PATH: &str = "/v1/prestop";
 pub(crate) const RECOVERY_PATH: &str = "/v1/recovery";
+pub(crate) const LOG_ENDS_PATH: &str = "/v1/log-ends";
 pub(crate) const ORDERS_PATH: &str = "/v1/orders/";
 
 impl HostNames {
@@ -172,6 +175,7 @@ pub(crate) fn route(
             ("GET", HttpRoute::PeerStatus)
         }
         (AgentPort::Read, "/v1/status") => ("GET", HttpRoute::Status),
+        (AgentPort::Read, LOG_ENDS_PATH) => ("GET", HttpRoute::LogEnds),
         (AgentPort::Read, "/metrics") => ("GET", HttpRoute::Metrics),
         (AgentPort::Read, _) => {
             let probe = Probe::ALL.into_iter().find(|probe| probe.path() == path);

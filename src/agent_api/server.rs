@@ -174,6 +174,9 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
         Ok(HttpRoute::PeerStatus) => {
             response(StatusCode::OK, "application/json", health::render_peer_status(&snapshots.borrow()))
         }
+        Ok(HttpRoute::LogEnds) => {
+            response(StatusCode::OK, "application/json", health::render_log_ends(&snapshots.borrow()))
+        }
         Ok(HttpRoute::Metrics) => {
             let (resident_bytes, durations) = (resident_bytes(), server.probe_durations.clone());
             let text = health::render_metrics(&snapshots.borrow(), SystemTime::now(), resident_bytes, durations);

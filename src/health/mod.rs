@@ -35,8 +35,8 @@ pub use snapshot::{
     RenewalPhase, Snapshot, UnfinishedChanges,
 };
 pub use status_document::{
-    DocumentError, MAX_BYTES, StopReport, order_to_json, parse_order, parse_status, parse_stop, parse_stop_report,
-    render_document, render_removal, render_stop, render_stop_at, status_to_json,
+    DocumentError, MAX_BYTES, StopReport, order_to_json, parse_log_ends, parse_order, parse_status, parse_stop,
+    parse_stop_report, render_document, render_log_ends, render_removal, render_stop, render_stop_at, status_to_json,
 };
 pub use watchdog::Watchdog;
 

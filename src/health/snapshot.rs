@@ -23,6 +23,7 @@ use crate::quorum::{
     BrokerEvaluation, ControllerEvaluation, ListenerPort, PeerLink, QuorumEvaluation, StartupProgress, StopDecision,
 };
 use crate::reload::{ChannelName, LeafStatus, NodeClient};
+use crate::state::LogPosition;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -71,6 +72,9 @@ pub struct Snapshot {
     /// Only the agent of the first broker has this, and only for its own probe.
     #[serde(skip)]
     pub members: Option<ClusterMembers>,
+    /// How far the running nodes have the metadata log on their disks. It has a route of its own.
+    #[serde(skip)]
+    pub log_ends: BTreeMap<NodeId, LogPosition>,
     /// Those that the agent sees. An older agent reports none.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
@@ -387,6 +391,7 @@ impl Snapshot {
             rack: None,
             bootstrap_address: None,
             members: None,
+            log_ends: BTreeMap::new(),
             log_dirs: Vec::new(),
             unfinished: UnfinishedChanges::default(),
             access: None,

@@ -18,6 +18,7 @@ use crate::deprecated::{ORDER_KEYS, RenamedKey, STATUS_KEYS, STOP_KEYS};
 use crate::health::order::OrderStatus;
 use crate::health::snapshot::Snapshot;
 use crate::quorum::StopDecision;
+use crate::state::LogEnds;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -93,6 +94,15 @@ pub fn parse_stop(bytes: &[u8]) -> Result<Result<(), BoundedText>, DocumentError
 
 pub fn parse_stop_report(bytes: &[u8]) -> Result<StopReport, DocumentError> {
     from_json_bytes(bytes, STOP_KEYS)
+}
+
+pub fn render_log_ends(snapshot: &Snapshot) -> String {
+    let cluster_id = snapshot.node.cluster_id.as_ref().map(ToString::to_string).unwrap_or_default();
+    LogEnds::new(cluster_id, snapshot.log_ends.clone()).encode()
+}
+
+pub fn parse_log_ends(bytes: &[u8]) -> Result<LogEnds, DocumentError> {
+    LogEnds::decode(bytes).map_err(DocumentError)
 }
 
 /// `old_keys` are those that an old agent has in this document instead of the current ones.

@@ -4,6 +4,7 @@
 
 mod peers;
 mod broker_queries;
+mod outdated_disk;
 mod storage;
 mod advice;
 mod explain;
@@ -161,7 +162,11 @@ fn plan(
     if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
         return Err(plan.err().into_iter().fold(error, CommandError::combine));
     }
-    let plan = plan?;
+    let mut plan = plan?;
+    if let Some(cause) = recovery.outdated_cause() {
+        let peers = peers::Peers::new(inputs, client, &certificates)?;
+        plan.notes.push(outdated_disk::check(inputs, &peers, &cause)?);
+    }
     node::check_first_start(inputs, &plan)?;
     let mut errors = Vec::new();
     certificates.extend(successes(creating_ca.iter().map(CertificateProvisioner::fetch_and_check), &mut errors));

@@ -9,6 +9,7 @@ mod voters;
 mod peer_links;
 mod controller_reachability;
 mod high_watermark;
+mod durable_ends;
 mod history;
 mod visibility;
 mod quorum_state;
@@ -33,6 +34,7 @@ mod stop_tests;
 mod scenarios;
 
 pub use conditions::{REMEDIES, STATUS, condition_with_remedy, quorum_conditions};
+pub use durable_ends::DurableEnds;
 pub use evaluator::{QuorumEvaluator, describe_disagreement};
 pub use history::{QuorumHistory, RejectingController};
 pub use joint_stop::{JointStop, PeerPresences};

@@ -3,7 +3,7 @@
 //! The leader's own row has the time of the response, so only differences of timestamps are used. They have been corrected
 //! for steps of the leader's clock ([`crate::quorum::fetch_times`]).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::kafka::{NodeId, QuorumInfo, ReplicaState};
@@ -27,6 +27,8 @@ pub struct LeaderReport {
     pub own_log_end_offset: Option<i64>,
     /// The voters and observers that have fetched within the session timeout, and the leader.
     pub running: BTreeSet<NodeId>,
+    /// The ends of the logs of the leader, and of the nodes that have fetched within the fetch timeout.
+    pub fetched: BTreeMap<NodeId, i64>,
 }
 
 impl LeaderReport {
@@ -53,7 +55,12 @@ impl LeaderReport {
             own_observer: None,
             own_log_end_offset: own_row.and_then(|(row, _)| row.log_end_offset),
             running: BTreeSet::new(),
+            fetched: BTreeMap::new(),
         };
+        let is_fetching =
+            |row| report.evaluate_replica(row, now_ms, config.fetch_timeout).status != VoterStatus::Silent;
+        let fetching = rows().filter(|row| is_fetching(*row));
+        report.fetched = fetching.filter_map(|row| Some((row.replica_id, row.log_end_offset?))).collect();
         let replicas = rows().map(|row| report.evaluate_replica(row, now_ms, config.session_timeout));
         let running = replicas.filter(|replica| replica.status != VoterStatus::Silent);
         report.running = running.map(|replica| replica.node_id).collect();

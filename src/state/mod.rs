@@ -1,5 +1,5 @@
-//! What kraftlet records about a cluster: its revoked certificates, the record of a recovery, and its identity if the
-//! settings have no `clusterId`.
+//! What kraftlet records about a cluster: its revoked certificates, the record of a recovery, the ends of its metadata
+//! logs, and its identity if the settings have no `clusterId`.
 //!
 //! Deployment tools delete, rename, replace and roll back the objects of their manifests. So these records are in the
 //! ConfigMap `kraftlet-state`, which no manifest contains, with one key for each cluster and record. The pods mount
@@ -15,6 +15,7 @@
 //! ```
 
 mod recovery_record;
+mod log_ends;
 mod revocation_list;
 mod records;
 mod config_maps;
@@ -22,9 +23,10 @@ mod config_maps;
 pub(crate) mod testing;
 
 pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
+pub use log_ends::{LOG_ENDS_KEY, LogEnds, MAX_LOG_ENDS_BYTES};
 pub use records::{
-    ConfigMapData, STATE_CONFIG_MAP, StateRecord, identity_file, identity_key, lost_records, steps_to_start_anew,
-    volume_source,
+    ConfigMapData, STATE_CONFIG_MAP, StateRecord, command_to_accept_disks, identity_file, identity_key, log_ends_file,
+    lost_records, steps_to_start_anew, volume_source,
 };
 pub use recovery_record::{LogPosition, MAX_RECORD_BYTES, RECOVERY_KEY, RecoveryRecord};
 pub(crate) use recovery_record::{RecoveryPreparation, RecoveryStage, SeedPlan, StartedRecovery};

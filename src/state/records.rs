@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY};
 use crate::kafka::ClusterId;
+use crate::state::log_ends::LOG_ENDS_KEY;
 use crate::state::recovery_record::{RECOVERY_KEY, RecoveryRecord};
 use crate::state::revocation_list::{REVOCATIONS_KEY, RevocationList};
 
@@ -89,10 +90,10 @@ impl StateRecord {
     }
 }
 
-/// The source of a projected volume with the records of a cluster. Most clusters have none.
+/// The source of a projected volume with the records of a cluster. Any of them may be missing.
 pub fn volume_source(cluster: &str) -> Value {
     let item = |name: &str| json!({"key": format!("{cluster}.{name}"), "path": format!("{STATE_FOLDER}/{name}")});
-    let names = [REVOCATIONS_KEY, RECOVERY_KEY, IDENTITY_KEY];
+    let names = [REVOCATIONS_KEY, RECOVERY_KEY, IDENTITY_KEY, LOG_ENDS_KEY];
     json!({"configMap": {"name": STATE_CONFIG_MAP, "optional": true, "items": names.map(item)}})
 }
 
@@ -110,6 +111,22 @@ pub fn steps_to_start_anew(namespace: Option<&str>, cluster: &str) -> String {
 /// Where a pod with this settings file has that record.
 pub fn identity_file(settings: &Path) -> PathBuf {
     settings.with_file_name(STATE_FOLDER).join(IDENTITY_KEY)
+}
+
+pub(crate) fn log_ends_key(cluster: &str) -> String {
+    format!("{cluster}.{LOG_ENDS_KEY}")
+}
+
+/// Where a pod with this settings file has the ends of the metadata logs.
+pub fn log_ends_file(settings: &Path) -> PathBuf {
+    settings.with_file_name(STATE_FOLDER).join(LOG_ENDS_KEY)
+}
+
+/// The command after which no present disk counts as outdated. The webhook records each node again when it runs.
+pub fn command_to_accept_disks(namespace: Option<&str>, cluster: &str) -> String {
+    let flag = namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
+    let patch = json!({"data": {log_ends_key(cluster): null}});
+    format!("kubectl patch configmap {STATE_CONFIG_MAP}{flag} --type merge -p '{patch}'")
 }
 
 /// The records that would lose something if the pods had the settings `after` instead of `before`.

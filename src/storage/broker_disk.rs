@@ -122,15 +122,15 @@ impl LostReplicas {
         self.by_leader.keys().copied().collect()
     }
 
-    fn evaluate(&self) -> Result<String, StorageRefusal> {
-        let source = self.source;
+    pub(crate) fn has_leaderless(&self) -> bool {
+        !self.leaderless.is_empty()
+    }
+
+    /// Why Kafka could elect a replica of this broker. `election_advice` follows the partitions without a leader.
+    pub(crate) fn risks(&self, election_advice: &str) -> Option<String> {
         let mut risks = Vec::new();
-        if !self.leaderless.is_empty() {
-            risks.push(format!(
-                "no leader for {}; start the other brokers, and if all run, elect one of them with \
-                 kafka-leader-election.sh --election-type unclean",
-                self.leaderless
-            ));
+        if self.has_leaderless() {
+            risks.push(format!("no leader for {}{election_advice}", self.leaderless));
         }
         if !self.still_in_sync.is_empty() {
             risks.push(format!("this broker as still in sync for {}; wait until it is fenced", self.still_in_sync));
@@ -139,10 +139,15 @@ impl LostReplicas {
         if let Some((leader, names)) = silent.next() {
             risks.push(format!("leader {leader} for {names}, which does not respond"));
         }
-        if !risks.is_empty() {
-            let risks = risks.join("; it also reports ");
-            let message =
-                format!("Kafka could elect its empty replicas: broker {source} reports {risks}; {ACCEPT_LOSS}");
+        (!risks.is_empty()).then(|| format!("broker {} reports {}", self.source, risks.join("; it also reports ")))
+    }
+
+    fn evaluate(&self) -> Result<String, StorageRefusal> {
+        let source = self.source;
+        let advice = "; start the other brokers, and if all run, elect one of them with kafka-leader-election.sh \
+                      --election-type unclean";
+        if let Some(risks) = self.risks(advice) {
+            let message = format!("Kafka could elect its empty replicas: {risks}; {ACCEPT_LOSS}");
             return Err(StorageRefusal::retryable(Reason::EmptyDiskPartitionsAtRisk, message));
         }
         let count: usize = self.by_leader.values().map(|names| names.count).sum();

@@ -32,8 +32,7 @@
 //! No rule on a single node can detect these cases:
 //! * The settings still have `formed: false`, and no other node has run with a leader since its start. The cluster is
 //!   then taken for a new one. Any leader, controller with committed metadata or serving broker overrides the settings.
-//! * A volume was restored from an old snapshot. Its log is only outdated, and Kafka treats it like that of a voter
-//!   that was down.
+//! * A volume was restored from an old snapshot. That takes a record elsewhere ([`crate::storage::outdated_disk`]).
 //! * A log segment was truncated to zero bytes and not deleted. This looks like the first start of a killed Kafka.
 //! * `quorum-state` was deleted beside an intact log. The voter may vote twice in one epoch; `plan` adds a note.
 //! * Two dynamic quorums were formed with different voters. Before the first start, `plan` compares the voters in the

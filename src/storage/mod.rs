@@ -9,6 +9,7 @@ mod quorum_query;
 mod holders;
 mod empty_disk;
 mod broker_disk;
+mod outdated_disk;
 mod inspect;
 mod layout;
 mod metadata_dir;
@@ -31,6 +32,7 @@ pub use observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
     ObservedStorage, ProcessUser, WriteAccess,
 };
+pub use outdated_disk::{OutdatedDiskRisk, check_outdated_broker, check_outdated_voter};
 pub use plan::{DirectoryType, LogDirOutcome, PlannedLogDir, StoragePlan, plan_storage};
 pub use quorum_query::{
     LeaderResponse, QuorumQueryError, QuorumQueryResponse, has_leader, is_only_new_voter, leader, render_responses,

@@ -25,6 +25,7 @@ use crate::webhook::companion_deletions::CompanionDeletions;
 use crate::webhook::disruptions::checks::{DisruptionChecks, InjectionInputs};
 use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::identities::FormingClusters;
+use crate::webhook::log_end_recorder::LogEndRecorder;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
 use crate::webhook::review_paths::{
@@ -68,6 +69,7 @@ pub struct Webhook {
     disruption_checks: DisruptionChecks,
     zone_copier: ZoneCopier,
     forming_clusters: FormingClusters,
+    log_ends: LogEndRecorder,
     pub metrics: WebhookMetrics,
 }
 
@@ -85,6 +87,7 @@ impl Webhook {
             removal_checks: RemovalChecks::default(),
             companion_deletions: CompanionDeletions::default(),
             forming_clusters: FormingClusters::default(),
+            log_ends: LogEndRecorder::default(),
             metrics: WebhookMetrics::default(),
         }
     }
@@ -106,7 +109,11 @@ impl Webhook {
     /// Never returns. The records that it parses count as one large review.
     pub async fn keep_state(&self) {
         let reserve_memory = async || self.review_memory.acquire_many(MAX_REVIEW_MEMORY as u32).await;
-        tokio::join!(state_keeper::run(&self.api, reserve_memory), self.forming_clusters.run(&self.api));
+        tokio::join!(
+            state_keeper::run(&self.api, &self.log_ends, reserve_memory),
+            self.forming_clusters.run(&self.api),
+            self.log_ends.run(&self.api)
+        );
     }
 
     /// If the signer has just been installed, the next refresh would be too late. An error is ignored here: without the
@@ -253,6 +260,11 @@ impl Webhook {
         }
         let (settings, config) = self.injection_inputs(namespace, config_map, from).await;
         let plan = inject::plan_managed(request, settings.clone(), &config)?;
+        if let Ok(cluster) = &settings
+            && is_pod
+        {
+            self.log_ends.add(namespace, &cluster.name);
+        }
         if let Ok(cluster) = settings
             && cluster.cluster_id.is_none()
             && is_pod

@@ -12,6 +12,7 @@ mod removal_checks;
 mod disruptions;
 mod refused_scale_down;
 mod identities;
+mod log_end_recorder;
 mod state_keeper;
 mod settings_changes;
 mod settings_reader;

@@ -16,6 +16,7 @@ use crate::base::{HasReason, ReportedError, error_chain};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE, is_dns_name};
 use crate::state::{STATE_CONFIG_MAP, StoredSettings};
 use crate::webhook::identities;
+use crate::webhook::log_end_recorder::LogEndRecorder;
 use crate::workloads::Pod;
 
 /// Each round lists the Kafka pods of all namespaces.
@@ -26,13 +27,13 @@ const MAX_CONFIG_MAPS: usize = 1024;
 const MAX_CONFIG_MAPS_PER_NAMESPACE: usize = 32;
 
 /// Never returns. `reserve_memory` waits until a ConfigMap and the state may be parsed.
-pub(crate) async fn run<Permit>(api: &ApiClient, reserve_memory: impl AsyncFn() -> Permit) {
+pub(crate) async fn run<Permit>(api: &ApiClient, log_ends: &LogEndRecorder, reserve_memory: impl AsyncFn() -> Permit) {
     loop {
         match used_config_maps(api).await {
             Ok(config_maps) => {
                 for (namespace, name) in config_maps {
                     let _permit = reserve_memory().await;
-                    if let Err(error) = update_state(&api.with_namespace(&namespace), &name).await {
+                    if let Err(error) = update_state(&api.with_namespace(&namespace), &name, log_ends).await {
                         let reason = error.reason().name();
                         tracing::warn!(
                             namespace,
@@ -67,8 +68,9 @@ async fn used_config_maps(api: &ApiClient) -> ApiResult<BTreeSet<(String, String
     Ok(used)
 }
 
-async fn update_state(api: &ApiClient, name: &str) -> Result<(), ReportedError> {
+async fn update_state(api: &ApiClient, name: &str, log_ends: &LogEndRecorder) -> Result<(), ReportedError> {
     let Some(settings) = StoredSettings::read(api, name).await? else { return Ok(()) };
+    log_ends.add(api.namespace(), &settings.cluster.name);
     if settings.cluster.cluster_id.is_none() {
         identities::update(api, &settings.cluster.name, None).await?;
     }

@@ -69,6 +69,13 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// [Enlarge the volume](../how-to/stop-enlarge-remove.md#enlarge-the-disks). Do not delete files of Kafka by hand.
     DiskFull,
 
+    /// The disk lacks metadata that this node has had, as after a restore from a snapshot. If the node started now,
+    /// others could delete their newer records.
+    ///
+    /// Start the other nodes. The pod tries again automatically. If it still waits, or if all disks were restored on
+    /// purpose, see [Start a node with an old disk](../how-to/old-disk.md).
+    DiskOutdated,
+
     /// kraftlet may not write a file.
     ///
     /// Correct the owner of the folder, or `fsGroup` of the pod.
@@ -248,6 +255,11 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// disk](../how-to/replace-a-disk.md).
     MetaPropertiesMissing,
 
+    /// The newest snapshot of the metadata log, or the file `quorum-state`, is empty. Kafka would end at its start.
+    ///
+    /// [Replace the disk](../how-to/replace-a-disk.md). If the message says so, deleting the file is enough.
+    MetadataFileEmpty,
+
     /// The metadata log is not in the directory that the settings name.
     ///
     /// Set `storage.metadataLogDir` to the directory that has the metadata log. Do not move the log: in a dynamic
@@ -260,6 +272,11 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Set `kafkaVersion` and the Kafka image back to the newer release. For example, `metadata.version 4.4-IV2` in the
     /// message needs Kafka 4.4.
     MetadataVersionTooNew,
+
+    /// The disk lacks metadata that this node has had. The node may start, because it cannot harm the others.
+    ///
+    /// Nothing. The node copies what it lacks.
+    OutdatedDiskVerified,
 
     /// A controller's disk has no file `quorum-state`. The controller could vote twice in one election.
     ///

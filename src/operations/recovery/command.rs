@@ -28,6 +28,9 @@ becomes the log of new voters. Other logs are moved aside, and none is deleted. 
 exists or a majority could still start. After an interruption, run it again. Of two commands at once, the later one \
 continues.
 
+If a broker waits with an outdated disk (DiskOutdated) beside a leader, the command only elects the longest running \
+replica of each partition without a leader.
+
 Required permissions: list pods; get and create pods/portforward; get pods/log, configmaps and statefulsets; with \
 --confirm also create and patch configmaps, and delete pods.
 Exit codes: 0 planned, or recovered and healthy; 1 may succeed if tried again, or not healthy yet; 2 a person must \
@@ -89,6 +92,11 @@ async fn plan(
     let nodes = pods.observe().await?;
     let rows: Vec<_> = nodes.iter().map(|node| plan_text::describe_node(node).map(Cell::plain)).collect();
     progress.print(&render_table(["POD", "ROLES", "STATE", "METADATA LOG"], &rows));
+    let outdated = plan::outdated_beside_leader(&record, &nodes);
+    if !outdated.is_empty() {
+        progress.print(&plan_text::render_elections(&plan::names_of(&nodes, &outdated)));
+        return Ok(());
+    }
     match steps::assess(&record, &nodes, settings)? {
         RecoveryAssessment::Unfinished => {
             progress.print("A recovery has begun and is not complete.");

@@ -10,7 +10,7 @@ use crate::operations::recovery::messages::{
     BrokerPartitions, MAX_SEED_CHUNK_BYTES, NodePhase, RecoveryRequest, RecoveryResponse, SeedPiece,
 };
 use crate::operations::recovery::node_start::{NodeStart, node_start};
-use crate::operations::recovery::plan::{RecoveryNode, RecoverySettings, names_of};
+use crate::operations::recovery::plan::{RecoveryNode, RecoverySettings, names_of, outdated_beside_leader};
 use crate::operations::recovery::steps::{RecoveryStep, next_step};
 use crate::state::{RecoveryPreparation, RecoveryRecord};
 
@@ -94,6 +94,10 @@ async fn try_advance(
 ) -> Result<RecoveryProgress, ReportedError> {
     let record = cluster.load_record().await?;
     let nodes = cluster.observe().await?;
+    let outdated = outdated_beside_leader(&record, &nodes);
+    if !outdated.is_empty() {
+        return release_outdated(cluster, record, &nodes, &outdated, settings).await;
+    }
     let mut step = next_step(&record, &nodes, settings)?;
     let message = loop {
         break match step {
@@ -134,6 +138,24 @@ async fn try_advance(
         };
     };
     Ok(RecoveryProgress::Advanced(message))
+}
+
+/// Elects leaders among the other brokers, so that the `outdated` ones may start. The record is not stored.
+async fn release_outdated(
+    cluster: &mut impl RecoveryCluster,
+    mut record: RecoveryRecord,
+    nodes: &[RecoveryNode],
+    outdated: &BTreeSet<NodeId>,
+    settings: &RecoverySettings,
+) -> Result<RecoveryProgress, ReportedError> {
+    record.given_up = outdated | &settings.without;
+    record.awaited_brokers.clear();
+    if let Some(progress) = elect_leaders(cluster, &record, nodes, settings).await? {
+        return Ok(progress);
+    }
+    // A new pod has no back-off.
+    restart(cluster, nodes, outdated).await?;
+    Ok(RecoveryProgress::Complete)
 }
 
 async fn restart(

@@ -16,9 +16,9 @@ use crate::cluster::{ProcessRoles, QuorumVoters};
 use crate::kafka::InitialVoter;
 use crate::node::{DiskOrigin, NodeInputs};
 use crate::operations::recovery::messages::{DiskReport, MetadataCopy, NodePhase, RecoveryRequest, RecoveryResponse};
-use crate::operations::recovery::node_start;
 use crate::operations::recovery::node_start::NodeStart;
 use crate::operations::recovery::participant::{RecoveryParticipant, read_recovery_record};
+use crate::operations::recovery::{node_start, outdated_copy};
 use crate::program::{CommandError, Exit, print_note};
 use crate::state::RecoveryRecord;
 use crate::storage::{ClusterFormation, DesiredStorage, InitialVoters};
@@ -101,6 +101,11 @@ impl NodeRecovery {
         wanted
     }
 
+    /// Why the disk counts as one that has gone back in time; `None` if it does not.
+    pub(crate) fn outdated_cause(&self) -> Option<String> {
+        outdated_copy::outdated_cause(&self.node.disks, &self.settings_file, &self.record)
+    }
+
     /// To be called when the disks are formatted.
     pub(crate) fn finish(&self) -> Result<(), CommandError> {
         Ok(self.node.disks.note_recovery(&self.record)?)
@@ -108,7 +113,8 @@ impl NodeRecovery {
 
     /// A pod whose `init` fails has no process that could be asked, so `recover-quorum` reads this from its log.
     pub(crate) fn log_disk_report(&self, is_formed: bool, error: &CommandError) {
-        let report = self.without_foreign_vote(self.node.disks.report());
+        let mut report = self.without_foreign_vote(self.node.disks.report());
+        report.is_outdated = self.outdated_cause().is_some();
         // A mistake at the first start of a new cluster needs no recovery, and the line would only distract from it.
         let has_no_own_data = (report.copy == MetadataCopy::Empty && !report.has_data)
             || error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch);
@@ -182,6 +188,7 @@ impl NodeRecovery {
             RecoveryRequest::Report => {
                 let mut report = node.report(NodePhase::Waiting { revision: self.record.revision }).await?;
                 report.disk = self.without_foreign_vote(report.disk);
+                report.disk.is_outdated = self.outdated_cause().is_some();
                 return Ok(RecoveryResponse::Report(Box::new(report)));
             }
             RecoveryRequest::ReadSeed { file, start, length } => return node.read_seed(file, start, length).await,

@@ -84,6 +84,9 @@ pub struct DiskReport {
     pub election_epoch: i32,
     /// Whether all log directories of a broker are formatted, and there are partitions in them.
     pub has_data: bool,
+    /// Whether `init` has found that the disk has gone back in time.
+    #[serde(default)]
+    pub is_outdated: bool,
     /// When a partition was last created here or got a new leader epoch. Only read if the copy is not intact.
     pub partitions_changed_at_ms: Option<i64>,
 }

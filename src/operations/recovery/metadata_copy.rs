@@ -35,6 +35,14 @@ pub struct NodeDisks {
     pub log_dirs: Vec<PathBuf>,
 }
 
+/// Where a log ends when Kafka has cut off what is not valid.
+pub(super) struct ValidEnd {
+    /// `None` if it has no records.
+    pub position: Option<LogPosition>,
+    /// Set if that is more than a write that was interrupted.
+    defect: Option<String>,
+}
+
 /// The segments of a log by their base offsets, and its snapshots.
 #[derive(Default)]
 struct LogFiles {
@@ -71,6 +79,7 @@ impl NodeDisks {
             directory_id: None,
             election_epoch: 0,
             has_data: false,
+            is_outdated: false,
             partitions_changed_at_ms: None,
         })
     }
@@ -131,6 +140,7 @@ impl NodeDisks {
             directory_id: identity.and_then(|meta| meta.directory_id),
             election_epoch: state.map_or(0, |state| state.leader_epoch),
             has_data: self.has_data(),
+            is_outdated: false,
             partitions_changed_at_ms: if copy.intact().is_some() { None } else { self.partitions_changed_at_ms() },
             copy,
         })
@@ -154,23 +164,27 @@ impl NodeDisks {
 ///
 /// The error has the kind `InvalidData` if the end of the log is damaged.
 pub(super) fn read_position(folder: &Path) -> io::Result<Option<LogPosition>> {
+    let ValidEnd { position, defect } = read_valid_end(folder)?;
+    defect.map_or(Ok(position), |defect| Err(invalid(defect)))
+}
+
+pub(super) fn read_valid_end(folder: &Path) -> io::Result<ValidEnd> {
     let files = LogFiles::list(folder)?;
-    let of_snapshot = files.newest_snapshot();
+    let mut position = None;
+    let mut defect = None;
     for base_offset in files.segments.iter().rev() {
         let mut segment = BatchReader::open_segment(folder, *base_offset, i64::MAX)?;
-        let mut position = None;
         while let Some(batch) = segment.next()? {
             position = Some(LogPosition { epoch: batch.leader_epoch, end_offset: batch.end_offset });
         }
-        if segment.has_later_batches()? {
-            let name = segment_name(*base_offset);
-            return Err(invalid(format!("{name} is damaged at byte {}", segment.valid_bytes)));
+        if defect.is_none() && segment.has_later_batches()? {
+            defect = Some(format!("{} is damaged at byte {}", segment_name(*base_offset), segment.valid_bytes));
         }
         if position.is_some() {
-            return Ok(position.max(of_snapshot));
+            break;
         }
     }
-    Ok(of_snapshot)
+    Ok(ValidEnd { position: position.max(files.newest_snapshot()), defect })
 }
 
 /// Reads the position of a metadata log, and checks the checksums and offsets of all that a seed would have.

@@ -12,6 +12,9 @@
 //! 6. A seed that is older than the data of a broker is refused (`plan.rs`).
 //! 7. One command executes a recovery at a time: the one that was confirmed last (`driver.rs`).
 //!
+//! A disk that has gone back in time (`outdated_copy.rs`) counts as lost, if another one is current. If it waits beside a
+//! leader, the command only makes the elections of rule 5.
+//!
 //! The only stored state is the [`RecoveryRecord`](crate::state::RecoveryRecord). `init` reads it at every start, and waits
 //! while it has to. The command derives each step from the record and from the reports of the nodes.
 
@@ -23,6 +26,7 @@ mod elections;
 mod steps;
 mod driver;
 mod metadata_copy;
+mod outdated_copy;
 mod seed;
 mod participant;
 mod init;

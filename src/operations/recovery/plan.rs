@@ -92,6 +92,10 @@ impl RecoveryNode {
         self.report.as_ref().is_ok_and(|report| report.disk.has_data)
     }
 
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.report.as_ref().is_ok_and(|report| report.disk.is_outdated)
+    }
+
     /// Why the position of its copy is unknown.
     pub(crate) fn unreadable_cause(&self) -> Option<&str> {
         match self.report.as_ref().map(|report| &report.disk.copy) {
@@ -120,8 +124,10 @@ pub(super) fn plan_recovery(
     let (source, seed) = choose_seed(nodes, &named)?;
     check_supported(seed, settings)?;
     check_seed_is_current(nodes, source, seed)?;
+    let has_current_data = nodes.iter().any(|node| node.has_data() && !node.is_outdated());
     let is_empty_broker = |node: &&RecoveryNode| {
-        node.roles.is_broker() && node.report.is_ok() && !node.has_data() && !node.keeps_running()
+        let lacks_data = !node.has_data() || (node.is_outdated() && has_current_data);
+        node.roles.is_broker() && node.report.is_ok() && lacks_data && !node.keeps_running()
     };
     let mut empty_brokers: BTreeSet<_> = nodes.iter().filter(is_empty_broker).map(|node| node.node_id).collect();
     empty_brokers.extend(record.unfinished_plan().iter().flat_map(|plan| &plan.empty_brokers));
@@ -133,6 +139,14 @@ pub(super) fn plan_recovery(
         empty_brokers,
     };
     Ok(RecoveryPlan { seed: plan, written_at_ms: seed.written_at_ms })
+}
+
+/// The brokers whose `init` refuses an outdated disk, although the quorum has a leader. They wait for elections.
+pub(crate) fn outdated_beside_leader(record: &RecoveryRecord, nodes: &[RecoveryNode]) -> BTreeSet<NodeId> {
+    if record.is_unfinished() || check_no_leader(nodes).is_ok() {
+        return BTreeSet::new();
+    }
+    nodes.iter().filter(|node| node.roles.is_broker() && node.is_outdated()).map(|node| node.node_id).collect()
 }
 
 /// The names of these nodes, for a message.
@@ -156,6 +170,7 @@ fn check_no_leader(nodes: &[RecoveryNode]) -> Result<(), ReportedError> {
 }
 
 /// A voter can start if it has an intact copy of the present history, and in a dynamic quorum also its directory id.
+/// An outdated copy only counts if no node can have a current one, as after a restore of all disks.
 fn check_majority_lost(
     record: &RecoveryRecord,
     nodes: &[RecoveryNode],
@@ -164,6 +179,8 @@ fn check_majority_lost(
     let Some(best) = nodes.iter().filter_map(RecoveryNode::intact_copy).max_by_key(|copy| copy.position) else {
         return Ok(());
     };
+    let may_be_current = |node: &RecoveryNode| node.copy() != Some(&MetadataCopy::Empty) && !node.is_outdated();
+    let counts_outdated = !nodes.iter().any(may_be_current);
     let can_vote = |node: &&RecoveryNode| {
         let Ok(NodeReport { disk, .. }) = &node.report else { return false };
         let is_voter = match disk.directory_id {
@@ -171,15 +188,20 @@ fn check_majority_lost(
             Some(directory_id) => best.voters.contains(&(node.node_id, directory_id)),
             None => false,
         };
-        is_voter && disk.copy.intact().is_some_and(|copy| Some(copy.position.epoch) >= record.epoch())
+        is_voter
+            && (counts_outdated || !disk.is_outdated)
+            && disk.copy.intact().is_some_and(|copy| Some(copy.position.epoch) >= record.epoch())
     };
     let able: Vec<_> = nodes.iter().filter(can_vote).collect();
     let voters = if best.voters.is_empty() { settings.controllers.len() } else { best.voters.len() };
     if able.len() < majority(voters) {
         return Ok(());
     }
+    let are_restored = able.iter().any(|node| node.is_outdated());
+    let advice =
+        if are_restored { "confirm their old disks with the command in the log of init" } else { "start them" };
     let message = format!(
-        "{} of {voters} voters still have their metadata log ({}), and can elect a leader; start them",
+        "{} of {voters} voters still have their metadata log ({}), and can elect a leader; {advice}",
         able.len(),
         pod_names(able.iter().copied())
     );
@@ -283,7 +305,9 @@ fn choose_controllers(
     };
     let controllers = nodes.iter().filter(|node| settings.controllers.contains(&node.node_id));
     let mut available: Vec<_> = controllers.filter(is_available).collect();
-    available.sort_by_key(|node| (named.contains(&node.node_id), !node.has_data(), node.intact_copy().is_none()));
+    available.sort_by_key(|node| {
+        (named.contains(&node.node_id), !node.has_data(), node.is_outdated(), node.intact_copy().is_none())
+    });
     let needed = if settings.is_dynamic { 1 } else { majority(settings.controllers.len()) };
     if available.len() < needed {
         let message = format!(

@@ -17,6 +17,7 @@ pub fn describe_node(node: &RecoveryNode) -> [String; 4] {
     };
     let copy = match node.report.as_ref().map(|report| &report.disk.copy) {
         Ok(MetadataCopy::Empty) => "empty".to_owned(),
+        Ok(MetadataCopy::Intact(copy)) if node.is_outdated() => format!("{}; outdated", copy.position),
         Ok(MetadataCopy::Intact(copy)) => copy.position.to_string(),
         Ok(MetadataCopy::Damaged { position, defect }) => format!("{position}; damaged: {defect}"),
         Ok(MetadataCopy::Unreadable(cause)) | Err(cause) => format!("cannot be read: {cause}"),
@@ -55,4 +56,16 @@ pub fn render_plan(plan: &RecoveryPlan, nodes: &[RecoveryNode], settings: &Recov
         "5. Start the other nodes, and wait until the controllers have joined.".to_owned(),
     ]);
     lines.join("\n")
+}
+
+/// The same for a quorum with a leader. `pods` wait with outdated disks.
+pub(crate) fn render_elections(pods: &str) -> String {
+    format!(
+        "The quorum has a leader, and stays as it is. Kafka could elect the outdated replicas of {pods}.\n\n\
+         What can be lost:\n\
+         - records of partitions without a leader that no running broker has\n\n\
+         Steps:\n\
+         1. Wait for the other brokers. Each partition without a leader gets its longest running replica.\n\
+         2. Delete the pods {pods}. Their new pods copy what they lack."
+    )
 }

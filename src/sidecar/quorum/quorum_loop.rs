@@ -20,9 +20,9 @@ use crate::node::QuorumClientConfig;
 use crate::operations::membership;
 use crate::operations::membership::{UpgradeCheck, VoterChanges};
 use crate::quorum::{
-    BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, JointStop, ListenerPort, ListenerState,
-    NodeConfig, OwnListenerObservation, QuorumEvaluation, QuorumEvaluator, QuorumObservation, QuorumPoller,
-    QuorumState, ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
+    BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, DurableEnds, JointStop, ListenerPort,
+    ListenerState, NodeConfig, OwnListenerObservation, QuorumEvaluation, QuorumEvaluator, QuorumObservation,
+    QuorumPoller, QuorumState, ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
 };
 use crate::sidecar::quorum::handover_limit::HandoverLimit;
 use crate::sidecar::quorum::partition_watch::PartitionWatch;
@@ -65,6 +65,7 @@ struct QuorumLoop {
     broker_observer: BrokerPoller,
     /// The directory id of the metadata log, and whether it has records.
     disk_task: BackgroundTask<(Option<Uuid>, bool)>,
+    durable_ends: DurableEnds,
     partitions: PartitionWatch,
     stop_check: Rc<RefCell<StopCheck>>,
     handover: HandoverLimit,
@@ -91,6 +92,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<Stop
         controller_observer: QuorumPoller::default(),
         broker_observer: BrokerPoller::default(),
         disk_task: BackgroundTask::default(),
+        durable_ends: DurableEnds::default(),
         partitions: PartitionWatch::default(),
         stop_check,
         handover: HandoverLimit::default(),
@@ -309,8 +311,9 @@ impl QuorumLoop {
     }
 
     /// Publishes everything in one change, so that readers always get a consistent snapshot.
-    fn publish(&self, publisher: &SnapshotPublisher) {
+    fn publish(&mut self, publisher: &SnapshotPublisher) {
         let evaluator = &self.evaluator;
+        let log_ends = self.durable_ends.record(evaluator.history.current_report(), &evaluator.history.timeline);
         let mut current = quorum_conditions(evaluator);
         current.extend(self.voter_changes.condition(steady_now()));
         let mut previous = None;
@@ -328,6 +331,7 @@ impl QuorumLoop {
             snapshot.controller = controller.map(|one| ControllerEvaluation { since: step.apply(one.since), ..one });
             self.stop_check.borrow().publish(snapshot);
             snapshot.cannot_observe = evaluator.quorum_obstacle.is_some();
+            snapshot.log_ends = log_ends;
             snapshot.ports.clone_from(&self.ports);
             snapshot.unfinished.removed_controllers.clone_from(&self.upgrade.state.removed_controllers);
             snapshot.unfinished.feature_upgrade = self.upgrade.state.is_unfinalized;

@@ -33,8 +33,14 @@ fn node_id(id: i32) -> NodeId {
 }
 
 fn report(copy: MetadataCopy) -> NodeReport {
-    let disk =
-        DiskReport { copy, directory_id: None, election_epoch: 0, has_data: true, partitions_changed_at_ms: None };
+    let disk = DiskReport {
+        copy,
+        directory_id: None,
+        election_epoch: 0,
+        has_data: true,
+        is_outdated: false,
+        partitions_changed_at_ms: None,
+    };
     NodeReport { phase: NodePhase::Running, disk, running_controllers: BTreeSet::new(), leader: None }
 }
 

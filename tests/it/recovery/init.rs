@@ -9,18 +9,18 @@ use serde_json::json;
 use super::{batches, write_segment};
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
 
-const DATA: &str = "pods/demo-0/data";
-const EPOCH: i32 = 1_000_003;
+pub(super) const DATA: &str = "pods/demo-0/data";
+pub(super) const EPOCH: i32 = 1_000_003;
 
 /// A node that has run, with a log that ends in this epoch.
-fn node_with_log(epoch: i32) -> LocalCluster {
+pub(super) fn node_with_log(epoch: i32) -> LocalCluster {
     let cluster = LocalCluster::new(&["--quorum", "dynamic"]);
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     write_segment(&cluster.path(DATA).join("__cluster_metadata-0"), 0, &batches(epoch, 0..20));
     cluster
 }
 
-fn write_record(cluster: &LocalCluster, stage: &str, empty_brokers: &[i32]) {
+pub(super) fn write_record(cluster: &LocalCluster, stage: &str, empty_brokers: &[i32]) {
     let cluster_id =
         kraftlet::node::read_cluster(&cluster.path("cluster.yaml")).unwrap().cluster_id.unwrap().to_string();
     let plan = json!({"epoch": EPOCH, "source": 1, "position": {"epoch": 3, "endOffset": 10}, "controllers": [0],

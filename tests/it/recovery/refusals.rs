@@ -32,8 +32,14 @@ impl Loss {
         let copies = [intact(3, 100), MetadataCopy::Empty, MetadataCopy::Empty, intact(3, 90)];
         let node = |(id, copy)| {
             let directory_id = Some(Uuid([1; 16]));
-            let disk =
-                DiskReport { copy, directory_id, election_epoch: 7, has_data: id == 3, partitions_changed_at_ms: None };
+            let disk = DiskReport {
+                copy,
+                directory_id,
+                election_epoch: 7,
+                has_data: id == 3,
+                is_outdated: false,
+                partitions_changed_at_ms: None,
+            };
             let report =
                 NodeReport { phase: NodePhase::Running, disk, running_controllers: BTreeSet::new(), leader: None };
             let roles = if id == 3 { ProcessRoles::Broker } else { ProcessRoles::Controller };
@@ -57,6 +63,11 @@ impl Loss {
     fn set(&mut self, index: usize, copy: MetadataCopy) -> &mut Self {
         self.report(index).disk.copy = copy;
         self
+    }
+
+    fn outdated(&mut self, index: usize) -> &mut Self {
+        self.report(index).disk.is_outdated = true;
+        self.set(index, intact(3, 50))
     }
 
     fn away(&mut self, index: usize) -> &mut Self {
@@ -150,4 +161,16 @@ fn what_cannot_be_recovered_is_refused_beforehand() {
     let mut loss = Loss::new();
     loss.away(0).away(1).away(2).without(0).without(1).without(2);
     loss.check(Err(Reason::RecoveryControllersMissing), NEEDED);
+}
+
+#[test]
+fn outdated_voters_are_lost_unless_all_disks_are_old() {
+    Loss::new().outdated(1).outdated(2).check(Ok("node-0"), NEEDED);
+    Loss::new().outdated(0).outdated(1).outdated(2).check(Ok("node-3"), NEEDED);
+    let unread = Reason::RecoveryCopyUnreadable;
+    Loss::new().outdated(1).away(2).check(Err(unread), Some(unread));
+    Loss::new().outdated(1).away(2).without(2).check(Ok("node-0"), NEEDED);
+    let startable = Reason::RecoveryMajorityIntact;
+    Loss::new().outdated(1).set(2, intact(3, 80)).check(Err(startable), Some(startable));
+    Loss::new().outdated(0).outdated(1).outdated(2).outdated(3).check(Err(startable), Some(startable));
 }
