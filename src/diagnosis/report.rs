@@ -64,7 +64,8 @@ impl DoctorReport {
             groups.entry((&cause.reason, is_warning)).or_default().push(one.finding);
         }
         let mut findings: Vec<_> = groups.into_iter().filter_map(|((reason, _), group)| fold(reason, &group)).collect();
-        findings.sort_by_key(|one| (one.severity, FindingRank::of(one), one.area));
+        // The remedy of any other finding could erase the last copy of the lost records.
+        findings.sort_by_key(|one| (one.reason != Reason::MetadataLost, one.severity, FindingRank::of(one), one.area));
         findings
     }
 }

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
+use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::deprecated::STATUS_KEYS;
 use crate::health::snapshot::{Snapshot, StatusApiVersion};
@@ -25,6 +26,8 @@ pub struct PeerStatus {
     pub broker: Option<BrokerEvaluation>,
     /// The nodes that the peer cannot reach, although they may be running.
     pub broken_links: Vec<PeerLink>,
+    /// Whether the peer has the condition `MetadataLost`.
+    pub reports_loss: bool,
 }
 
 /// What an agent needs to know of a peer's certificate in a CA rotation.
@@ -95,6 +98,12 @@ struct PeersField {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct LossField {
+    metadata_lost: bool,
+}
+
+#[derive(Deserialize)]
 struct NodeField {
     node: NodeIdField,
 }
@@ -118,7 +127,7 @@ const MAX_BROKEN_LINKS: usize = 8;
 
 impl PeerStatus {
     pub fn of_shutdown(shutdown: PeerShutdownPhase) -> Self {
-        Self { shutdown, node_id: None, quorum: None, broker: None, broken_links: Vec::new() }
+        Self { shutdown, node_id: None, quorum: None, broker: None, broken_links: Vec::new(), reports_loss: false }
     }
 }
 
@@ -128,7 +137,9 @@ pub fn render_peer_status(snapshot: &Snapshot) -> String {
     let Snapshot { node, quorum, broker, stop, peers, .. } = snapshot;
     let peers = broken_links(peers);
     let node = json!({"nodeId": node.node_id, "clusterId": node.cluster_id});
-    json!({"node": node, "quorum": quorum, "broker": broker, "stop": stop, "peers": peers}).to_string()
+    let is_lost = snapshot.conditions.iter().any(|condition| condition.reason == Reason::MetadataLost);
+    json!({"node": node, "quorum": quorum, "broker": broker, "stop": stop, "peers": peers, "metadataLost": is_lost})
+        .to_string()
 }
 
 pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
@@ -153,7 +164,8 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
     let broker = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|BrokerField { broker }| broker);
     let node_id = from_json_bytes(bytes, &[]).ok().map(|NodeField { node }| node.node_id);
     let links = from_json_bytes(bytes, &[]).map(|PeersField { peers }| peers).unwrap_or_default();
-    Ok(PeerStatus { shutdown, node_id, quorum, broker, broken_links: broken_links(&links) })
+    let reports_loss = from_json_bytes(bytes, &[]).is_ok_and(|LossField { metadata_lost }| metadata_lost);
+    Ok(PeerStatus { shutdown, node_id, quorum, broker, broken_links: broken_links(&links), reports_loss })
 }
 
 fn broken_links(links: &[PeerLink]) -> Vec<PeerLink> {

@@ -178,9 +178,8 @@ fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {
 }
 
 fn metadata_lost(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
-    let QuorumHistory { timeline, metadata_loss, .. } = &evaluator.history;
-    // A loss is permanent. It is reported for a day, so that it is still visible the next morning.
-    let (since, message) = metadata_loss.as_ref().filter(|(since, _)| timeline.age(*since) < DAY)?;
+    let timeline = &evaluator.history.timeline;
+    let (since, message) = evaluator.history.recent_loss()?;
     Some(condition_with_remedy(Reason::MetadataLost, message, timeline.timestamp(*since), Duration::ZERO, DOCTOR))
 }
 

@@ -48,6 +48,8 @@ pub struct QuorumEvaluator {
     pub disagreement: Option<(TimelineMark, String)>,
     /// A peer whose agent has reported a working leader in the last query.
     peer_with_leader: Option<NodeId>,
+    /// A peer whose agent reports `MetadataLost`. An agent that has started since the loss cannot see it itself.
+    pub peer_with_loss: Option<NodeId>,
     /// How far the leader's clock is behind the timestamps that it has reported.
     pub leader_clock_behind: Duration,
 }
@@ -77,6 +79,7 @@ impl QuorumEvaluator {
             sole_in_sync_since: None,
             disagreement: None,
             peer_with_leader: None,
+            peer_with_loss: None,
             leader_clock_behind: Duration::ZERO,
         }
     }

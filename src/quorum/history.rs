@@ -77,6 +77,9 @@ const UNSTABLE_FROM: usize = 4;
 /// The quorum is stable again when a minute had at most one failover.
 const STABLE_UP_TO: usize = 1;
 
+/// A loss is permanent. It is reported for a day, so that it is still visible the next morning.
+const LOSS_REPORT_TIME: Duration = Duration::from_hours(24);
+
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Observations come every second, so a minute has about 60.
@@ -164,6 +167,10 @@ impl QuorumHistory {
             Some(RejectingController { name, message, since })
         };
         self.rejections = observation.controllers.iter().filter_map(rejection).take(MAX_REJECTIONS).collect();
+    }
+
+    pub(crate) fn recent_loss(&self) -> Option<&(TimelineMark, String)> {
+        self.metadata_loss.as_ref().filter(|(since, _)| self.timeline.age(*since) < LOSS_REPORT_TIME)
     }
 
     /// The leader's response in the last observation, if there was one.

@@ -3,6 +3,8 @@
 //! A stop needs recent observations of the quorum, of the partitions, and of every peer that runs. An attached agent that
 //! cannot get them has the blocker `QuorumNotObservable` ([`crate::quorum::visibility`]).
 //!
+//! After a loss of metadata no node stops, until a person has ended the agents that report it.
+//!
 //! Apart from that, a stop waits only for what can improve by waiting:
 //! * A voter waits until a majority is caught up without it. A quorum of one or two voters never reaches that, so
 //!   there is a note and no wait, unless the settings have more controllers that are about to get a vote.
@@ -110,12 +112,24 @@ impl StopInputs<'_> {
         }
         let needs_quorum = self.evaluator.config.roles.is_controller() || self.evaluator.may_serve();
         let of_quorum = if needs_quorum { self.quorum_blocker() } else { None };
-        let blockers = of_quorum.into_iter().chain(self.broker_blockers()).chain(self.peer_blocker());
+        let blockers =
+            self.loss_blocker().into_iter().chain(of_quorum).chain(self.broker_blockers()).chain(self.peer_blocker());
         let blockers: Vec<StopFinding> = blockers.collect();
         match (blockers.as_slice(), self.evaluator.broker_obstacle()) {
             ([only], Some(message)) if only.reason == Reason::IsrNotObserved => not_observable(message),
             _ => blockers,
         }
+    }
+
+    /// A node may still have the lost records, and would delete them at its next start.
+    fn loss_blocker(&self) -> Option<StopFinding> {
+        let own_id = self.evaluator.history.recent_loss().map(|_| self.evaluator.config.node_id);
+        let node_id = own_id.or(self.evaluator.peer_with_loss)?;
+        let message = format!(
+            "node {node_id} reports lost metadata, and a restart could erase its last copy; take snapshots of all \
+             volumes, and then delete the pod of node {node_id} to end the report"
+        );
+        Some(StopFinding::new(Reason::MetadataLost, message))
     }
 
     /// The state of the quorum now. During an election, the evaluation still has the state before it. A quorum that has

@@ -83,6 +83,18 @@ fn reasons(inputs: &StopInputs<'_>) -> (Vec<String>, Vec<String>) {
 }
 
 #[test]
+fn lost_metadata_blocks_its_witness_and_the_peers() {
+    let healthy = observed(node_config(2), &quorum(QuorumState::Healthy, 99, "lcc"));
+    let mut witness = healthy.clone();
+    witness.history.metadata_loss = Some((witness.history.timeline.now, String::new()));
+    let mut peer = healthy.clone();
+    peer.peer_with_loss = Some(node(3));
+    for (evaluator, want) in [(healthy, vec![]), (witness, vec!["MetadataLost"]), (peer, vec!["MetadataLost"])] {
+        assert_eq!(reasons(&stop_inputs(&evaluator)).0, want);
+    }
+}
+
+#[test]
 fn controller_stops_unless_a_working_quorum_needs_it() {
     use QuorumState::*;
     for (state, ago, letters, id, want, note) in [

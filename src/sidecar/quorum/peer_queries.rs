@@ -29,6 +29,8 @@ pub struct PeerReports {
     /// The links that the agents of the peers report as broken.
     pub links_of_peers: BTreeMap<NodeId, Vec<PeerLink>>,
     pub unknown: Vec<UnknownPeer>,
+    /// The peers that report `MetadataLost`.
+    pub with_loss: Vec<NodeId>,
 }
 
 #[derive(Default)]
@@ -102,6 +104,7 @@ impl PeerReports {
                 }
                 self.stops.push(PeerShutdown { node_id, roles, phase: status.shutdown, queried_at });
                 self.quorums.extend(status.quorum.map(|quorum| (node_id, quorum)));
+                self.with_loss.extend(status.reports_loss.then_some(node_id));
                 self.links_of_peers.insert(node_id, status.broken_links);
             }
             // No agent runs there, so none has announced a stop. A missing DNS name does not prove that: without

@@ -50,6 +50,7 @@ impl StopCheck {
             evaluator.record_peers(&quorums);
         }
         evaluator.record_unknown_peers(self.unknown.clone());
+        evaluator.peer_with_loss = self.evaluator.peer_with_loss;
         self.evaluator.clone_from(evaluator);
     }
 
@@ -64,6 +65,7 @@ impl StopCheck {
         self.links.of_peers.retain(|node_id, _| is_peer(node_id));
         self.evaluator.record_peers(&reports.quorums);
         self.evaluator.record_unknown_peers(reports.unknown.clone());
+        self.evaluator.peer_with_loss = reports.with_loss.iter().min().copied();
         self.quorums = Some(reports.quorums);
         self.unknown = reports.unknown;
     }
@@ -73,6 +75,7 @@ impl StopCheck {
         self.links.own.get(&node_id).is_none_or(|link| link.failure.is_some())
             || self.links.of_peers.get(&node_id).is_some_and(|links| !links.is_empty())
             || self.unknown.iter().any(|peer| peer.node_id == node_id)
+            || self.evaluator.peer_with_loss == Some(node_id)
             || self.stops.get(&node_id).is_some_and(|stop| stop.phase != PeerShutdownPhase::NotAnnounced)
     }
 
