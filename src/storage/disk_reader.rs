@@ -2,7 +2,7 @@
 //!
 //! This file does I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -15,12 +15,12 @@ use nix::unistd::{AccessFlags, faccessat, getegid, geteuid};
 use crate::base::disk::{FileContent, SymlinkHandling, parent_dir};
 use crate::base::{Reason, ReportedError, disk};
 use crate::kafka::{BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, MetadataVersion};
-use crate::storage::file_names::SubDirectoryType;
+use crate::storage::file_names::{SubDirectoryType, base_offset};
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
     ObservedStorage, ProcessUser, WriteAccess,
 };
-use crate::storage::{file_names, finalized_level};
+use crate::storage::{empty_files, file_names, finalized_level};
 
 /// Kafka writes about 120 bytes; 1 MiB leaves space for comments.
 const META_PROPERTIES_LIMIT: u64 = 1 << 20;
@@ -138,6 +138,7 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
     let mut has_segment = false;
     let mut has_records = false;
     let mut has_quorum_state = false;
+    let mut sizes = BTreeMap::new();
     for entry in fs::read_dir(path).map_err(unreadable_file(path))? {
         let entry = entry.map_err(unreadable_file(path))?;
         let name = entry.file_name();
@@ -147,7 +148,10 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
         }
         kafka_files.add(&name);
         has_quorum_state |= name == file_names::QUORUM_STATE;
-        let size = entry.metadata().map_or(0, |file| file.len());
+        // A running Kafka may have deleted the file.
+        let size = entry.metadata().ok().map(|file| file.len());
+        sizes.extend(size.map(|size| (name.to_string(), size)));
+        let size = size.unwrap_or_default();
         if file_names::is_segment(&name, size) {
             has_segment = true;
         } else if file_names::needs_segment(&name) {
@@ -163,6 +167,7 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
         files_needing_segment,
         has_records,
         has_quorum_state,
+        empty_files: empty_files::check(path, &sizes),
         metadata_version: observe_metadata_version(path),
     })
 }
@@ -172,18 +177,16 @@ fn observe_metadata_version(partition: &Path) -> Option<MetadataVersion> {
     let entries = fs::read_dir(partition).ok()?.flatten();
     let names: BTreeSet<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     let open = |name: &str| disk::open_regular(&partition.join(name), SymlinkHandling::Refuse).ok().flatten();
-    // The names begin with an offset of 20 digits.
-    let offset = |name: &str| name.get(..20).and_then(|digits| digits.parse::<i64>().ok()).unwrap_or_default();
     let snapshot = names.iter().rfind(|name| name.ends_with(".checkpoint"));
-    let snapshot_end = snapshot.map_or(0, |name| offset(name));
+    let snapshot_end = snapshot.map_or(0, |name| base_offset(name));
     let mut latest = snapshot
         .and_then(|name| finalized_level::finalized_levels(open(name)?.take(finalized_level::MAX_BYTES), 0).next());
     let segments: Vec<_> = names.iter().filter(|name| name.ends_with(".log")).collect();
     // The snapshot may end inside a segment.
-    let first = segments.partition_point(|name| offset(name) <= snapshot_end).saturating_sub(1);
+    let first = segments.partition_point(|name| base_offset(name) <= snapshot_end).saturating_sub(1);
     let mut remaining_bytes = finalized_level::MAX_BYTES;
     for name in segments.into_iter().skip(first) {
-        let relative_offset = snapshot_end.saturating_sub(offset(name));
+        let relative_offset = snapshot_end.saturating_sub(base_offset(name));
         let index = open(&name.replace(".log", ".index"));
         let position = index.map_or(0, |index| finalized_level::indexed_position(index, relative_offset));
         if let Some(mut segment) = open(name)

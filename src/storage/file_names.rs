@@ -75,6 +75,11 @@ pub(crate) fn has_records(name: &str, size: u64) -> bool {
     !is_written_by_format(name) && ((name.ends_with(".log") && size > 0) || name.ends_with(".checkpoint"))
 }
 
+/// The offset of 20 digits with which the name of a segment or a snapshot begins.
+pub(crate) fn base_offset(name: &str) -> i64 {
+    name.get(..20).and_then(|digits| digits.parse().ok()).unwrap_or_default()
+}
+
 /// The topic in the name of a partition directory: `<topic>-<n>`, or `<topic>-<n>.<unique id>-delete` and the like.
 fn topic(name: &str) -> Option<&str> {
     let suffixed = ["-delete", "-future", "-stray"].iter().any(|suffix| name.ends_with(suffix));

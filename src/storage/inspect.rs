@@ -112,8 +112,10 @@ impl<'a> StorageCheck<'a> {
     /// Checks both checkpoints of a formatted metadata log directory, which Kafka reads at every start. Returns the
     /// first snapshot, at offset 0 and epoch 0.
     pub fn inspect_checkpoints(&mut self, path: &Path, contents: &LogDirContents) -> Option<Checkpoint> {
-        if let MetadataLog::Unusable(error) = &contents.metadata_log {
-            self.refusals.push(error.clone());
+        match &contents.metadata_log {
+            MetadataLog::Unusable(error) => self.refusals.push(error.clone()),
+            MetadataLog::Present { empty_files, .. } => self.refusals.extend(empty_files.iter().cloned()),
+            MetadataLog::Absent => {}
         }
         self.decode_checkpoint(&path.join(BOOTSTRAP_CHECKPOINT), &contents.bootstrap_checkpoint);
         let first_snapshot = path.join(METADATA_PARTITION).join(FIRST_SNAPSHOT);

@@ -5,6 +5,7 @@ mod desired;
 mod finalized_level;
 mod observed;
 mod refusal;
+mod empty_files;
 mod quorum_query;
 mod holders;
 mod empty_disk;

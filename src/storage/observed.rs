@@ -118,6 +118,8 @@ pub enum MetadataLog {
         /// Whether there is a log segment that is not empty, or a snapshot other than the first.
         has_records: bool,
         has_quorum_state: bool,
+        /// A refusal for each empty file at which Kafka would end.
+        empty_files: Vec<ReportedError>,
         /// The last level that Kafka reads at its start, if one was found ([`crate::storage::finalized_level`]).
         metadata_version: Option<MetadataVersion>,
     },

@@ -80,6 +80,12 @@ impl ContainerFault {
         }
     }
 
+    /// Whether Kafka does not run, or has just ended by itself. Its agent may still report a recovery of the logs.
+    pub fn is_crash(&self) -> bool {
+        let Self::KafkaFailed(exit, DoctorSeverity::Critical) = self else { return false };
+        exit.sequel != ExitSequel::Running || exit.exit_code != SIGKILL_EXIT_CODE
+    }
+
     /// `snapshot` is the status of the pod's agent, if it responds.
     pub fn evaluate(&self, pod: &str, log: &ContainerLog, snapshot: Option<&Snapshot>) -> Option<DoctorFinding> {
         let object = |area, name| CheckedObject::of_pod(area, pod, name);

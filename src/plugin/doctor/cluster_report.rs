@@ -49,7 +49,9 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
         Ok(finding) => report.all.extend(finding),
         Err(cause) => report.add_unchecked(format_args!("whether the quorum needs a recovery: {cause}")),
     }
-    doctor::check_recovery(&snapshots, &mut report.all);
+    let mut alive = snapshots.clone();
+    alive.retain(|snapshot| !faults.iter().any(|one| one.fault.is_crash() && one.pod == snapshot.node.pod.as_str()));
+    doctor::check_recovery(&alive, &mut report.all);
     // A broker that recovers its logs is not down because of a change.
     down.retain(|node| report.all.contains(&node.finding));
     down.extend(doctor::nodes_that_cannot_join(&report.all, &snapshots));

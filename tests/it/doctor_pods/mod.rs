@@ -288,6 +288,32 @@ fn ended_agent_comes_before_the_pod_that_it_leaves_unready() {
 }
 
 #[test]
+fn crashed_kafka_is_not_taken_for_a_recovery() {
+    for (exit_code, runs_again) in [(1, false), (1, true), (137, false)] {
+        let proxied = recovering(0, ControllerStatus::CaughtUp);
+        set_log(&proxied, "kafka", true, "");
+        edit_pod(&proxied, "events-1", |pod| {
+            let status = &mut pod["status"]["containerStatuses"][0];
+            status["lastState"] = terminated(exit_code, "Error", 1);
+            if !runs_again {
+                status["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+            }
+        });
+        let all = check_first(&proxied, 1, "KafkaEnded", "", KAFKA_LOG);
+        assert!(!json!(all).to_string().contains("LogRecoveryRunning"), "{all:#?}");
+    }
+}
+
+#[test]
+fn lost_metadata_comes_before_an_ended_kafka() {
+    let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), "");
+    let since = SystemTime::UNIX_EPOCH + Duration::from_secs(1);
+    let loss = HealthCondition::new(Reason::MetadataLost, "the high watermark fell", since, since);
+    edit_status(&proxied, "events-1", |snapshot| snapshot.conditions.push(loss));
+    assert_eq!(check_first(&proxied, 1, "MetadataLost", "the high watermark fell", STATUS)[1]["reason"], "KafkaEnded");
+}
+
+#[test]
 fn no_restart_is_advised_while_a_changed_node_is_down() {
     let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), &kafka_log("invalid-property"));
     let now = SystemTime::now();

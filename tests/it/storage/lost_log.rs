@@ -1,12 +1,12 @@
-//! A formatted directory whose metadata log is gone while other files of Kafka are still there.
+//! A formatted directory whose metadata log is gone, outdated, or has empty files.
 
 use kraftlet::base::{HasReason, error_chain};
 use kraftlet::cluster::ProcessRoles;
-use kraftlet::storage::{ClusterFormation, InitialVoters, StorageRefusal, needs_quorum_query};
+use kraftlet::storage::{ClusterFormation, InitialVoters, StorageRefusal, check_outdated_voter, needs_quorum_query};
 
 use crate::storage::{
-    TestDirectoryIds, format_disk, leader_response, make_plan, observe_disk, quick_tempdir, reasons, voters, wanted,
-    write_file,
+    TestDirectoryIds, format_disk, leader_response, make_plan, node, observe_disk, quick_tempdir, reasons, voters,
+    wanted, write_file,
 };
 
 /// The reasons to wait while the settings have `formed: false`, and with `formed: true`.
@@ -96,4 +96,47 @@ fn lost_log_is_reported_with_the_remaining_files() {
          the others hold all its records (none was queried); to accept that committed records may be lost, \
          add the pod to storage.formatEmptyDiskOf"
     );
+}
+
+#[test]
+fn outdated_voter_needs_a_majority_with_all_records() {
+    let may_start = |high_watermark, voters: &[(i32, i64, i64)]| {
+        check_outdated_voter(node(1), &[leader_response(high_watermark, voters)], "").is_ok()
+    };
+    assert!(may_start(Some(100), &[(1, 100, 9_000), (2, 101, 0), (3, 100, 400)]));
+    assert!(!may_start(Some(100), &[(1, 100, 400), (2, 101, 0), (3, 90, 400)]));
+    assert!(!may_start(Some(100), &[(1, 100, 400), (2, 101, 0), (3, 100, 9_000)]));
+    assert!(!may_start(None, &[(1, 100, 9_000), (2, 101, 0), (3, 100, 400)]));
+    // This node was scaled away, and returns without a vote.
+    assert!(may_start(Some(100), &[(2, 101, 0), (3, 90, 400)]));
+}
+
+#[test]
+fn empty_file_is_named_with_its_remedy() {
+    const OLDER: &str = "00000000000000000300-0000000003.checkpoint";
+    const NEWEST: &str = "00000000000000000500-0000000003.checkpoint";
+    const WHOLE_LOG: &str = "00000000000000000000.log";
+    const LATER_LOG: &str = "00000000000000000200.log";
+    for (empty, others, remedy) in [
+        ("quorum-state", vec![WHOLE_LOG], Some("delete this file")),
+        (NEWEST, vec![WHOLE_LOG], Some("delete this file")),
+        (NEWEST, vec![LATER_LOG, OLDER], Some("delete this file")),
+        (NEWEST, vec![LATER_LOG], Some("the log lacks its records, so replace the disk")),
+        (OLDER, vec![LATER_LOG, NEWEST], None),
+    ] {
+        let root = quick_tempdir();
+        let wanted = wanted(root.path(), "4.3.1");
+        format_disk(&wanted);
+        let folder = root.path().join("data-0/__cluster_metadata-0");
+        for name in others {
+            write_file(folder.join(name), b"records");
+        }
+        write_file(folder.join(empty), b"");
+        let refusals = make_plan(&wanted, &[], &mut TestDirectoryIds(9)).err().unwrap_or_default();
+        assert_eq!(refusals.len(), usize::from(remedy.is_some()), "{empty}");
+        if let Some(remedy) = remedy {
+            let want = format!("{} is empty, and Kafka would end at it; {remedy}", folder.join(empty).display());
+            assert!(error_chain(&refusals[0]).starts_with(&want), "{refusals:?}");
+        }
+    }
 }
