@@ -16,7 +16,7 @@ use std::{fs, thread};
 use anyhow::{Context, Result, bail};
 use aws_lc_rs::digest;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use kraftlet::kubernetes::SIDECAR_CONTAINER;
+use kraftlet::kubernetes::{ApiClient, SIDECAR_CONTAINER};
 use kraftlet::state::STATE_CONFIG_MAP;
 use serde_json::{Value, json};
 
@@ -111,6 +111,11 @@ impl ApiStandIn {
         run_command(&mut command)
     }
 
+    /// A client for the namespace of the cluster. It needs a runtime.
+    pub fn client(&self) -> ApiClient {
+        ApiClient::through_kubectl_proxy(&self.socket_folder.path().join("api"), "default")
+    }
+
     /// Writes the keys of the ConfigMaps to the files that `init` and the agents read.
     pub fn update_mounts(&self) -> Result<()> {
         let objects = lock(&self.objects);
@@ -143,6 +148,7 @@ impl PodSource for FixedPods {
             let status = json!({
                 "phase": "Running", "podIP": pod.address, "conditions": [{"type": "Ready", "status": "True"}],
                 "initContainerStatuses": [{"name": SIDECAR_CONTAINER, "state": {"running": {}}}],
+                "containerStatuses": [{"name": "kafka", "state": {"running": {}}}],
             });
             pod_object(name, &status)
         };
@@ -166,9 +172,10 @@ impl PodSource for FixedPods {
 /// A pod of the cluster `demo`, into which kraftlet is injected.
 pub fn pod_object(name: &str, status: &Value) -> Value {
     let cluster = json!({"kraftlet.dev/cluster": "demo"});
+    let agent = json!({"name": SIDECAR_CONTAINER, "ports": [{"name": SIDECAR_CONTAINER, "containerPort": 9640}]});
     json!({
         "metadata": {"name": name, "namespace": "default", "labels": cluster, "annotations": cluster},
-        "spec": {"initContainers": [{"name": SIDECAR_CONTAINER}], "containers": [{"name": "kafka"}]},
+        "spec": {"initContainers": [agent], "containers": [{"name": "kafka"}]},
         "status": status,
     })
 }
@@ -253,10 +260,14 @@ impl ApiRequest<'_> {
                 self.body
             }
             (_, [.., "configmaps", STATE_CONFIG_MAP]) => {
-                let changes: Option<BTreeMap<String, String>> = serde_json::from_value(self.body["data"].clone())?;
+                let changes: Option<BTreeMap<String, Option<String>>> =
+                    serde_json::from_value(self.body["data"].clone())?;
                 let mut objects = lock(objects);
                 let state = objects.state.as_mut().context("nothing has created the state")?;
-                state.extend(changes.into_iter().flatten());
+                for (key, text) in changes.into_iter().flatten() {
+                    state.remove(&key);
+                    state.extend(text.map(|text| (key, text)));
+                }
                 json!({"metadata": {"name": STATE_CONFIG_MAP}, "data": state})
             }
             _ => bail!("the stand-in does not have {}", self.path),

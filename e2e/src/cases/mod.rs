@@ -11,6 +11,7 @@ pub mod empty_disk;
 pub mod last_replica;
 pub mod lost_quorum;
 pub mod recover_quorum;
+pub mod old_disk;
 pub mod failing_disk;
 pub mod membership;
 pub mod drain;
@@ -94,6 +95,7 @@ pub fn all() -> Vec<TestCase> {
         last_replica::cases(),
         lost_quorum::cases(),
         recover_quorum::cases(),
+        old_disk::cases(),
         failing_disk::cases(),
         reload::cases(),
         effective_config::cases(),

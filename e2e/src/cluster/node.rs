@@ -18,6 +18,7 @@ pub struct TestNode {
     /// Contains `run` and `data`.
     pub folder: PathBuf,
     logs: PathBuf,
+    /// Of the last `init` that has succeeded.
     last_init_output: String,
     pub kafka: NodeProcess,
     pub sidecar: NodeProcess,
@@ -65,8 +66,10 @@ impl TestNode {
 
     pub(crate) fn init(&mut self, command: &mut Command) -> Result<ProcessOutput> {
         let finished = process::run_command(command)?;
-        self.last_init_output = finished.output();
-        fs::write(self.logs.join(format!("{}.init.log", self.pod)), &self.last_init_output)?;
+        if finished.code() == 0 {
+            self.last_init_output = finished.output();
+        }
+        fs::write(self.logs.join(format!("{}.init.log", self.pod)), finished.output())?;
         Ok(finished)
     }
 

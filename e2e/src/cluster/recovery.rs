@@ -17,6 +17,7 @@ use kraftlet::state::{RECOVERY_KEY, RecoveryRecord};
 use crate::cluster::TestCluster;
 use crate::cluster::files::replace_file;
 use crate::process::ChildProcess;
+use crate::wait;
 
 pub struct RecoveryProcesses {
     pub cluster: TestCluster,
@@ -28,6 +29,7 @@ enum PodState {
     /// The machine is off.
     Off,
     Init(ChildProcess),
+    /// With the time of the next attempt.
     InitFailed(Instant),
     Started,
 }
@@ -69,19 +71,28 @@ impl RecoveryProcesses {
         for pod in self.cluster.pods() {
             match self.pods.get(&pod) {
                 Some(PodState::Init(process)) => match process.exit_status() {
-                    Some(status) if status.success() => {
-                        self.cluster.start_sidecar(&pod)?;
-                        self.cluster.start_kafka(&pod)?;
-                        self.pods.insert(pod, PodState::Started);
-                    }
-                    Some(_) => drop(self.pods.insert(pod, PodState::InitFailed(Instant::now()))),
+                    Some(status) if status.success() => self.start_processes(&pod)?,
+                    Some(_) => drop(self.pods.insert(pod, PodState::InitFailed(Instant::now() + INIT_BACK_OFF))),
                     None => {}
                 },
-                Some(PodState::InitFailed(at)) if at.elapsed() > INIT_BACK_OFF => self.turn_on(&pod)?,
+                Some(PodState::InitFailed(at)) if *at <= Instant::now() => self.turn_on(&pod)?,
                 _ => {}
             }
         }
         Ok(())
+    }
+
+    /// Starts sidecar and Kafka. `init` must have succeeded.
+    pub fn start_processes(&mut self, pod: &str) -> Result<()> {
+        self.pods.insert(pod.to_owned(), PodState::Started);
+        self.cluster.start_sidecar(pod)?;
+        self.cluster.start_kafka(pod)
+    }
+
+    /// Leaves a pod in a long back-off, after an `init` that has failed with this output.
+    pub fn hold_after_failure(&mut self, pod: &str, output: &str) -> Result<()> {
+        self.pods.insert(pod.to_owned(), PodState::InitFailed(Instant::now() + wait::DEADLINE));
+        Ok(fs::write(self.init_log(pod), output)?)
     }
 
     /// As the kubelet does after its back-off: without `init`. A pod whose `init` has not ended is left alone.

@@ -19,6 +19,7 @@ mod kafka_upgrade;
 mod life;
 mod machines;
 mod mounts;
+mod old_disk;
 mod overload;
 mod page_reader;
 mod pod_certificates;
@@ -85,6 +86,7 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
         case(USUAL, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),
         case(USUAL, "restore-elsewhere", COMBINED_PODS, rehearsal::run).needs([Prerequisite::Conda(HELM_4)]),
+        case(USUAL, "old-disk", COMBINED_PODS, old_disk::run),
         case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
         case(USUAL, "runbooks", COMBINED_PODS, runbooks::run),
         case(USUAL, "upgrade-kafka", COMBINED_PODS, kafka_upgrade::run),

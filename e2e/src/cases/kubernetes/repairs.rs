@@ -15,7 +15,7 @@ use crate::kubernetes::manifests::{KafkaVolumes, document};
 use crate::process::output_of;
 
 /// Starts three combined nodes with volumes, and writes the first record of [`FIRST_GUIDE`].
-fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, example: &str) -> Result<PageReader<'a>> {
+pub(super) fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, example: &str) -> Result<PageReader<'a>> {
     create_volumes(kafka)?;
     kafka.apply(example)?;
     kafka.expect_healthy()?;
