@@ -7,7 +7,6 @@
 //! This file does I/O.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -21,7 +20,7 @@ use crate::cluster::ClusterNode;
 use crate::kafka::NodeId;
 use crate::quorum::ShutdownPhase;
 use crate::sidecar::quorum::peer_addresses::PeerAddresses;
-use crate::sidecar::quorum::peer_queries::{PeerQueries, PeerReports, peers};
+use crate::sidecar::quorum::peer_queries::{PeerQueries, peers};
 use crate::sidecar::quorum::stop_check::StopCheck;
 
 struct PeerLoop {
@@ -93,6 +92,7 @@ impl PeerLoop {
         self.turn = self.turn.wrapping_add(1);
         let selected = select_peers(peers(&self.context), &self.stop_check.borrow(), self.turn);
         let responded = self.query(&selected).await;
+        self.query_last_addresses(&selected, &responded).await;
         self.addresses.refresh(&self.context, &selected, &responded).await;
     }
 
@@ -101,11 +101,14 @@ impl PeerLoop {
         let began = Instant::now();
         let began_at = steady_now();
         let reports = self.queries.query(&self.context, selected).await;
-        self.record_presences(selected, &reports).await;
         let responded = reports.stops.iter().map(|stop| stop.node_id).collect();
         self.queried_at = Some(began);
         let all = peers(&self.context);
         let mut stop_check = self.stop_check.borrow_mut();
+        for node in selected {
+            let reported = reports.stops.iter().find(|stop| stop.node_id == node.node_id);
+            stop_check.presences.record(node.node_id, reported.map(|stop| stop.phase), steady_now());
+        }
         stop_check.record_peers(reports, &all);
         if all.iter().all(|peer| selected.iter().any(|node| node.node_id == peer.node_id)) {
             stop_check.all_queried_at = Some(began_at);
@@ -114,16 +117,15 @@ impl PeerLoop {
         responded
     }
 
-    async fn record_presences(&self, selected: &[ClusterNode], reports: &PeerReports) {
-        let mut phases = BTreeMap::from_iter(reports.stops.iter().map(|stop| (stop.node_id, stop.phase)));
+    /// This follows only a regular query, so that it delays no verdict.
+    async fn query_last_addresses(&self, selected: &[ClusterNode], responded: &[NodeId]) {
         let is_waiting = matches!(self.stop_check.borrow().shutdown, ShutdownPhase::Waiting { .. });
-        let silent = Vec::from_iter(selected.iter().filter(|node| !phases.contains_key(&node.node_id)));
-        if is_waiting && !silent.is_empty() {
-            phases.extend(self.addresses.query(&self.context, &silent).await);
+        let silent = Vec::from_iter(selected.iter().filter(|node| !responded.contains(&node.node_id)));
+        if !is_waiting || silent.is_empty() {
+            return;
         }
-        let presences = &mut self.stop_check.borrow_mut().presences;
-        for node in selected {
-            presences.record(node.node_id, phases.get(&node.node_id).copied(), steady_now());
+        for (node_id, phase) in self.addresses.query(&self.context, &silent).await {
+            self.stop_check.borrow_mut().presences.record(node_id, Some(phase), steady_now());
         }
     }
 }
@@ -149,6 +151,7 @@ mod tests {
     use crate::base::Reason;
     use crate::quorum::PeerLink;
     use crate::quorum::testing::{at, failed_link, node, node_config};
+    use crate::sidecar::quorum::peer_queries::PeerReports;
 
     #[test]
     fn idle_agent_queries_two_of_a_hundred_peers() {
