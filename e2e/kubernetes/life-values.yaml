@@ -1,9 +1,7 @@
-# The values of the case kubernetes/life. The leaves expire while the cluster is stopped.
+# The values of the case kubernetes/life.
 cpu: 100m
 memory: 1Gi
 storageClassName: growing
 image: {pullPolicy: Never}
 settings:
   superUsers: ["User:CN=shop", "User:CN=thief"]
-  certificates:
-    node: {lifetime: 2m}

@@ -31,6 +31,8 @@ pub fn cases() -> Vec<TestCase> {
 }
 
 fn run(context: &CaseContext<'_>, mut cluster: TestCluster) -> Result<()> {
+    // By default, an agent whose peers respond too slowly gives up its wait after 10 s.
+    cluster.edit_settings(|text| format!("agent: {{terminationGracePeriodSeconds: 300}}\n{text}"))?;
     cluster.bring_up()?;
     cluster.start_sidecars()?;
     AgentPoller::start(&cluster)?.expect(context, 1, &[(All, "readyz", "200"), (All, "quorum", "Healthy")])?;

@@ -234,6 +234,7 @@ impl FakeApiObjects {
                 state.version += 1;
                 made["metadata"]["resourceVersion"] = json!(state.version.to_string());
                 made["metadata"]["name"] = json!(name);
+                made["metadata"].as_object_mut().unwrap().retain(|_, value| !value.is_null());
                 made["metadata"]["uid"] = json!(format!("uid-{}", state.version));
                 state.objects.insert(at, made.clone());
                 (201, made)

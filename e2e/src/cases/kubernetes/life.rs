@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 
 use crate::cases::joint_stop::{CLEAN_SHUTDOWN_FILE, JOINT_STOP_LINE};
 use crate::cases::kubernetes::combined::create_volumes;
-use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::ChildProcess;
 use crate::{repository, wait};
@@ -23,8 +23,8 @@ const NAMESPACE: &str = "kafka";
 const GUIDE: &str = "how-to/stop-enlarge-remove.md";
 const BACKUP_GUIDE: &str = "how-to/back-up-and-restore.md";
 
-/// As in `e2e/kubernetes/life-values.yaml`.
-const LEAF_LIFETIME: Duration = Duration::from_mins(2);
+/// Of the first installation, so that the leaves expire while it is stopped.
+const LEAF_LIFETIME: Duration = Duration::from_secs(150);
 
 const STORAGE_CLASS: &str = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: growing}, \
     provisioner: kubernetes.io/no-provisioner, allowVolumeExpansion: true}";
@@ -50,7 +50,7 @@ fn live(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = PageReader::new(kafka)?;
     kafka.apply(&format!("---\n{STORAGE_CLASS}"))?;
     delete_disks(kafka)?;
-    install(kafka, &reader, "")?;
+    install(kafka, &reader, &format!("--set settings.certificates.node.lifetime={}s", LEAF_LIFETIME.as_secs()))?;
     let first = identity(kafka)?;
     write_and_revoke(kafka, &reader)?;
     enlarge(kafka, &reader)?;
@@ -104,8 +104,9 @@ fn enlarge(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let before = pods()?;
     let early_commit = "! helm upgrade events manifests/kafka --reuse-values --set storage=20Gi\n";
     reader.run(early_commit, "kubectl kraftlet enlarge events -n kafka --pool events --size 20Gi`")?;
-    reader.run(RESIZER, "")?;
-    reader.follow(&format!("{GUIDE}#Enlarge the disks"))?;
+    // A process in the background ends with its block.
+    let section = read_page(&format!("{GUIDE}#Enlarge the disks"))?;
+    reader.follow_text(&section.replacen("```sh\n", &format!("```sh\n{RESIZER}"), 1))?;
     reader.run("kubectl rollout status statefulset events --timeout=5m\n", "")?;
     kafka.context.verify("the enlargement has replaced no pod", pods()? == before)?;
     kafka.expect_no_restarts(true)
@@ -148,6 +149,7 @@ fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     delete_volumes(kafka)?;
     reader.follow(&format!("{BACKUP_GUIDE}#Restore"))?;
     kafka.cluster.install(kafka.context)?;
+    kafka.expect_plugin_succeeds(&["check"])?;
     install(kafka, reader, "")?;
     reader.follow(&format!("{BACKUP_GUIDE}#Check the restore"))?;
     expect_records(kafka, reader)
@@ -200,7 +202,11 @@ fn expect_records(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
     kafka.context.eventually("a client reads every record", || reader.run(read, ""))?;
     for pod in &kafka.pods {
         let server = format!("bootstrap.servers={pod}.events.{NAMESPACE}.svc.cluster.local:9092");
-        let refused = reader.run(&format!("cd thief; ! kcat -F librdkafka.conf -X {server} -L -m 3\n"), "alert");
+        let list = format!("kcat -F librdkafka.conf -X {server} -L -m 3");
+        kafka
+            .context
+            .eventually(&format!("{pod} serves a client"), || reader.run(&format!("cd shop; {list}\n"), "orders"))?;
+        let refused = reader.run(&format!("cd thief; ! {list}\n"), "Failed to acquire metadata");
         kafka.context.verify_that(&format!("{pod} refuses the revoked client"), refused)?;
     }
     Ok(())
