@@ -23,7 +23,8 @@ signing:
   # The longest lifetimes of the certificates of nodes (90d) and of clients (365d).
   maxLeafLifetime:
   maxClientLifetime:
-  # The lifetime of a CA (3650d), the share after which it is replaced (80), and how long the next one is trusted before it signs (1d).
+  # The lifetime of a CA (3650d), the share after which it is replaced (80), and how long the next one is trusted before it signs
+  # (up to a year, or 1d in a rotation that a person has started).
   caLifetime:
   caRenewAtPercent:
   trustFirst:

@@ -686,6 +686,8 @@ tests:
   interval: 1m
   input_series:
   - {series: 'kraftlet_webhook_certificate_not_after_timestamp_seconds{job="kraftlet-system", component="webhook", pod="webhook-a"}', values: "174600x60"}
+  - {series: 'kraftlet_webhook_certificate_not_after_timestamp_seconds{pod="renewed-daily"}', values: "86400x60"}
+  - {series: 'kraftlet_webhook_certificate_warning_timestamp_seconds{pod="renewed-daily"}', values: "79300x60"}
   alert_rule_test:
   - {alertname: KraftletWebhookCertificateExpiresSoon, eval_time: 30m}
   - alertname: KraftletWebhookCertificateExpiresSoon
@@ -694,7 +696,7 @@ tests:
     - exp_labels: {job: kraftlet-system, component: webhook, pod: webhook-a, severity: warning}
       exp_annotations:
         summary: The certificate of webhook-a expires soon
-        description: The serving certificate of the webhook has less than two days left and was not renewed. Once it expires, Kafka pods cannot be created.
+        description: The serving certificate of the webhook, or a CA above it, is near its end and was not renewed. Once it expires, Kafka pods cannot be created.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon
 - name: the signer loses its Lease, and then stops
@@ -740,3 +742,86 @@ tests:
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletsignercalost
   - {alertname: KraftletSignerCaLost, eval_time: 31m}
+- name: a CA nears its end, and only the signer knows once the cluster is stopped
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_conditions{namespace="kafka", kafka_cluster="events", pod="events-0", reason="CertificateExpiresSoon"}', values: "1x30 stale"}
+  - {series: 'kraftlet_condition_deadline_timestamp_seconds{namespace="kafka", kafka_cluster="events", pod="events-0", reason="CertificateExpiresSoon"}', values: "259800x30 stale"}
+  - {series: 'kraftlet_signer_ca_deadline_timestamp_seconds{ca="kafka.events", reason="CertificateExpiresSoon"}', values: "259800x60"}
+  alert_rule_test:
+  - alertname: KraftletCaExpiresSoon
+    eval_time: 10m
+    exp_alerts:
+    - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
+      exp_annotations:
+        summary: A CA of events expires in 3d 0h 0m 0s
+        description: The certificates of events in kafka depend on a CA that has to be replaced. A renewal does not help. After its end, new connections fail.
+        runbook: kubectl kraftlet doctor
+        runbook_url: docs/runbooks.md#kraftletcaexpiressoon
+  - alertname: KraftletCaExpiresSoon
+    eval_time: 11m
+    exp_alerts:
+    - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
+      exp_annotations:
+        summary: A CA of events expires in 2d 23h 59m 0s
+        description: The certificates of events in kafka depend on a CA that has to be replaced. A renewal does not help. After its end, new connections fail.
+        runbook: kubectl kraftlet doctor
+        runbook_url: docs/runbooks.md#kraftletcaexpiressoon
+  - {alertname: KraftletCaExpired, eval_time: 30m}
+  - {alertname: KraftletSignerCaExpiresSoon, eval_time: 30m}
+  - {alertname: KraftletCaRotationScheduled, eval_time: 30m}
+  - alertname: KraftletSignerCaExpiresSoon
+    eval_time: 50m
+    exp_alerts:
+    - exp_labels: {ca: kafka.events, severity: warning}
+      exp_annotations:
+        summary: The CA kafka.events is valid only until 1970-01-04 00:10:00 +0000 UTC
+        description: The CA in the signer's Secret kafka.events, or a CA above it, has to be replaced.
+        runbook: kubectl kraftlet doctor --all-namespaces
+        runbook_url: docs/runbooks.md#kraftletsignercaexpiressoon
+- name: a CA has expired
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_conditions{namespace="kafka", kafka_cluster="events", pod="events-0", reason="CaExpired"}', values: "1x30"}
+  - {series: 'kraftlet_condition_deadline_timestamp_seconds{namespace="kafka", kafka_cluster="events", pod="events-0", reason="CaExpired"}', values: "0x30"}
+  alert_rule_test:
+  - {alertname: KraftletCaExpiresSoon, eval_time: 20m}
+  - {alertname: KraftletConditionAffectsService, eval_time: 20m}
+  - alertname: KraftletCaExpired
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
+      exp_annotations:
+        summary: A CA of events has expired
+        description: 1 nodes of events in kafka have a certificate below an expired CA. Clients that check its dates cannot connect.
+        runbook: kubectl kraftlet doctor
+        runbook_url: docs/runbooks.md#kraftletcaexpired
+- name: the signer has begun a rotation
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_signer_ca_deadline_timestamp_seconds{ca="kafka.events", reason="CaRotationUnfinished"}', values: "31536000x30"}
+  alert_rule_test:
+  - alertname: KraftletCaRotationScheduled
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {ca: kafka.events, severity: warning}
+      exp_annotations:
+        summary: The signer changes to the next CA of kafka.events at 1971-01-01 00:00:00 +0000 UTC
+        description: Clients with a copied truststore need the next CA by then, or they cannot connect.
+        runbook: kubectl kraftlet rotate-ca --dry-run
+        runbook_url: docs/runbooks.md#kraftletcarotationscheduled
+- name: the CA of the webhook's certificate ends long before the leaf
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_webhook_certificate_not_after_timestamp_seconds{pod="webhook-a"}', values: "31536000x30"}
+  - {series: 'kraftlet_webhook_certificate_warning_timestamp_seconds{pod="webhook-a"}', values: "60x30"}
+  alert_rule_test:
+  - alertname: KraftletWebhookCertificateExpiresSoon
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {pod: webhook-a, severity: warning}
+      exp_annotations:
+        summary: The certificate of webhook-a expires soon
+        description: The serving certificate of the webhook, or a CA above it, is near its end and was not renewed. Once it expires, Kafka pods cannot be created.
+        runbook: kubectl kraftlet check
+        runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon

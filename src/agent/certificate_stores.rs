@@ -13,8 +13,11 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use crate::base::disk::DiskStep;
+use crate::base::reporting::HealthCondition;
 use crate::base::{Finding, HasReason, Reason, disk, error_chain};
-use crate::certificates::{CertificateBundle, InstalledStores, LeafIssuance, RenewalError, RenewalSchedule, StoreRole};
+use crate::certificates::{
+    CaLocation, CertificateBundle, InstalledStores, LeafIssuance, RenewalError, RenewalSchedule, StoreRole,
+};
 use crate::cluster::{CertificateConfig, ReloadSetting};
 use crate::kafka::KafkaVersion;
 use crate::node::{CertificateProvisioner, NodeInputs};
@@ -61,6 +64,11 @@ pub(crate) trait CertificateStores {
     /// Leaves that were in the stores before. Kafka may present them until it reloads.
     fn former_leaves(&self) -> Vec<StoreFingerprint> {
         self.last_good().iter().map(|bundle| StoreFingerprint::of_leaf(bundle.leaf())).collect()
+    }
+
+    /// The condition if a CA of the `installed` bundle expires soon, or has expired.
+    fn ca_expiry(&self, installed: &CertificateBundle, now: SystemTime) -> Option<HealthCondition> {
+        certificates::ca_expiry(installed, &[], CaLocation::Files, now)
     }
 
     fn fetch_task(&self) -> Result<FetchTask, RenewalError>;
@@ -178,6 +186,12 @@ impl CertificateStores for ManagedStores {
         let provisioner = self.provisioner().ok()?;
         let kept = InstalledStores { truststore: provisioner.installed().truststore, ..provisioner.last_good() };
         certificates::read_installed(&kept, &provisioner.store_kind)
+    }
+
+    fn ca_expiry(&self, installed: &CertificateBundle, now: SystemTime) -> Option<HealthCondition> {
+        let source = node::certificate_source(&self.inputs, &self.certificate);
+        let roots = source.map(|source| source.client_roots()).unwrap_or_default();
+        certificates::ca_expiry(installed, &roots, CaLocation::of(&self.certificate), now)
     }
 
     fn fetch_task(&self) -> Result<FetchTask, RenewalError> {

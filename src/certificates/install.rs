@@ -177,6 +177,7 @@ mod tests {
     use zeroize::Zeroizing;
 
     use super::*;
+    use crate::certificates::ca_expiry::CaLocation;
     use crate::certificates::requirements::{LeafAudience, PrincipalAuthorization};
     use crate::pki::testing::TestCertificate;
     use crate::pki::{KeyAlgorithm, RenewPoint, testing};
@@ -284,7 +285,7 @@ mod tests {
             audience: LeafAudience::Peers,
             listeners: Vec::new(),
             authorization: PrincipalAuthorization::SuperUsers(BTreeSet::from([super_user.to_owned()])),
-            warn_within: Duration::ZERO,
+            ca_location: CaLocation::Files,
         }
     }
 

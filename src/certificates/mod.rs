@@ -9,6 +9,7 @@ mod signer_api;
 mod bundle;
 mod sources;
 mod listener_tls;
+mod ca_expiry;
 mod requirements;
 mod truststore_check;
 mod preflight;
@@ -17,6 +18,7 @@ mod install;
 mod ca_rotation;
 
 pub use bundle::CertificateBundle;
+pub use ca_expiry::{CaLocation, ca_expiry, first_ca_expiry, signer_ca_stem};
 pub use ca_rotation::{
     AnchorFingerprints, CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep,
     PeerTrustReport, is_regular_renewal, next_rotation_step, verifying_anchors,

@@ -5,17 +5,18 @@
 //! principal is not authorized ends the process at the next leader change. So all findings are reported together,
 //! before the installation.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use crate::base::{Finding, Reason};
 use crate::certificates::bundle::CertificateBundle;
+use crate::certificates::ca_expiry::ca_expiry;
 use crate::certificates::listener_tls::check_listeners;
 use crate::certificates::requirements::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
 use crate::certificates::truststore_check::{
     check_trust, fingerprint_and_subject, order_finding, subject_or_fingerprint, unloadable_certificates,
     weak_signature,
 };
-use crate::pki::{Certificate, ExtendedKeyUsage, KeyKind, timestamp};
+use crate::pki::{Certificate, ExtendedKeyUsage, KeyKind, expiry_warning_at, timestamp};
 
 /// All findings at `now`, in the order key, leaf, chain, trust anchors, listeners. If the first certificate is not the leaf of
 /// this node, that is the only finding about it.
@@ -118,7 +119,6 @@ fn check_certificates(
     requirements: &CertificateRequirements,
     now: SystemTime,
 ) -> Vec<Finding> {
-    let warn_within = requirements.warn_within;
     let mut needed = bundle.needed_chain().count();
     let has_trusted_issuer = |ca: &Certificate| bundle.anchors().iter().any(|anchor| ca.names_as_issuer(anchor));
     if requirements.audience == LeafAudience::Clients && !bundle.intermediates().last().is_some_and(has_trusted_issuer)
@@ -144,8 +144,8 @@ fn check_certificates(
             let (not_after, now) = (timestamp(certificate.not_after()), timestamp(now));
             let message = format!("certificate {subject} expired at {not_after}; it is {now} now");
             findings.push(Finding::refusal(Reason::CertificateExpired, message));
-        } else {
-            findings.extend(expiry_finding(certificate, warn_within, now));
+        } else if certificate == bundle.leaf() && expiry_warning_at(certificate) <= now {
+            findings.push(expiry_warning(certificate));
         }
     }
     for certificate in bundle.chain().skip(needed).filter(|certificate| !bundle.anchors().contains(certificate)) {
@@ -156,26 +156,16 @@ fn check_certificates(
                 timestamp(certificate.not_after())
             );
             findings.push(Finding::warning(Reason::ChainCertificateUnneeded, message));
-        } else {
-            findings.extend(expiry_finding(certificate, warn_within, now));
         }
     }
-    // Java and the agent ignore the validity of a trust anchor, OpenSSL clients do not.
-    let anchors = bundle.anchors().iter().filter(|anchor| bundle.chain().take(needed).all(|known| known != *anchor));
-    findings.extend(anchors.filter_map(|anchor| expiry_finding(anchor, warn_within, now)));
+    // Java and the agent ignore the validity of a trust anchor, so this is no refusal.
+    if let Some(condition) = ca_expiry(bundle, &[], requirements.ca_location, now) {
+        findings.extend(condition.reason.known().map(|reason| Finding::warning(reason, condition.message.to_string())));
+    }
     findings
 }
 
-fn expiry_finding(certificate: &Certificate, within: Duration, now: SystemTime) -> Option<Finding> {
-    let (subject, not_after) = (subject_or_fingerprint(certificate), certificate.not_after());
-    if not_after < now {
-        let message = format!("the trusted CA {subject} has expired at {}", timestamp(not_after));
-        return Some(Finding::warning(Reason::CaExpired, message));
-    }
-    now.checked_add(within).is_none_or(|limit| not_after <= limit).then(|| expiry_warning(certificate))
-}
-
-/// The finding about a certificate that expires soon.
+/// The finding about a leaf that expires soon.
 pub fn expiry_warning(certificate: &Certificate) -> Finding {
     let subject = subject_or_fingerprint(certificate);
     let message = format!("certificate {subject} expires at {}", timestamp(certificate.not_after()));
@@ -184,10 +174,12 @@ pub fn expiry_warning(certificate: &Certificate) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
 
     use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyUsagePurpose};
 
     use super::*;
+    use crate::certificates::ca_expiry::CaLocation;
     use crate::pki;
     use crate::pki::testing::TestCertificate;
     use crate::pki::{PrivateKey, testing};
@@ -204,7 +196,7 @@ mod tests {
             authorization: PrincipalAuthorization::SuperUsers(
                 ["User:CN=node".to_owned(), "User:CN=admin".to_owned()].into(),
             ),
-            warn_within: testing::days(3),
+            ca_location: CaLocation::Files,
         }
     }
 
@@ -370,6 +362,7 @@ mod tests {
         let old_root = TestCertificate::self_signed(
             {
                 let mut params = testing::ca_params("old root");
+                params.not_before = (now - testing::days(400)).into();
                 params.not_after = (now + testing::days(2)).into();
                 params
             },
@@ -385,11 +378,13 @@ mod tests {
             &bundle(&leaf, &[&middle], &[&old_root]),
             &[
                 "CertificateExpired: certificate CN=middle expired at 2026-11-23T11:59:59Z; it is 2026-11-23T12:00:00Z now",
-                "CertificateExpiresSoon: certificate CN=old root expires at 2026-11-25T12:00:00Z",
+                "CaExpired: the CA CN=middle has expired at 2026-11-23T11:59:59Z; replace the files with a certificate of a new \
+                 CA: docs/how-to/own-ca.md#replace-a-ca-that-expires",
             ],
         );
         let warnings = preflight(&bundle(&old_root.sign(valid_params()), &[], &[&old_root]), &requirements(), now);
         assert!(warnings.len() == 1 && !warnings[0].is_refusal());
+        assert!(warnings[0].message.starts_with("the CA CN=old root expires at 2026-11-25T12:00:00Z; "));
     }
 
     #[test]

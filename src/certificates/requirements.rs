@@ -1,8 +1,8 @@
 //! The requirements on a node's certificate, which follow from the listeners that use it.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
+use crate::certificates::ca_expiry::CaLocation;
 use crate::certificates::listener_tls::ListenerTls;
 use crate::pki::{ExtendedKeyUsage, Host};
 
@@ -14,8 +14,8 @@ pub struct CertificateRequirements {
     pub authorization: PrincipalAuthorization,
     /// The listeners whose TLS properties are checked against the certificate.
     pub listeners: Vec<ListenerTls>,
-    /// A certificate that expires within this time gets a warning.
-    pub warn_within: Duration,
+    /// It determines the advice about a CA that expires.
+    pub ca_location: CaLocation,
 }
 
 /// The peers that verify the certificate. They determine the required key usages.

@@ -34,6 +34,9 @@ pub struct SignerApiResponse {
     pub trust_anchors: String,
     /// PEM: the CAs to verify the signer with from the next request on.
     pub serving_anchors: String,
+    /// PEM: the CAs above the trust anchors. A node only watches their dates, and must not trust them.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub client_roots: String,
     /// Only for the sidecar of an application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<ClientAccess>,

@@ -81,7 +81,7 @@ impl FindingRank {
             Some(
                 AgentVersionMismatch | CaRotationUnfinished | ClientCertificatesExpiring | ClientFilesNotWritten
                 | ClientHandshakesFailing | DataNotPersistent | OldCaRetained | PartitionsNotReplicated | RackMissing
-                | ReplicationFactorTooLow | VotersOnOneMachine,
+                | ReplicationFactorTooLow | VotersOnOneMachine | CaSetAside | CertificateExpiresSoon,
             ) => Self::Advice,
             Some(HealthCheckFailed | ReplicasOutOfSync) => Self::Symptom,
             _ if matches!(FaultStage::of_finding(finding), Some(NotReady | Absent | Cluster)) => Self::Symptom,

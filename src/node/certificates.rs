@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use crate::base::disk::{DiskStep, FileContent};
 use crate::base::{Finding, HasReason, ReportedError};
 use crate::certificates::{
-    BundleSource, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores, LeafAudience,
-    LeafSpec, ListenerTls, LocalCa, MountedFolder, PrincipalAuthorization, RenewalSchedule, SignerClient, SourceError,
-    StoreFormat, StoreRole,
+    BundleSource, CaLocation, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores,
+    LeafAudience, LeafSpec, ListenerTls, LocalCa, MountedFolder, PrincipalAuthorization, RenewalSchedule, SignerClient,
+    SourceError, StoreFormat, StoreRole,
 };
 use crate::cluster::{
     AUTHORIZER_KEY, BUILDER_KEY, CertificateConfig, ClientAuth, ConfiguredSource, Listener, PropertyLine, RULES_KEY,
@@ -273,7 +273,7 @@ fn requirements(inputs: &NodeInputs, certificate: &CertificateConfig) -> Result<
         audience,
         listeners: listeners.filter(is_used).map(tls_of).collect(),
         authorization: authorization(inputs, &peer_listeners),
-        warn_within: WARN_WITHIN,
+        ca_location: CaLocation::of(certificate),
     })
 }
 
@@ -302,9 +302,6 @@ fn authorization(inputs: &NodeInputs, peer_listeners: &[&Listener]) -> Principal
     PrincipalAuthorization::MappedExcept(key_of_user(mapped, RULES_KEY), super_users)
 }
 
-/// A day before the expiry, a source is late: cert-manager and KubeDB renew after two thirds of a lifetime of weeks.
-const WARN_WITHIN: Duration = Duration::from_secs(24 * 60 * 60);
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -327,7 +324,7 @@ mod tests {
                 audience: LeafAudience::Peers,
                 listeners: Vec::new(),
                 authorization: PrincipalAuthorization::NotChecked,
-                warn_within: WARN_WITHIN,
+                ca_location: CaLocation::Files,
             },
         }
     }

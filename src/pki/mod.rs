@@ -17,6 +17,7 @@ mod chain;
 mod signature;
 mod policies;
 mod path;
+mod expiry;
 mod java_rules;
 mod ca_directory;
 mod crl;
@@ -37,6 +38,7 @@ pub use chain::{MAX_PEM_BYTES, check_chain_order, parse_optional_pem, parse_pem,
 pub use crl::{CrlBundle, CrlSigner, find_crl_signer};
 pub use crypto::{PkiError, crypto_provider, generate_key, random_hex, random_serial, tls_client, tls_server};
 pub use csr::{KeyOnlyRequest, MAX_CSR_BYTES, create_csr_with_names, create_key_only_csr, malformed_csr};
+pub use expiry::{expiry_warning_at, issuers_above};
 pub use handshake::{PresentedCertificates, TlsClient};
 pub use hostname::Host;
 pub use java_rules::{check_java_rules, java_parse_defect};

@@ -13,8 +13,9 @@ use crate::pki::{Certificate, LeafRequest, MAX_BACKDATED_BY, PrivateKey, public_
 use crate::program::{CommandError, Exit};
 use crate::session::{ClusterSession, CommandAccess};
 use crate::signer::{
-    COMPONENT, COMPONENT_CA, CaSecret, ClientRequest, SignerRefusal, new_client_request, parse_ca_secret,
+    COMPONENT, COMPONENT_CA, CaOrigin, CaSecret, ClientRequest, SignerRefusal, new_client_request, parse_ca_secret,
 };
+use crate::state::PublishedCaStatus;
 use crate::{pki, session};
 
 #[derive(Debug)]
@@ -108,11 +109,16 @@ impl WantedCertificate<'_> {
         // The label marks the Secrets that the signer may use. Here the person has chosen the Secret.
         secret.metadata.labels.insert(COMPONENT.to_owned(), COMPONENT_CA.to_owned());
         let issuer = parse_ca_secret(&secret)?;
+        let lifetime = match issuer.origin() {
+            // The signer has no record of this leaf, and a revoked group must outlast it.
+            CaOrigin::OfOneCluster => self.lifetime.min(PublishedCaStatus::MIN_LEAF_LIMIT),
+            CaOrigin::Brought => self.lifetime,
+        };
         let request = LeafRequest {
             public_key_info: &public_key_info(self.key).map_err(signing_failure)?,
             common_name: self.name,
             hosts: &[],
-            lifetime: self.lifetime,
+            lifetime,
             backdated_by: MAX_BACKDATED_BY,
         };
         // The API server's time is in whole seconds, and a revocation that has just ended covers the present one.

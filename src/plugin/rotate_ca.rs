@@ -206,6 +206,8 @@ impl Rotation<'_> {
             self.progress.print(&format!(
                 "this run completes an earlier rotation and keeps {subject}; a second run replaces it"
             ));
+        } else if observed.observation.next.is_some() {
+            self.progress.print("the next CA exists already; if its Secret has leaked since, a second run replaces it");
         }
     }
 

@@ -59,7 +59,7 @@ fn table(cluster: &str, policy: &ClusterSigningPolicy) -> String {
         }
     };
     let other_names = if allowed_names.is_empty() {
-        format!("none in the annotation {ALLOWED_NAMES} of the CA's Secret")
+        format!("none in the installation's allowedNames, or in the annotation {ALLOWED_NAMES} of the CA's Secret")
     } else {
         // Users write these names: `BoundedText` removes control characters.
         BoundedText::new(allowed_names.join(", ")).to_string()
@@ -69,7 +69,7 @@ fn table(cluster: &str, policy: &ClusterSigningPolicy) -> String {
          lifetime     at most {}\n\
          subjects     {subjects}\n\
          names        {own_names}; at most {max_names}\n\
-         other names  {other_names}; the signer's --allowed-name can add more\n\
+         other names  {other_names}\n\
          usages       TLS server and TLS client\n",
         span(Duration::from_secs(*max_leaf_lifetime_seconds))
     )

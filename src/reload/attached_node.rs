@@ -6,10 +6,9 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
 
 use crate::base::{Reason, ReportedError};
-use crate::certificates::{CertificateRequirements, LeafAudience, PrincipalAuthorization, ReadFile};
+use crate::certificates::{CaLocation, CertificateRequirements, LeafAudience, PrincipalAuthorization, ReadFile};
 use crate::cluster::SecurityProtocol;
 use crate::kafka::KafkaVersion;
 use crate::pki::{Certificate, Host};
@@ -28,9 +27,6 @@ pub struct AttachedNode {
     /// Findings about the properties themselves.
     pub findings: Vec<ReportedError>,
 }
-
-/// A leaf that expires within a day should have been renewed already.
-const WARN_WITHIN: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl AttachedNode {
     /// `bytes` is the content of the properties file at `path`, and `read` reads the files that it names. `release`
@@ -77,7 +73,7 @@ impl AttachedNode {
             audience: if is_for_clients { LeafAudience::Clients } else { LeafAudience::Peers },
             authorization: authorization(&self.properties, &clients, in_use),
             listeners: Vec::new(),
-            warn_within: WARN_WITHIN,
+            ca_location: CaLocation::Files,
         }
     }
 }
@@ -123,6 +119,8 @@ fn authorization(
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use zeroize::Zeroizing;
 
     use super::*;

@@ -22,7 +22,7 @@ const LOST_CA_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs as long as the process.
 pub(crate) async fn run(ca_store: &CaStore, mut leadership: Leadership, schedule: CaReplacementSchedule) {
-    let interval = CA_CHECK_INTERVAL.min(schedule.trusted_first / 8).max(RETRY_INTERVAL);
+    let interval = CA_CHECK_INTERVAL.min(schedule.trusted_first.minimum() / 8).max(RETRY_INTERVAL);
     loop {
         leadership.wait_until(true).await;
         ca_store.clear_cache();
@@ -32,7 +32,7 @@ pub(crate) async fn run(ca_store: &CaStore, mut leadership: Leadership, schedule
             _ = maintain(ca_store, interval) => {}
             _ = check_lost_cas(ca_store, interval.min(LOST_CA_INTERVAL)) => {}
         }
-        ca_store.clear_lost_cas();
+        ca_store.clear_reports();
     }
 }
 

@@ -7,7 +7,7 @@
 //! |---|---|---|---|
 //! | one CA | this CA | this CA | at its renew point or on request, when the next CA is created |
 //! | two, not yet published | both | the old one | when both have been published |
-//! | two | both | the old one | after `trusted_first`, in which every pod fetches the trust anchors many times |
+//! | two | both | the old one | after [`TrustFirst`], in which every pod fetches the trust anchors many times |
 //! | two | both | the new one | when the last leaf of the old one has expired |
 //!
 //! The stage is stored in the CA's Secret and nowhere else, so a new leader continues where the last one stopped.
@@ -39,13 +39,20 @@ pub struct NextCa {
 pub struct CaReplacementSchedule {
     pub lifetime: Duration,
     pub renew_point: RenewPoint,
-    /// How long the next CA is trusted before it signs.
-    pub trusted_first: Duration,
+    pub trusted_first: TrustFirst,
+}
+
+/// How long the next CA is trusted before it signs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TrustFirst {
+    Exactly(Duration),
+    /// A rotation that no person has requested waits longer, because people have to copy truststores.
+    AtLeast(Duration),
 }
 
 /// `Publish` makes the next CA a trust anchor, and then records the time. After `Wait`, no step is due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CaReplacementStep {
+pub enum CaReplacementStep {
     CreateNext,
     Publish,
     SignWithNext,
@@ -56,11 +63,33 @@ pub(crate) enum CaReplacementStep {
 /// A pod's clock may be behind the signer's: a leaf that has expired here may be valid there for so much longer.
 pub(crate) const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
 
-pub(crate) fn next_step(
-    state: &CaReplacementState,
-    schedule: &CaReplacementSchedule,
-    now: SystemTime,
-) -> CaReplacementStep {
+/// A client's Secret has to be replaced once a year, and gets the next CA on that occasion.
+const MAX_NOTICE: Duration = Duration::from_hours(365 * 24);
+
+impl TrustFirst {
+    pub(crate) fn minimum(self) -> Duration {
+        let (Self::Exactly(time) | Self::AtLeast(time)) = self;
+        time
+    }
+}
+
+impl CaReplacementSchedule {
+    /// When the next CA signs, if it is trusted from `since` on.
+    pub(crate) fn next_signs_at(&self, state: &CaReplacementState, since: SystemTime) -> SystemTime {
+        let wait = match self.trusted_first {
+            TrustFirst::AtLeast(time) if !state.is_requested => {
+                // The other half remains for the renewal of all leaves, and as a pause before the next rotation.
+                let room = state.signing.remaining(since).min(self.renew_point.latest_renewal_age(state.signing));
+                (room / 2).min(MAX_NOTICE).max(time)
+            }
+            TrustFirst::AtLeast(time) | TrustFirst::Exactly(time) => time,
+        };
+        // No peer accepts a leaf of an expired CA, so then there is no reason to wait longer.
+        since.checked_add(wait).unwrap_or(since).min(state.signing.not_after)
+    }
+}
+
+pub fn next_step(state: &CaReplacementState, schedule: &CaReplacementSchedule, now: SystemTime) -> CaReplacementStep {
     let later = |at: SystemTime, by: Duration| at.checked_add(by).unwrap_or(at);
     // It was created while the clock was ahead, and no peer accepts its leaves yet.
     let is_from_future = |ca: Validity| later(now, MAX_CLOCK_SKEW) < ca.not_before;
@@ -72,9 +101,8 @@ pub(crate) fn next_step(
         None => (CaReplacementStep::CreateNext, schedule.renew_point.latest_renewal(state.signing)),
         Some(NextCa { trusted_since: None, .. }) => return CaReplacementStep::Publish,
         Some(_) if is_from_future(state.signing) => return CaReplacementStep::SignWithNext,
-        // No peer accepts a leaf of an expired CA, so then there is no reason to wait longer.
         Some(NextCa { trusted_since: Some(since), .. }) => {
-            (CaReplacementStep::SignWithNext, later(since, schedule.trusted_first).min(state.signing.not_after))
+            (CaReplacementStep::SignWithNext, schedule.next_signs_at(state, since))
         }
     };
     if at <= now {
@@ -84,9 +112,12 @@ pub(crate) fn next_step(
     if has_old_expired { CaReplacementStep::RemoveOld } else { CaReplacementStep::Wait }
 }
 
-/// Whether the next CA was created at a time at which the current one was not valid. It then signs at once, although
-/// the cause may be a wrong clock.
-pub(crate) fn is_abrupt(state: &CaReplacementState) -> bool {
+/// Whether the current CA was not valid when the next one was created, or has long expired. The next one then signs at
+/// once, although the cause may be a wrong clock.
+pub(crate) fn is_abrupt(state: &CaReplacementState, now: SystemTime) -> bool {
+    if now.duration_since(state.signing.not_after).is_ok_and(|late| late > MAX_CLOCK_SKEW) {
+        return true;
+    }
     let lifetime = state.signing.not_before..state.signing.not_after;
     state.next.is_some_and(|next| !lifetime.contains(&next.validity.not_before))
 }
@@ -95,11 +126,7 @@ pub(crate) fn is_abrupt(state: &CaReplacementState) -> bool {
 ///
 /// Each change is a write to the API server, so the new value is later by half of the leaf's lifetime, and by at most
 /// a day.
-pub(crate) fn extended_leaves_until(
-    state: &CaReplacementState,
-    not_after: SystemTime,
-    now: SystemTime,
-) -> Option<SystemTime> {
+pub fn extended_leaves_until(state: &CaReplacementState, not_after: SystemTime, now: SystemTime) -> Option<SystemTime> {
     if state.leaves_until.is_some_and(|stored| not_after <= stored) {
         return None;
     }
@@ -135,7 +162,7 @@ mod tests {
         CaReplacementSchedule {
             lifetime: testing::days(90),
             renew_point: RenewPoint::from_percent(60).unwrap(),
-            trusted_first: 24 * HOUR,
+            trusted_first: TrustFirst::Exactly(24 * HOUR),
         }
     }
 
@@ -256,6 +283,19 @@ mod tests {
             }
             prop_assert!(world.made > 0);
         }
+    }
+
+    #[test]
+    fn only_an_unrequested_rotation_waits_for_people() {
+        let schedule = CaReplacementSchedule { trusted_first: TrustFirst::AtLeast(HOUR), ..schedule() };
+        let since = testing::now() + testing::days(54);
+        let mut state = World::begin(0).state;
+        state.next = Some(NextCa { validity: life(since), trusted_since: Some(since) });
+        assert_eq!(schedule.next_signs_at(&state, since), since + testing::days(18));
+        assert!(!is_abrupt(&state, since + testing::days(18)));
+        assert!(is_abrupt(&state, since + testing::days(900)), "the clock jumps during the wait");
+        state.is_requested = true;
+        assert_eq!(schedule.next_signs_at(&state, since), since + HOUR);
     }
 
     #[test]

@@ -29,7 +29,7 @@ use crate::base::{HasReason, Reason, ReportedError};
 use crate::pki;
 use crate::pki::{Certificate, CertificateAuthority, PrivateKey};
 use crate::program::whole_time;
-use crate::signer::ca_replacement::{CaReplacementState, NextCa};
+use crate::signer::ca_replacement::{CaReplacementState, CaReplacementStep, NextCa};
 use crate::signer::objects::{CaSecret, SecretBytes, SecretMetadata};
 use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};
 
@@ -207,6 +207,49 @@ pub(crate) fn with_first_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> 
     in_current_format(secret)
 }
 
+/// The Secret after a step of a rotation.
+pub fn after_step<E>(
+    secret: CaSecret,
+    state: &CaReplacementState,
+    step: CaReplacementStep,
+    new_ca: impl FnOnce() -> Result<CertificateAuthority, E>,
+    now: SystemTime,
+) -> Result<CaSecret, E> {
+    Ok(match step {
+        CaReplacementStep::CreateNext => with_next_ca(secret, &new_ca()?),
+        CaReplacementStep::Publish => with_time(secret, NEXT_TRUSTED_SINCE, now),
+        CaReplacementStep::SignWithNext => {
+            // Two readings of the clock must agree that a CA has expired.
+            let secret = without_cas_ended_by(secret, now.min(state.signing.not_before));
+            with_next_ca_signing(secret, state, now)
+        }
+        CaReplacementStep::RemoveOld => without_old_cas(secret),
+        CaReplacementStep::Wait => secret,
+    })
+}
+
+/// All earlier CAs share one end. If rotations follow each other faster than leaves expire, it is never reached.
+fn without_cas_ended_by(mut secret: CaSecret, at: SystemTime) -> CaSecret {
+    let old = certificates(&secret, "old.crt").unwrap_or_default();
+    let (ended, kept): (Vec<_>, Vec<_>) = old.iter().partition(|ca| ca.not_after() < at);
+    if ended.is_empty() {
+        return secret;
+    }
+    secret
+        .data
+        .insert("old.crt".to_owned(), SecretBytes::new(String::from_iter(kept.into_iter().map(pki::certificate_pem))));
+    if let Some(keys) = secret.data.get_mut("old.key")
+        && let Ok(text) = str::from_utf8(keys.expose())
+    {
+        let mut blocks = Vec::from_iter(text.split_inclusive("-----END PRIVATE KEY-----\n"));
+        blocks.retain(|pem| {
+            !PrivateKey::from_pem(pem.as_bytes()).is_ok_and(|key| ended.iter().any(|ca| key.matches(ca)))
+        });
+        *keys = SecretBytes::new(blocks.concat());
+    }
+    secret
+}
+
 pub(crate) fn with_next_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
     secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
     put_ca(&mut secret, "next", ca);
@@ -252,7 +295,7 @@ fn put_ca(secret: &mut CaSecret, name: &str, ca: &CertificateAuthority) {
 }
 
 /// Records a time in an annotation, rounded up to whole seconds: no leaf expires after it.
-pub(crate) fn with_time(mut secret: CaSecret, annotation: &str, at: SystemTime) -> CaSecret {
+pub fn with_time(mut secret: CaSecret, annotation: &str, at: SystemTime) -> CaSecret {
     let at = at.checked_add(Duration::from_millis(999)).unwrap_or(at);
     secret.metadata.annotations.insert(annotation.to_owned(), whole_time(at));
     secret

@@ -16,20 +16,23 @@ use tokio::sync::{OwnedMutexGuard, mpsc};
 use crate::base::{HasReason, Reason, error_chain, lock};
 use crate::health::EventType;
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePath, WatchStream};
-use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, generate_key, random_serial};
-use crate::program::{InvolvedObject, NewEvent, ServingCertificate};
+use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, MAX_LIFETIME, generate_key, random_serial};
+use crate::program::{InvolvedObject, NewEvent, ServingCertificate, whole_time};
+use crate::signer::allowed_name::AllowedName;
 use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
-use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, RESTORE};
+use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, RESTORE};
 use crate::signer::ca_tenant::{CaRequester, CaTenant};
 use crate::signer::former_ca::FormerCa;
 use crate::signer::former_ca_store::FormerCaStore;
 use crate::signer::lost_cas::LostCas;
+use crate::signer::metrics::CaDeadlines;
 use crate::signer::objects::{CaOwner, CaSecret, NamespaceObject, SecretKeys};
 use crate::signer::policy::{CaOrigin, ClusterSigningPolicy};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
 use crate::signer::trust_publisher::TrustPublisher;
-use crate::signer::{ca_recovery, ca_replacement, ca_secret, former_ca};
+use crate::signer::{ca_recovery, ca_replacement, ca_secret, ca_status, former_ca};
+use crate::state::PublishedCaStatus;
 
 #[derive(Debug)]
 pub struct CaStore {
@@ -40,6 +43,8 @@ pub struct CaStore {
     /// Where an earlier installation has its Secrets. They are only read.
     former_namespace: Option<String>,
     pub max_leaf_lifetime: Duration,
+    pub(crate) max_client_lifetime: Duration,
+    pub(crate) allowed_names: Vec<AllowedName>,
     schedule: CaReplacementSchedule,
     events: mpsc::Sender<NewEvent>,
     /// The CAs in use, and when their Secrets were read. All are published, except for that of the signer itself.
@@ -54,6 +59,7 @@ pub struct CaStore {
     publisher: TrustPublisher,
     former_cas: FormerCaStore,
     lost: Mutex<LostCas>,
+    deadlines: Mutex<CaDeadlines>,
     /// PEM: the trust anchors of the signer's own CA, as they were read last.
     serving_anchors: Mutex<Option<String>>,
 }
@@ -92,12 +98,14 @@ impl CaStore {
     ) -> Self {
         Self {
             publisher: TrustPublisher::new(api.clone(), signer_name, namespace),
-            former_cas: FormerCaStore(api.with_namespace(namespace)),
+            former_cas: FormerCaStore::new(api.with_namespace(namespace)),
             api,
             signer_name: signer_name.to_owned(),
             namespace: namespace.to_owned(),
             former_namespace: None,
             max_leaf_lifetime,
+            max_client_lifetime: MAX_LIFETIME,
+            allowed_names: Vec::new(),
             schedule,
             events,
             cache: Mutex::default(),
@@ -105,6 +113,7 @@ impl CaStore {
             creation_lock: tokio::sync::Mutex::default(),
             full_namespaces: Mutex::default(),
             lost: Mutex::default(),
+            deadlines: Mutex::default(),
             serving_anchors: Mutex::default(),
         }
     }
@@ -118,6 +127,11 @@ impl CaStore {
     /// The CAs whose trust anchors are published, but which are not in their Secrets.
     pub fn lost_cas(&self) -> LostCas {
         lock(&self.lost).clone()
+    }
+
+    /// As of the last check of each CA.
+    pub(crate) fn deadlines(&self) -> CaDeadlines {
+        lock(&self.deadlines).clone()
     }
 
     /// PEM: the trust anchors of the signer's own CA. While it is lost, these are the last ones, so that all clusters
@@ -226,6 +240,8 @@ impl CaStore {
         let mut owners: BTreeSet<CaOwner> = secrets.iter().filter_map(SecretKeys::ca_owner).collect();
         // No watch reports a Secret that was deleted just before the list.
         owners.extend(lock(&self.cache).keys().cloned());
+        owners.extend(lock(&self.deadlines).keys().cloned());
+        secrets.iter().for_each(|secret| self.former_cas.note(&secret.metadata.labels));
         for owner in owners {
             self.maintain(&owner).await;
         }
@@ -238,11 +254,15 @@ impl CaStore {
         // A user may have deleted the published objects.
         lock(&self.cache).remove(owner);
         let apply = async {
-            let Some(found) = self.find(owner).await? else { return Ok(()) };
+            let found = self.find(owner).await?;
+            // Also before the steps, because they may fail until the CA expires.
+            self.record_deadline(owner, found.as_ref().map(|(_, issuer)| issuer));
+            let Some(found) = found else { return Ok(()) };
             let found = self.restore_on_order(owner, found).await?;
             let found = self.move_embedded_ca(owner, found).await?;
             if !self.awaits_tenant(owner, &found.1).await? {
                 let (_, issuer) = self.apply_due_steps(owner, found).await?;
+                self.record_deadline(owner, Some(&issuer));
                 self.insert_cached(owner, issuer);
             }
             Ok::<_, SignerRefusal>(())
@@ -250,8 +270,11 @@ impl CaStore {
         match apply.await {
             Ok(()) => {}
             // The loss was logged when it was found.
-            Err(refusal) if lock(&self.lost).reason(owner) == Some(refusal.reason()) => {}
+            Err(refusal) if lock(&self.lost).reason(owner) == Some(refusal.reason()) => {
+                self.record_deadline(owner, None)
+            }
             Err(refusal) if refusal.is_not_found() => {
+                self.record_deadline(owner, None);
                 tracing::debug!("CA {owner} is not published, because its namespace or its Secret no longer exists");
             }
             Err(refusal) => {
@@ -272,9 +295,17 @@ impl CaStore {
         lock(&self.cache).clear();
     }
 
-    /// For a replica that is no longer the leader: it would not notice that a CA has been restored.
-    pub fn clear_lost_cas(&self) {
+    /// For a replica that is no longer the leader: it would not notice that a CA has been restored or replaced.
+    pub fn clear_reports(&self) {
+        lock(&self.deadlines).clear();
         *lock(&self.lost) = LostCas::default();
+    }
+
+    fn record_deadline(&self, owner: &CaOwner, issuer: Option<&IssuingCa>) {
+        match issuer.and_then(|issuer| ca_status::ca_deadline(owner, issuer, &self.schedule, SystemTime::now())) {
+            Some(condition) => lock(&self.deadlines).insert(owner.clone(), condition),
+            None => lock(&self.deadlines).remove(owner),
+        };
     }
 
     /// Also returns the resource version of the list.
@@ -308,7 +339,8 @@ impl CaStore {
         for _ in 0..MAX_STEPS {
             let Some(state) = issuer.replacement_state else { break };
             let now = SystemTime::now();
-            let (changed, reason, message) = match ca_replacement::next_step(&state, &self.schedule, now) {
+            let step = ca_replacement::next_step(&state, &self.schedule, now);
+            let (reason, message) = match step {
                 CaReplacementStep::Wait => break,
                 CaReplacementStep::CreateNext => {
                     if secret.data.contains_key("next.key") {
@@ -316,30 +348,26 @@ impl CaStore {
                             .await?;
                     }
                     let message = "a new CA has been created, and will be trusted beside the current one";
-                    (ca_secret::with_next_ca(secret, &self.new_ca(owner)?), Reason::NextCaCreated, message.to_owned())
+                    (Reason::NextCaCreated, message.to_owned())
                 }
                 CaReplacementStep::Publish => {
                     self.publish(owner, &issuer).await?;
-                    let hours = self.schedule.trusted_first.as_secs().div_ceil(60 * 60);
-                    let signs = format!("signs in {hours} h at the latest");
-                    let message = format!("the new CA is trusted beside the current one, and {signs}");
-                    (ca_secret::with_time(secret, NEXT_TRUSTED_SINCE, now), Reason::NextCaTrusted, message)
+                    let signs_at = whole_time(self.schedule.next_signs_at(&state, now));
+                    let message = format!("the new CA is trusted beside the current one, and signs from {signs_at}");
+                    (Reason::NextCaTrusted, message)
                 }
                 CaReplacementStep::SignWithNext => {
-                    if ca_replacement::is_abrupt(&state) {
+                    if ca_replacement::is_abrupt(&state, now) {
                         let current = ca_secret::without_next_ca(secret.clone());
                         self.keep_copy(owner, &current, "it is not valid by the signer's clock, and is replaced")
                             .await?;
                     }
                     let message = "the new CA signs; the old one is trusted until its last leaf has expired";
-                    (ca_secret::with_next_ca_signing(secret, &state, now), Reason::NextCaActive, message.to_owned())
+                    (Reason::NextCaActive, message.to_owned())
                 }
-                CaReplacementStep::RemoveOld => (
-                    ca_secret::without_old_cas(secret),
-                    Reason::OldCaRemoved,
-                    "the old CA is no longer trusted".to_owned(),
-                ),
+                CaReplacementStep::RemoveOld => (Reason::OldCaRemoved, "the old CA is no longer trusted".to_owned()),
             };
+            let changed = ca_secret::after_step(secret, &state, step, || self.new_ca(owner), now)?;
             (secret, issuer) = self.replace(&changed).await?;
             tracing::info!(reason = reason.name(), ca = %owner, "CA {owner}: {message}");
             self.queue_ca_event(owner, EventType::Normal, reason, &message);
@@ -526,6 +554,7 @@ impl CaStore {
     fn new_ca(&self, owner: &CaOwner) -> Result<CertificateAuthority, SignerRefusal> {
         let (key, serial) = (generate_key(KeyAlgorithm::default())?, random_serial()?);
         let name = owner.common_name(&serial.short());
+        let serial = serial.stamped(ca_status::LIMITED_CA, SystemTime::now());
         Ok(CertificateAuthority::self_signed(&name, key, serial, self.schedule.lifetime, SystemTime::now())?)
     }
 
@@ -537,19 +566,36 @@ impl CaStore {
         ApiResource::SECRETS.named(&self.namespace, name).map_err(SignerRefusal::api_error(CA_SECRET))
     }
 
-    pub fn policy(&self, issuer: &IssuingCa) -> ClusterSigningPolicy {
-        ClusterSigningPolicy::new(self.max_leaf_lifetime, issuer.origin(), &issuer.allowed_names)
+    /// The policy of the CA's Secret, with the names that the flags allow for its cluster.
+    pub fn policy(&self, owner: &CaOwner, issuer: &IssuingCa) -> ClusterSigningPolicy {
+        let mut policy = ClusterSigningPolicy::new(self.max_leaf_lifetime, issuer.origin(), &issuer.allowed_names);
+        policy.allowed_names.extend(self.allowed_names.iter().filter_map(|name| name.for_owner(owner)));
+        policy
     }
 
     /// Publishes the trust anchors of a CA, and the policy of its cluster, unless the cached ones are the same.
     async fn publish(&self, owner: &CaOwner, issuer: &IssuingCa) -> Result<(), SignerRefusal> {
-        let publication = |ca: &IssuingCa| (ca.anchors_pem(), ca.roots_pem(), self.policy(ca));
+        let publication = |ca: &IssuingCa| (ca.anchors_pem(), ca.roots_pem(), self.policy(owner, ca));
         let current = publication(issuer);
         if lock(&self.cache).get(owner).is_some_and(|(ca, _)| publication(ca) == current) {
             return Ok(());
         }
         let (anchors, roots, policy) = current;
-        self.publisher.publish(owner, &anchors, &roots, &policy).await
+        self.publisher.publish(owner, &anchors, &roots, &policy, &self.status(owner, issuer).await).await
+    }
+
+    async fn status(&self, owner: &CaOwner, issuer: &IssuingCa) -> PublishedCaStatus {
+        let now = SystemTime::now();
+        let mut conditions = Vec::from_iter(ca_status::ca_deadline(owner, issuer, &self.schedule, now));
+        // No CA returns to a user's Secret.
+        if issuer.origin() == CaOrigin::OfOneCluster {
+            conditions.extend(ca_status::set_aside_condition(owner, &self.former_cas.list_noted(owner).await));
+        }
+        let max_lifetime = self.max_leaf_lifetime.max(self.max_client_lifetime);
+        PublishedCaStatus {
+            leaves_end_within_days: ca_status::leaves_end_within_days(issuer, max_lifetime, now),
+            conditions,
+        }
     }
 
     fn insert_cached(&self, owner: &CaOwner, issuer: IssuingCa) -> Arc<IssuingCa> {
@@ -773,7 +819,11 @@ mod tests {
         });
         let api = ApiClient::from_client(kube::Client::new(unused, "system"), "system");
         let renew_point = RenewPoint::from_percent(80).unwrap();
-        let schedule = CaReplacementSchedule { lifetime: CACHE_TTL, renew_point, trusted_first: CACHE_TTL };
+        let schedule = CaReplacementSchedule {
+            lifetime: CACHE_TTL,
+            renew_point,
+            trusted_first: ca_replacement::TrustFirst::Exactly(CACHE_TTL),
+        };
         let store = CaStore::new(api, "system", "x/y", CACHE_TTL, schedule, mpsc::channel(1).0);
         let mut locks = Vec::new();
         for number in 0..50 {

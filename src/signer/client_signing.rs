@@ -106,7 +106,7 @@ async fn issue(
     service.check_leader()?;
     service.ca_store.check_exists(ca).await?;
     let issuer = service.ca_store.issuing_ca(ca, lifetime).await?;
-    service.policy(ca, &issuer).check_subject(&name)?;
+    service.ca_store.policy(ca, &issuer).check_subject(&name)?;
     let public_key_info = key.public_key_info();
     let wanted =
         LeafRequest { public_key_info, common_name: &name, hosts: &[], lifetime, backdated_by: MAX_BACKDATED_BY };

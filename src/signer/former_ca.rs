@@ -3,6 +3,7 @@
 //! Each has a Secret of its own, with the data and the annotations that it had while it signed. The name has no dot, so
 //! no release takes it for the CA of a cluster, or changes it. It has the label of a CA, so a backup includes it.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use jiff::Timestamp;
@@ -116,6 +117,14 @@ pub(crate) fn without_ca(mut secret: CaSecret) -> CaSecret {
     secret.data.clear();
     secret.metadata.annotations.retain(|name, _| name != RESTORE && !ANNOTATIONS_OF_CA.contains(&name.as_str()));
     secret
+}
+
+/// The cluster whose CA is set aside in a Secret with these labels.
+pub(crate) fn labelled_owner(labels: &BTreeMap<String, String>) -> Option<CaOwner> {
+    Some(CaOwner::Cluster {
+        namespace: labels.get(NAMESPACE_LABEL)?.clone(),
+        cluster: labels.get(CLUSTER_LABEL)?.clone(),
+    })
 }
 
 pub(crate) fn selector(owner: &CaOwner) -> String {

@@ -6,27 +6,55 @@
 //! This file does I/O.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 
 use serde::de::IgnoredAny;
 
-use crate::base::{HasReason, error_chain};
+use crate::base::{HasReason, error_chain, lock};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult};
 use crate::signer::former_ca;
 use crate::signer::former_ca::FormerCa;
 use crate::signer::objects::{CaOwner, CaSecret};
 use crate::signer::refusal::SignerRefusal;
 
-/// Its client has the namespace of the Secrets.
 #[derive(Debug)]
-pub(crate) struct FormerCaStore(pub ApiClient);
+pub(crate) struct FormerCaStore {
+    /// It has the namespace of the Secrets.
+    api: ApiClient,
+    /// The clusters that may have such a Secret. For each list, the API server reads the Secrets of all clusters.
+    owners: Mutex<BTreeSet<CaOwner>>,
+}
 
 const SECRETS: &str = "the Secrets with the earlier CAs";
 
 impl FormerCaStore {
+    pub(crate) fn new(api: ApiClient) -> Self {
+        Self { api, owners: Mutex::default() }
+    }
+
+    /// Takes note of a Secret with these labels.
+    pub(crate) fn note(&self, labels: &BTreeMap<String, String>) {
+        lock(&self.owners).extend(former_ca::labelled_owner(labels));
+    }
+
+    /// [`Self::list`] for a report. It is empty if no Secret was noted, or if the request fails.
+    pub(crate) async fn list_noted(&self, owner: &CaOwner) -> Vec<FormerCa> {
+        if !lock(&self.owners).contains(owner) {
+            return Vec::new();
+        }
+        let Ok(former) = self.list(owner).await else { return Vec::new() };
+        if former.is_empty() {
+            lock(&self.owners).remove(owner);
+        }
+        former
+    }
+
     /// The one that was set aside last comes first.
     pub(crate) async fn list(&self, owner: &CaOwner) -> Result<Vec<FormerCa>, SignerRefusal> {
-        let path = ApiResource::SECRETS.in_namespace(self.0.namespace()).map_err(SignerRefusal::api_error(SECRETS))?;
-        let secrets = self.0.list(&path, &former_ca::selector(owner)).await;
+        let path =
+            ApiResource::SECRETS.in_namespace(self.api.namespace()).map_err(SignerRefusal::api_error(SECRETS))?;
+        let secrets = self.api.list(&path, &former_ca::selector(owner)).await;
         let secrets = secrets.map_err(SignerRefusal::api_error(SECRETS))?;
         let mut former = Vec::from_iter(secrets.into_iter().filter_map(|secret| FormerCa::from_secret(owner, secret)));
         former.sort_by_key(|ca| Reverse(ca.set_aside_at()));
@@ -34,6 +62,7 @@ impl FormerCaStore {
     }
 
     pub(crate) async fn store(&self, ca: &FormerCa) -> Result<(), SignerRefusal> {
+        self.note(&ca.secret().metadata.labels);
         self.create_or_replace(ca.secret()).await.map(drop).map_err(SignerRefusal::api_error(SECRETS))
     }
 
@@ -47,9 +76,9 @@ impl FormerCaStore {
     }
 
     async fn create_or_replace(&self, secret: &CaSecret) -> ApiResult<IgnoredAny> {
-        let place = ApiResource::SECRETS.named(self.0.namespace(), &secret.metadata.name)?;
-        let Some(found) = self.0.find(&place).await? else {
-            return self.0.create(&place.collection(), secret).await;
+        let place = ApiResource::SECRETS.named(self.api.namespace(), &secret.metadata.name)?;
+        let Some(found) = self.api.find(&place).await? else {
+            return self.api.create(&place.collection(), secret).await;
         };
         let mut changed = former_ca::without_ca(found);
         changed.data.clone_from(&secret.data);
@@ -59,6 +88,6 @@ impl FormerCaStore {
     }
 
     async fn replace(&self, secret: &CaSecret) -> ApiResult<IgnoredAny> {
-        self.0.replace(&ApiResource::SECRETS.named(self.0.namespace(), &secret.metadata.name)?, secret).await
+        self.api.replace(&ApiResource::SECRETS.named(self.api.namespace(), &secret.metadata.name)?, secret).await
     }
 }

@@ -41,11 +41,11 @@ async fn respond_to_pod(
     let client = permitted_client(service, claim, from).await?;
     let key = csr.map(parse_key).transpose()?;
     service.admit_tenant(&client.ca, client.cluster_id.clone(), CaRequester::Application).await?;
-    let lifetime = client.lifetime.min(service.max_client_lifetime);
+    let lifetime = client.lifetime.min(service.ca_store.max_client_lifetime);
     let serving_anchors = service.ca_store.serving_anchors().await?;
     let needed_for = if key.is_some() { lifetime } else { Duration::ZERO };
     let issuer = service.ca_store.issuing_ca(&client.ca, needed_for).await?;
-    service.policy(&client.ca, &issuer).check_subject(&client.common_name)?;
+    service.ca_store.policy(&client.ca, &issuer).check_subject(&client.common_name)?;
     let certificate_chain = match key {
         Some(key) => issue(service, claim, &client, &issuer, &key, lifetime)?,
         None => String::new(),
@@ -58,7 +58,13 @@ async fn respond_to_pod(
         roots: issuer.roots_pem(),
     };
     let trust_anchors = issuer.anchors_pem();
-    Ok(SignerApiResponse { certificate_chain, trust_anchors, serving_anchors, client: Some(access) })
+    Ok(SignerApiResponse {
+        certificate_chain,
+        trust_anchors,
+        serving_anchors,
+        client_roots: String::new(),
+        client: Some(access),
+    })
 }
 
 async fn permitted_client(

@@ -17,10 +17,12 @@ mod configured_certificate;
 mod allowed_name;
 mod policy;
 mod ca_replacement;
+mod trust_first;
 mod ca_secret;
 mod ca_rotation_order;
 mod trust;
 mod former_ca;
+mod ca_status;
 mod ca_tenant;
 mod ca_recovery;
 mod lost_cas;
@@ -42,16 +44,19 @@ mod client_certificates;
 mod ca_maintenance;
 mod client_signing;
 
-pub use ca_replacement::CaReplacementSchedule;
+pub use ca_replacement::{CaReplacementSchedule, CaReplacementStep, TrustFirst, extended_leaves_until, next_step};
 pub use ca_rotation_order::{CaGenerations, CaRotationOrder};
-pub use ca_secret::{COMPONENT, COMPONENT_CA, LEAVES_UNTIL, new_ca_secret, parse_ca_secret};
+pub use ca_secret::{
+    COMPONENT, COMPONENT_CA, IssuingCa, LEAVES_UNTIL, after_step, new_ca_secret, parse_ca_secret, with_time,
+};
+pub use ca_status::{LIMITED_CA, ca_deadline, leaves_end_within_days};
 pub use ca_store::CaStore;
 pub use ca_tenant::CaRequester;
 pub use client_certificates::{ClientRequest, new_client_request, parse_client_name};
 pub(crate) use former_ca::selector as former_ca_selector;
 pub use lease_client::Leadership;
 pub use lost_cas::LostCas;
-pub use metrics::SignerMetrics;
+pub use metrics::{CaDeadlines, SignerMetrics};
 pub use objects::{CaOwner, CaSecret};
 pub use pod_certificate_request::PodCertificateRequest;
 pub use pod_claim::check_claims;
@@ -80,6 +85,7 @@ use crate::program::{
 };
 use crate::signer::allowed_name::AllowedName;
 use crate::signer::lease_client::LeaseCandidate;
+use crate::signer::trust_first::TrustFirstParser;
 use crate::{program, signer};
 
 /// Issue certificates to the pods of all clusters; runs in the cluster, with two replicas.
@@ -112,9 +118,9 @@ pub struct SignerArgs {
     /// The share of its lifetime after which a CA is replaced, in percent
     #[arg(long, env = "KRAFTLET_CA_RENEW_AT_PERCENT", default_value_t = 80, value_name = "PERCENT")]
     ca_renew_at_percent: u64,
-    /// How long a new CA is trusted before it signs; pods fetch the trust anchors every ten minutes
-    #[arg(long, env = "KRAFTLET_TRUST_FIRST", default_value = "1d", value_parser = parse_lifetime, value_name = "TIME")]
-    trust_first: Duration,
+    /// How long a new CA is trusted before it signs; unless this is set, a rotation that the signer starts waits up to a year
+    #[arg(long, env = "KRAFTLET_TRUST_FIRST", default_value = "1d", value_parser = TrustFirstParser, value_name = "TIME")]
+    trust_first: TrustFirst,
     /// The longest lifetime of a pod's certificate; a request for a longer one is refused
     #[arg(long, env = "KRAFTLET_MAX_LEAF_LIFETIME", default_value = "90d", value_parser = parse_lifetime, value_name = "TIME")]
     max_leaf_lifetime: Duration,
@@ -176,7 +182,9 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let (events, queued_events) = mpsc::channel(MAX_QUEUED_EVENTS);
     let ca_namespace = args.ca_namespace.as_deref().unwrap_or_else(|| api.namespace());
     let max_lifetime = args.max_leaf_lifetime;
-    let ca_store = CaStore::new(api.clone(), ca_namespace, &args.signer_name, max_lifetime, schedule, events);
+    let mut ca_store = CaStore::new(api.clone(), ca_namespace, &args.signer_name, max_lifetime, schedule, events);
+    ca_store.max_client_lifetime = args.max_client_lifetime;
+    ca_store.allowed_names.clone_from(&args.allowed_names);
     let ca_store = Arc::new(ca_store.with_former_namespace(args.former_ca_namespace.as_deref()));
     let first = tokio::select! {
         first = first_serving_certificate(&ca_store, &service_names) => first,
@@ -186,8 +194,6 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let (mut candidate, leadership) = LeaseCandidate::new(api.with_separate_budget(), &args.identity);
     let mut service = SigningService::new(Arc::clone(&ca_store), leadership.clone(), SignerRateLimits::default());
     service.accepts_any_address = args.any_address;
-    service.max_client_lifetime = args.max_client_lifetime;
-    service.allowed_names.clone_from(&args.allowed_names);
     let service = Arc::new(service);
     let reporter = EventReporter { controller: "kraftlet.dev/signer", action: "Sign", instance: args.identity.clone() };
     let port_service = Arc::clone(&service);

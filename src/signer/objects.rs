@@ -40,9 +40,17 @@ pub(crate) struct NamespaceObject {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct SecretKeys {
-    #[serde(deserialize_with = "relevant_metadata")]
-    pub metadata: ObjectMeta,
+    pub metadata: ListedSecretMetadata,
     pub data: BTreeMap<String, IgnoredAny>,
+}
+
+/// It has no annotations, because kubectl may have copied the values into one.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ListedSecretMetadata {
+    pub name: String,
+    pub resource_version: String,
+    pub labels: BTreeMap<String, String>,
 }
 
 /// A Secret that is written back as a whole, so it keeps every field that was read.

@@ -19,7 +19,7 @@ pub struct ClusterSigningPolicy {
     pub max_leaf_lifetime_seconds: u64,
     pub max_names: usize,
     pub ca: CaOrigin,
-    /// The entries of [`ALLOWED_NAMES`]: names in addition to those of the pod and its Service.
+    /// The entries of [`ALLOWED_NAMES`] and of `--allowed-name`: names in addition to those of the pod and its Service.
     pub allowed_names: Vec<String>,
 }
 

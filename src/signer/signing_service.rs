@@ -16,11 +16,8 @@ use crate::cluster::Cluster;
 use crate::health::EventType;
 use crate::kafka::ClusterId;
 use crate::kubernetes::{ApiError, ApiResource, SETTINGS_KEY};
-use crate::pki::{
-    Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, MAX_LIFETIME, random_serial,
-};
+use crate::pki::{Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::{InvolvedObject, NewEvent, whole_time};
-use crate::signer::allowed_name::AllowedName;
 use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_store::CaStore;
 use crate::signer::ca_tenant::CaRequester;
@@ -30,7 +27,6 @@ use crate::signer::metrics::SignerMetrics;
 use crate::signer::objects::{CaOwner, SettingsConfigMap, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::pod_claim::PodClaim;
-use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::settings_cache::SettingsCache;
 use crate::signer::{configured_certificate, pod_certificate_request, pod_claim};
@@ -46,9 +42,6 @@ pub struct SigningService {
     limits: Mutex<SignerRateLimits>,
     /// Whether a pod's token is accepted from any address, for networks that rewrite source addresses.
     pub accepts_any_address: bool,
-    /// The longest lifetime of the certificate of an application.
-    pub max_client_lifetime: Duration,
-    pub(crate) allowed_names: Vec<AllowedName>,
     metrics: SignerMetrics,
 }
 
@@ -93,16 +86,7 @@ impl Default for SignerRateLimits {
 impl SigningService {
     pub fn new(ca_store: Arc<CaStore>, leadership: Leadership, limits: SignerRateLimits) -> Self {
         let (limits, settings_cache, metrics) = (Mutex::new(limits), Mutex::default(), SignerMetrics::default());
-        Self {
-            ca_store,
-            leadership,
-            settings_cache,
-            limits,
-            accepts_any_address: false,
-            max_client_lifetime: MAX_LIFETIME,
-            allowed_names: Vec::new(),
-            metrics,
-        }
+        Self { ca_store, leadership, settings_cache, limits, accepts_any_address: false, metrics }
     }
 
     pub fn is_leader(&self) -> bool {
@@ -110,14 +94,7 @@ impl SigningService {
     }
 
     pub fn metrics(&self) -> String {
-        self.metrics.render(self.is_leader(), &self.ca_store.lost_cas())
-    }
-
-    /// The policy of the CA's Secret, with the names that the flags allow for its cluster.
-    pub(crate) fn policy(&self, owner: &CaOwner, issuer: &IssuingCa) -> ClusterSigningPolicy {
-        let mut policy = self.ca_store.policy(issuer);
-        policy.allowed_names.extend(self.allowed_names.iter().filter_map(|name| name.for_owner(owner)));
-        policy
+        self.metrics.render(self.is_leader(), &self.ca_store.lost_cas(), &self.ca_store.deadlines())
     }
 
     /// Issues a certificate for the key in `csr` to the pod that the token identifies; without `csr`, only the
@@ -149,6 +126,7 @@ impl SigningService {
                 certificate_chain,
                 trust_anchors: issuer.anchors_pem(),
                 serving_anchors,
+                client_roots: issuer.roots_pem(),
                 client: None,
             })
         };
@@ -360,7 +338,7 @@ impl SigningService {
         };
         // A lifetime that is refused below must not extend the recorded end of this CA's leaves.
         let issuer = self.ca_store.issuing_ca(ca, lifetime.min(self.ca_store.max_leaf_lifetime)).await?;
-        let policy = self.policy(ca, &issuer);
+        let policy = self.ca_store.policy(ca, &issuer);
         policy.check(wanted, lifetime)?;
         let cas = [&issuer.intermediates, &issuer.anchors, &issuer.roots].into_iter().flatten();
         let hosts = &spec.hosts_below(cas.chain([issuer.ca.certificate()]), |host| policy.permits(host, wanted));
@@ -481,7 +459,7 @@ mod tests {
     use crate::base::HasReason;
     use crate::kubernetes::{ApiClient, MAX_OBJECT_BYTES};
     use crate::pki::RenewPoint;
-    use crate::signer::ca_replacement::CaReplacementSchedule;
+    use crate::signer::ca_replacement::{CaReplacementSchedule, TrustFirst};
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -508,7 +486,7 @@ mod tests {
         let schedule = CaReplacementSchedule {
             lifetime: 90 * DAY,
             renew_point: RenewPoint::from_percent(80).unwrap(),
-            trusted_first: DAY,
+            trusted_first: TrustFirst::Exactly(DAY),
         };
         let ca_store = Arc::new(CaStore::new(api, "system", "x/y", DAY, schedule, mpsc::channel(1).0));
         SigningService::new(ca_store, Leadership::always(), SignerRateLimits::default())

@@ -9,6 +9,7 @@ use crate::kubernetes::{SERVING_CA_CONFIG_MAP, TRUST_CONFIG_MAP};
 use crate::pki::{Certificate, Fingerprint};
 use crate::signer::objects::CaOwner;
 use crate::signer::policy::{CaOrigin, ClusterSigningPolicy};
+use crate::state::PublishedCaStatus;
 use crate::{kubernetes, pki};
 
 /// The trust anchors of one CA, as they were read back.
@@ -89,6 +90,7 @@ pub(crate) fn config_map_data(
     anchors: &str,
     roots: &str,
     policy: &ClusterSigningPolicy,
+    status: &PublishedCaStatus,
 ) -> Value {
     let mut data = BTreeMap::new();
     data.insert(anchors_key(owner), anchors.to_owned());
@@ -98,7 +100,11 @@ pub(crate) fn config_map_data(
         if policy.ca == CaOrigin::Brought {
             data.insert(kubernetes::roots_key(cluster), roots.to_owned());
         }
-        data.insert(kubernetes::policy_key(cluster), json!(policy).to_string());
+        let mut policy = json!(policy);
+        if let Some(fields) = policy.as_object_mut() {
+            fields.insert(PublishedCaStatus::KEY.to_owned(), json!(status));
+        }
+        data.insert(kubernetes::policy_key(cluster), policy.to_string());
     }
     json!(data)
 }
@@ -130,14 +136,16 @@ mod tests {
         let lifetime = Duration::from_secs(3600);
         let policy = ClusterSigningPolicy::new(lifetime, CaOrigin::OfOneCluster, ".example.com, a.test");
         let published = r#"{"maxLeafLifetimeSeconds":3600,"maxNames":64,"ca":"ofOneCluster","allowedNames":[".example.com","a.test"]}"#;
-        let published: Value = serde_json::from_str(published).unwrap();
+        let mut published: Value = serde_json::from_str(published).unwrap();
+        published["caStatus"] = json!({"leavesEndWithinDays": 366, "conditions": []});
+        let status = PublishedCaStatus { leaves_end_within_days: Some(366), conditions: Vec::new() };
         let want =
             json!({"events.crt": "x", "events.ca-namespace": "cas", "events.policy.json": published.to_string()});
         assert_eq!(config_map_name(&owner, "system"), ("prod", TRUST_CONFIG_MAP));
-        assert_eq!(config_map_data(&owner, "cas", "x", "", &policy), want);
+        assert_eq!(config_map_data(&owner, "cas", "x", "", &policy, &status), want);
         let want = json!({"ca.crt": "x", "ca-namespace": "cas"});
         assert_eq!(config_map_name(&CaOwner::Signer, "system"), ("system", SERVING_CA_CONFIG_MAP));
-        assert_eq!(config_map_data(&CaOwner::Signer, "cas", "x", "", &policy), want);
+        assert_eq!(config_map_data(&CaOwner::Signer, "cas", "x", "", &policy, &status), want);
         let name = kubernetes::trust_bundle_name("kraftlet.dev/kafka-node", "prod", "events");
         assert_eq!(name, "kraftlet.dev:kafka-node:prod.events");
     }

@@ -18,6 +18,7 @@ use crate::signer::objects::CaOwner;
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::SignerRefusal;
 use crate::signer::trust::{PublishedTrust, config_map_data, config_map_name};
+use crate::state::PublishedCaStatus;
 
 #[derive(Debug)]
 pub(crate) struct TrustPublisher {
@@ -68,8 +69,9 @@ impl TrustPublisher {
         anchors: &str,
         roots: &str,
         policy: &ClusterSigningPolicy,
+        status: &PublishedCaStatus,
     ) -> Result<(), SignerRefusal> {
-        let data = config_map_data(owner, &self.ca_namespace, anchors, roots, policy);
+        let data = config_map_data(owner, &self.ca_namespace, anchors, roots, policy, status);
         self.publish_config_map(owner, data).await.map_err(SignerRefusal::api_error(CONFIG_MAP))?;
         if let Some(name) = self.bundle_name(owner) {
             self.publish_trust_bundle(&name, anchors).await.map_err(SignerRefusal::api_error(BUNDLE))?;

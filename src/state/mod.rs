@@ -14,6 +14,7 @@
 //!                     +--> ConfigMap of the settings -+--> also those of 0.2.0
 //! ```
 
+mod ca_status;
 mod recovery_record;
 mod log_ends;
 mod revocation_list;
@@ -22,6 +23,7 @@ mod config_maps;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use ca_status::PublishedCaStatus;
 pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use log_ends::{LOG_ENDS_KEY, LogEnds, MAX_LOG_ENDS_BYTES};
 pub use records::{

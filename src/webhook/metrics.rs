@@ -21,6 +21,7 @@ pub struct WebhookMetrics {
     reviews: Family<[(&'static str, &'static str); 2], Counter>,
     durations: Histogram,
     certificate_not_after: Gauge,
+    certificate_warning: Gauge,
     /// The last refusal of a disruption, by namespace and pod.
     refusals: Mutex<BTreeMap<(String, String), LastRefusal>>,
 }
@@ -51,6 +52,7 @@ impl Default for WebhookMetrics {
             reviews: Family::default(),
             durations,
             certificate_not_after: Gauge::default(),
+            certificate_warning: Gauge::default(),
             refusals: Mutex::default(),
         }
     }
@@ -86,7 +88,8 @@ impl WebhookMetrics {
         self.reviews.get_or_create(&[("resource", "other"), ("reason", Reason::ReviewUnreadable.name())]).inc();
     }
 
-    pub fn set_certificate(&self, not_after: SystemTime) {
+    pub fn set_certificate(&self, not_after: SystemTime, warning_at: SystemTime) {
+        self.certificate_warning.set(unix_seconds(warning_at));
         self.certificate_not_after.set(unix_seconds(not_after));
     }
 
@@ -99,6 +102,9 @@ impl WebhookMetrics {
         metrics.register_with_unit("kraftlet_webhook_review_duration", help, Unit::Seconds, self.durations.clone());
         let (name, not_after) = ("kraftlet_webhook_certificate_not_after_timestamp", &self.certificate_not_after);
         metrics.register_with_unit(name, "When the serving certificate expires", Unit::Seconds, not_after.clone());
+        let name = "kraftlet_webhook_certificate_warning_timestamp";
+        let help = "From when on the end of the serving certificate, or of one of its CAs, needs a person";
+        metrics.register_with_unit(name, help, Unit::Seconds, self.certificate_warning.clone());
         let refused = Family::<[(&str, String); 2], Gauge>::default();
         for ((namespace, pod), refusal) in lock(&self.refusals).iter() {
             let labels = [("pod_namespace", namespace.clone()), ("pod_name", pod.clone())];

@@ -155,8 +155,8 @@ struct WebhookMaintenance<'a> {
 impl WebhookMaintenance<'_> {
     /// The configuration to serve from now on.
     fn tls_config(&self) -> Option<Arc<ServerConfig>> {
-        let serving = &self.certificates.current.as_ref()?.serving;
-        self.webhook.metrics.set_certificate(serving.leaf.not_after());
+        let WebhookCertificate { serving, warning_at, .. } = self.certificates.current.as_ref()?;
+        self.webhook.metrics.set_certificate(serving.leaf.not_after(), *warning_at);
         Some(Arc::clone(&serving.config))
     }
 
@@ -180,8 +180,7 @@ impl WebhookMaintenance<'_> {
             tracing::error!(reason = Reason::WebhookCertificateUnavailable.name(), "{}", error_chain(&*error));
             None
         });
-        let leaf = current.map(|current| current.serving.leaf.fingerprint());
-        let next = next.filter(|next| Some(next.serving.leaf.fingerprint()) != leaf);
+        let next = next.filter(|next| current.is_none_or(|current| !current.is_same(next)));
         // One interval before the certificate is used, so that every API server trusts it by then.
         let Some(certificate) = next.as_ref().or(current) else { return false };
         if let Err(error) = certificate.publish_ca(&self.api, &self.args.configuration).await {

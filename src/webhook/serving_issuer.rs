@@ -28,6 +28,8 @@ pub(crate) type WebhookClientVerifier = Arc<dyn ClientCertVerifier>;
 /// A serving certificate, with its CA if the webhook has created it.
 pub(crate) struct WebhookCertificate {
     pub serving: ServingCertificate,
+    /// From this time on, the end of the leaf or of one of its CAs needs a person.
+    pub warning_at: SystemTime,
     ca: Option<Certificate>,
 }
 
@@ -36,6 +38,9 @@ const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
 /// A replica runs for about a week between two releases, and the CAs of old replicas expire soon.
 const LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+/// With so much left of its own certificate, the webhook has tried to renew it for a day and a half.
+const OVERDUE_WITHIN: Duration = Duration::from_hours(48);
 
 /// Two replicas may write at the same time. One of them then gets a conflict and tries again.
 const MAX_TRIES: usize = 5;
@@ -48,7 +53,8 @@ impl WebhookCertificate {
         let clients = Arc::clone(clients);
         let serving =
             ServingCertificate::issue::<Box<dyn Error>>(&ca, &[], "kraftlet webhook", names, LIFETIME, clients)?;
-        Ok(Self { serving, ca: Some(ca.certificate().clone()) })
+        let warning_at = serving.leaf.not_after() - OVERDUE_WITHIN;
+        Ok(Self { serving, warning_at, ca: Some(ca.certificate().clone()) })
     }
 
     /// Reads `tls.crt` and `tls.key` in `folder`. The tool that writes them also updates the webhook configurations.
@@ -59,7 +65,15 @@ impl WebhookCertificate {
         let key = read_pem(&folder.join("tls.key"), PrivateKey::from_pem)?;
         let leaf = chain.first().cloned().ok_or_else(|| format!("{}: no certificate", file.display()))?;
         let config = tls_server(&key, &chain, Arc::clone(clients))?;
-        Ok(Self { serving: ServingCertificate { config, leaf }, ca: None })
+        // The file is optional, because only the API server needs the CA.
+        let roots = read_pem(&folder.join("ca.crt"), pki::parse_public_pem).unwrap_or_default();
+        let of_cas = pki::issuers_above(&leaf, &chain, &roots).into_iter().map(pki::expiry_warning_at);
+        let warning_at = of_cas.fold(pki::expiry_warning_at(&leaf), SystemTime::min);
+        Ok(Self { serving: ServingCertificate { config, leaf }, warning_at, ca: None })
+    }
+
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.serving.leaf == other.serving.leaf && self.warning_at == other.warning_at
     }
 
     /// Adds the CA to the webhook configurations called `name`, so that the API server trusts the certificate.
@@ -102,4 +116,27 @@ fn read_pem<T, E: Error>(file: &Path, parse: impl FnOnce(&[u8]) -> Result<T, E>)
 
 fn invalid_file(file: &Path, error: &dyn Error) -> String {
     format!("{}: {}", file.display(), error_chain(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::pki::testing;
+
+    #[test]
+    fn supplied_certificate_warns_of_its_leaf_and_of_its_ca() {
+        let ca = testing::root("ca");
+        let mut params = testing::leaf_params("webhook", &["a"]);
+        params.not_after = (ca.certificate.not_after() + testing::days(100)).into();
+        let leaf = ca.sign(params);
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("tls.key"), leaf.key_pair.serialize_pem()).unwrap();
+        for (name, certificate) in [("tls.crt", &leaf.certificate), ("ca.crt", &ca.certificate)] {
+            fs::write(folder.path().join(name), pki::certificate_pem(certificate)).unwrap();
+            let read = WebhookCertificate::read(folder.path(), &WebPkiClientVerifier::no_client_auth()).unwrap();
+            assert_eq!(read.warning_at, certificate.not_after() - testing::days(30), "{name}");
+        }
+    }
 }

@@ -91,3 +91,13 @@ fn old_kubernetes_and_missing_permissions_are_found() {
     };
     check("check", without_leader, 1, "critical KubernetesUnsupported, critical SignerLeaderMissing");
 }
+
+#[test]
+fn ending_serving_ca_is_found_unless_it_has_a_successor() {
+    let ending = ca(SystemTime::now() - DAY * 23 / 24);
+    let both = ending.clone() + &ca(SystemTime::now());
+    for (pem, want) in [(ending, "warning CertificateExpiresSoon"), (both, "")] {
+        check("check", |all| all.put(MUTATING, configuration(&pem)), 0, want);
+        check("check", |all| all.put(SIGNER_CA, json!({"data": {"ca.crt": pem}})), 0, want);
+    }
+}

@@ -558,7 +558,7 @@ fn signer_policy_is_read_from_the_published_config_map() {
                 lifetime     at most 90d\n\
                 subjects     any\n\
                 names        those of the pod and of its Service, and the pod's addresses; at most 64\n\
-                other names  kafka.example.com; the signer's --allowed-name can add more\n\
+                other names  kafka.example.com\n\
                 usages       TLS server and TLS client\n";
     assert_eq!(printed, want);
     let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "signer policy --output json");
@@ -578,6 +578,25 @@ fn explain_renders_the_properties_of_a_pod() {
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1").1, printed);
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": "kind: KafkaCluster\n"}}));
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain events-1").0, 64);
+}
+
+#[test]
+fn leaf_from_the_signers_key_cannot_outlast_a_revoked_group() {
+    let proxied = cluster();
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
+    let key = generate_key(KeyAlgorithm::default()).unwrap();
+    let ca =
+        CertificateAuthority::self_signed("CA", key, random_serial().unwrap(), pki::MAX_LIFETIME, SystemTime::now());
+    let of_signer = new_ca_secret("cas", "ca", &ca.unwrap());
+    let mut of_user = of_signer.clone();
+    of_user.metadata.annotations.clear();
+    for (secret, want_days) in [(of_signer, 365), (of_user, 1000)] {
+        proxied.objects.put("/api/v1/namespaces/cas/secrets/ca", json!(secret));
+        let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "client shop --ca-secret cas/ca --lifetime 1000d");
+        let secret: CaSecret = serde_json::from_value(serde_saphyr::from_str(&printed).unwrap()).unwrap();
+        let leaf = pki::parse_pem(secret.data["tls.crt"].expose()).unwrap().remove(0);
+        assert_eq!(leaf.validity().lifetime().as_secs() / 86_400, want_days);
+    }
 }
 
 #[test]

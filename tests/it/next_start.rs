@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::Value as Json;
 
+use crate::support::aged_ca::aged_ca;
 use crate::support::changed_settings::{start_sidecar, status_with};
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 use crate::support::mounted_certificates::{BOTH_USAGES, host, mount, use_mounted};
@@ -154,4 +155,21 @@ fn expired_ca_is_named_as_expired() {
     // Kafka ignores the dates of a trust anchor, so the pod may start.
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     check_first(&cluster, "CaExpired", " has expired at ", "kraftlet status");
+}
+
+#[test]
+fn end_of_a_local_ca_is_reported_a_month_ahead() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    let key = KeyPair::generate().unwrap();
+    let certificate = aged_ca("mine", 400, 29).self_signed(&key).unwrap().pem();
+    fs::create_dir_all(cluster.path("ca")).unwrap();
+    fs::write(cluster.path("ca/ca.key"), key.serialize_pem() + &certificate).unwrap();
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    let _sidecar = start_sidecar(&cluster, &[POD_VARIABLE]);
+    let advice = "put a new CA into the folder of localCa";
+    assert!(status_with(&cluster, &[POD_VARIABLE], "CertificateExpiresSoon").contains(advice));
+    let all = findings(&cluster, &[POD_VARIABLE]);
+    let found = all.iter().find(|one| one["reason"] == "CertificateExpiresSoon").unwrap();
+    assert!(found["severity"] == "warning" && found["cause"].as_str().unwrap().contains(advice), "{found:#}");
+    assert!(!found["next"].as_str().unwrap().contains("renew"), "{found:#}");
 }

@@ -143,3 +143,17 @@ fn secret_of_a_client_has_the_root_only_for_openssl() {
     let java = kraftlet::kafka::parse_properties(&file("client.properties")).unwrap();
     assert!(java.contains(&("ssl.truststore.certificates".to_owned(), issuer.pem())));
 }
+
+#[test]
+fn next_ca_that_may_have_leaked_too_is_announced() {
+    let proxied = cluster_of_signer();
+    let is_announced =
+        || run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run").1.contains("next CA exists already");
+    assert!(!is_announced());
+    let next = cluster_of_signer().objects.get(SECRET).unwrap();
+    proxied.objects.edit(SECRET, |secret| {
+        secret["data"]["next.crt"] = next["data"]["tls.crt"].clone();
+        secret["data"]["next.key"] = next["data"]["tls.key"].clone();
+    });
+    assert!(is_announced());
+}

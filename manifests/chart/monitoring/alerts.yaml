@@ -107,6 +107,36 @@ groups:
       runbook: kraftlet status --pod-name {{ $labels.pod }}
       runbook_url: docs/runbooks.md#kraftletrenewalfailing
 
+  # An agent reports a CA above its leaf 30 days before the end, or in proportion if its lifetime is less than a year.
+  - alert: KraftletCaExpiresSoon
+    expr: |
+      min by (namespace, kafka_cluster) (kraftlet_condition_deadline_timestamp_seconds{reason="CertificateExpiresSoon"}) - time() < 3 * 86400
+    labels: {severity: critical}
+    annotations: &ca-expires-soon
+      summary: A CA of {{ $labels.kafka_cluster }} expires in {{ $value | humanizeDuration }}
+      description: >-
+        The certificates of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} depend on a CA that has to be replaced. A renewal
+        does not help. After its end, new connections fail.
+      runbook: kubectl kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletcaexpiressoon
+
+  - alert: KraftletCaExpiresSoon
+    expr: |
+      min by (namespace, kafka_cluster) (kraftlet_condition_deadline_timestamp_seconds{reason="CertificateExpiresSoon"}) - time() >= 3 * 86400
+    labels: {severity: warning}
+    annotations: *ca-expires-soon
+
+  - alert: KraftletCaExpired
+    expr: count by (namespace, kafka_cluster) (kraftlet_conditions{reason="CaExpired"})
+    labels: {severity: critical}
+    annotations:
+      summary: A CA of {{ $labels.kafka_cluster }} has expired
+      description: >-
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have a certificate below an expired CA. Clients
+        that check its dates cannot connect.
+      runbook: kubectl kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletcaexpired
+
   - alert: KraftletCaRotationStalled
     expr: |
       count by (namespace, kafka_cluster, reason) (
@@ -379,7 +409,7 @@ groups:
         kraftlet_condition_deadline_timestamp_seconds{
           reason!~"MetadataLost|LeaderDuplicate|PartitionsUnderMinIsr",
           reason!~"Quorum(Unknown|Degraded|MajorityLost|Leaderless|Unstable|Wedged)|ControllerNotFetching|ControllerNotVoter|ControllerDirectoryIdMismatch",
-          reason!~"BrokerFenced|BrokerFrozen|BrokerMetadataStale|LogDirNearlyFull",
+          reason!~"BrokerFenced|BrokerFrozen|BrokerMetadataStale|LogDirNearlyFull|CertificateExpiresSoon|CaExpired",
           reason!~"NewCaNotTrusted|RestartNeededForTrust|OldCaInUse|RestartNeededForLeaf|TrustAnchorLimitExceeded"
         } <= time()
           unless on (job, instance) kraftlet_leaf_not_after_timestamp_seconds <= time()
@@ -449,14 +479,16 @@ groups:
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookslow
 
+  # A webhook before 0.4.0 reports only the end of its leaf.
   - alert: KraftletWebhookCertificateExpiresSoon
-    expr: kraftlet_webhook_certificate_not_after_timestamp_seconds - time() < 2 * 86400
+    expr: |
+      (kraftlet_webhook_certificate_warning_timestamp_seconds or kraftlet_webhook_certificate_not_after_timestamp_seconds - 2 * 86400) < time()
     for: 15m
     labels: {severity: warning}
     annotations:
       summary: The certificate of {{ $labels.pod }} expires soon
       description: >-
-        The serving certificate of the webhook has less than two days left and was not renewed. Once it expires, Kafka pods cannot
+        The serving certificate of the webhook, or a CA above it, is near its end and was not renewed. Once it expires, Kafka pods cannot
         be created.
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon
@@ -484,3 +516,26 @@ groups:
         new CA. Restore it as docs/how-to/back-up-and-restore.md describes.
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletsignercalost
+
+  # The agents cannot report the CA of a stopped cluster, that of the signer itself, or a root above pod certificates.
+  - alert: KraftletSignerCaExpiresSoon
+    expr: |
+      min by (ca) (kraftlet_signer_ca_deadline_timestamp_seconds{reason=~"CertificateExpiresSoon|CaExpired"})
+        unless on (ca) label_join(kraftlet_conditions{reason=~"CertificateExpiresSoon|CaExpired"}, "ca", ".", "namespace", "kafka_cluster")
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The CA {{ $labels.ca }} is valid only until {{ $value | humanizeTimestamp }}
+      description: The CA in the signer's Secret {{ $labels.ca }}, or a CA above it, has to be replaced.
+      runbook: kubectl kraftlet doctor --all-namespaces
+      runbook_url: docs/runbooks.md#kraftletsignercaexpiressoon
+
+  - alert: KraftletCaRotationScheduled
+    expr: min by (ca) (kraftlet_signer_ca_deadline_timestamp_seconds{reason="CaRotationUnfinished"})
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The signer changes to the next CA of {{ $labels.ca }} at {{ $value | humanizeTimestamp }}
+      description: Clients with a copied truststore need the next CA by then, or they cannot connect.
+      runbook: kubectl kraftlet rotate-ca --dry-run
+      runbook_url: docs/runbooks.md#kraftletcarotationscheduled

@@ -13,7 +13,7 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
 
     /// The CA has expired. It cannot issue certificates, and clients with OpenSSL reject those that it has issued.
     ///
-    /// [Replace the CA](../how-to/own-ca.md#replace-an-expired-ca).
+    /// [Replace the CA](../how-to/own-ca.md#replace-a-ca-that-expires).
     CaExpired,
 
     /// Two files of the CA folder have different CA certificates.
@@ -58,10 +58,11 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// there, then run `kraftlet renew`.
     CertificateExpired,
 
-    /// The node's certificate, or a CA certificate, expires soon. The message has its subject and the time.
+    /// The node's certificate, or a CA above it, expires within 30 days, or in proportion if its lifetime is less than a
+    /// year. The message has its subject and the time.
     ///
     /// The node's certificate: check that its source renews it. `kubectl kraftlet status` shows the last renewal. A CA
-    /// certificate: have the CA replaced before that time.
+    /// certificate: [replace the CA](../how-to/own-ca.md#replace-a-ca-that-expires) before that time.
     CertificateExpiresSoon,
 
     /// The certificate files changed each time they were read.

@@ -185,9 +185,9 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Nothing.
     NextCaCreated,
 
-    /// Nodes now also trust the next CA. It issues certificates a day later (`--trust-first`).
+    /// Nodes now also trust the next CA. The message has the time from which it issues certificates.
     ///
-    /// Give the ConfigMap `kraftlet-trust` to all clients within that time, or run `kubectl kraftlet client` for them
+    /// Give the ConfigMap `kraftlet-trust` to all clients before that time, or run `kubectl kraftlet client` for them
     /// again.
     NextCaTrusted,
 

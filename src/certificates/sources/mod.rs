@@ -52,6 +52,11 @@ pub trait BundleSource: Send + Sync {
     fn current_anchors(&self, _spec: &LeafSpec) -> Result<Option<Vec<Certificate>>, SourceError> {
         Ok(None)
     }
+
+    /// The CAs above the trust anchors that only clients get, as the source has named them last. Sends no request.
+    fn client_roots(&self) -> Vec<Certificate> {
+        Vec::new()
+    }
 }
 
 fn key_error(error: PkiError) -> SourceError {

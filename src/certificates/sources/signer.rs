@@ -259,6 +259,11 @@ impl BundleSource for SignerClient {
         Ok(bundle.with_anchors(spec.all_anchors(bundle.anchors().to_vec())))
     }
 
+    fn client_roots(&self) -> Vec<Certificate> {
+        let cached = cached_anchors(&self.folder, CACHE_FILE).0.unwrap_or_default();
+        pki::parse_public_pem(cached.client_roots.as_bytes()).unwrap_or_default()
+    }
+
     fn current_anchors(&self, spec: &LeafSpec) -> Result<Option<Vec<Certificate>>, SourceError> {
         if !self.folder.exists() {
             return Ok(None);

@@ -36,7 +36,7 @@ type StatusCheck = fn(&str, &Snapshot, SystemTime) -> Vec<DoctorFinding>;
 const STATUS_CHECKS: &[StatusCheck] = &[
     |pod, snapshot, _| membership::check_unfinished_changes(pod, snapshot),
     |pod, snapshot, _| ca_rotation::evaluate(pod, snapshot),
-    |pod, snapshot, now| snapshot.certificates.iter().filter_map(|one| expired_ca::evaluate(pod, one, now)).collect(),
+    expired_ca::evaluate,
 ];
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -216,6 +216,7 @@ fn condition_area(condition: &HealthCondition, snapshot: &Snapshot) -> DoctorAre
         Some(DiskInodesLow | LogDirNearlyFull | LogDirOffline | LogDirReadOnly | LogDirUnreadable) => DoctorArea::Disk,
         Some(Reason::ClockNotSynchronized) => DoctorArea::Clock,
         _ if is_renewal => DoctorArea::Renewal,
+        Some(Reason::CaExpired | Reason::CertificateExpiresSoon) => DoctorArea::Certificates,
         _ => DoctorArea::Agent,
     }
 }

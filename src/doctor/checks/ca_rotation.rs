@@ -1,8 +1,9 @@
 //! Names the CA rotations that were begun and are not finished. Kafka still serves, so each is a warning.
 
 use crate::base::Reason;
+use crate::certificates::signer_ca_stem;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
+use crate::health::{CertificateSnapshot, Snapshot};
 
 /// The findings in the status of the agent of `pod`.
 pub(crate) fn evaluate(pod: &str, snapshot: &Snapshot) -> Vec<DoctorFinding> {
@@ -16,8 +17,9 @@ fn ca_rotation(certificate: &CertificateSnapshot) -> Option<DoctorFinding> {
     let anchors = &certificate.trust.anchors;
     let leaf_anchor = certificate.installed.as_ref()?.anchor?;
     let issuer = anchors.iter().find(|anchor| anchor.fingerprint == leaf_anchor)?;
-    let stem = subject_stem(issuer).filter(|stem| stem.starts_with("CN=kraftlet CA "))?;
-    let other = anchors.iter().find(|anchor| *anchor != issuer && subject_stem(anchor) == Some(stem))?;
+    let stem = signer_ca_stem(issuer.subject.as_str())?;
+    let other =
+        anchors.iter().find(|anchor| *anchor != issuer && signer_ca_stem(anchor.subject.as_str()) == Some(stem))?;
     if certificate.trust.stage == Reason::OldCaRetained {
         return None;
     }
@@ -26,10 +28,6 @@ fn ca_rotation(certificate: &CertificateSnapshot) -> Option<DoctorFinding> {
     let found = CheckedObject::new(DoctorArea::Certificates, "CA").warning(Reason::CaRotationUnfinished, cause);
     let evidence = format!("nodes have a leaf of {}, and also trust {}", issuer.subject, other.subject);
     Some(found.with_evidence(evidence).with_next(NextCommand::RotateCa))
-}
-
-fn subject_stem(anchor: &AnchorSnapshot) -> Option<&str> {
-    anchor.subject.as_str().rsplit_once(' ').map(|(stem, _)| stem)
 }
 
 fn retained_ca(pod: &str, certificate: &CertificateSnapshot) -> Option<DoctorFinding> {

@@ -1,13 +1,20 @@
-//! Checks whether the CA of an installed leaf has expired, from the status of an agent.
+//! Finds an expired CA in the status of an agent before 0.4.0. Later ones report it as a condition.
 
 use std::time::SystemTime;
 
 use crate::base::Reason;
 use crate::base::reporting::rfc3339;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::health::{AnchorSnapshot, CertificateSnapshot};
+use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
 
-pub(crate) fn evaluate(pod: &str, certificate: &CertificateSnapshot, now: SystemTime) -> Option<DoctorFinding> {
+pub(crate) fn evaluate(pod: &str, snapshot: &Snapshot, now: SystemTime) -> Vec<DoctorFinding> {
+    if snapshot.conditions.iter().any(|condition| condition.reason == Reason::CaExpired) {
+        return Vec::new();
+    }
+    snapshot.certificates.iter().filter_map(|certificate| expired_anchor(pod, certificate, now)).collect()
+}
+
+fn expired_anchor(pod: &str, certificate: &CertificateSnapshot, now: SystemTime) -> Option<DoctorFinding> {
     let anchors = &certificate.trust.anchors;
     let fingerprint = certificate.installed.as_ref()?.anchor?;
     let AnchorSnapshot { subject, not_after, .. } = anchors.iter().find(|anchor| anchor.fingerprint == fingerprint)?;

@@ -13,6 +13,7 @@ use crate::base::{HasReason, Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::kubernetes::{ApiError, ApiResult, list, object_name, text};
 use crate::pki;
+use crate::pki::Certificate;
 use crate::workloads::ClusterPod;
 
 /// The Deployments in manifests/chart.
@@ -132,26 +133,30 @@ pub fn check_agent_versions<'a>(image: &str, pods: impl Iterator<Item = &'a Clus
     (!outdated.is_empty()).then(|| finding.with_evidence_lines(outdated))
 }
 
-/// A finding for each webhook of a configuration that the API server cannot verify.
+/// A finding for each webhook of a configuration that the API server cannot verify, now or soon.
 pub fn check_ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFinding> {
-    let has_no_ca = |webhook: &&Value| {
+    let mut findings = Vec::new();
+    for webhook in list(Some(configuration), "webhooks") {
         let bundle = webhook.pointer("/clientConfig/caBundle").and_then(Value::as_str).unwrap_or_default();
-        !has_valid_ca(&BASE64_STANDARD.decode(bundle).unwrap_or_default(), now)
-    };
-    let finding = |webhook: &Value| {
         let webhook = object(format_args!("webhook {}", text(webhook, "name").unwrap_or_default()));
-        let finding = webhook.critical(Reason::CaBundleInvalid, "the caBundle has no CA that is valid now");
-        finding.with_next(NextCommand::Log(WEBHOOK))
-    };
-    list(Some(configuration), "webhooks").iter().filter(has_no_ca).map(finding).collect()
+        let finding = match last_valid_ca(&BASE64_STANDARD.decode(bundle).unwrap_or_default(), now) {
+            Some(ca) => ending_ca(&webhook, &ca, "kraftletwebhookcertificateexpiressoon", now),
+            None => Some(webhook.critical(Reason::CaBundleInvalid, "the caBundle has no CA that is valid now")),
+        };
+        findings.extend(finding.map(|finding| finding.with_next(NextCommand::Log(WEBHOOK))));
+    }
+    findings
 }
 
 /// `config_map` has the CA with which pods verify the signer; it is null if it does not exist.
 pub fn check_signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let pem = config_map.pointer("/data/ca.crt").and_then(Value::as_str).unwrap_or_default();
     let cause = "it has published no CA that is valid now, so pods cannot verify it";
-    let finding = object("signer").critical(Reason::SignerCaMissing, cause).with_next(NextCommand::Log(SIGNER));
-    (!has_valid_ca(pem.as_bytes(), now)).then_some(finding)
+    let finding = match last_valid_ca(pem.as_bytes(), now) {
+        Some(ca) => ending_ca(&object("signer"), &ca, "kraftletsignercaexpiressoon", now)?,
+        None => object("signer").critical(Reason::SignerCaMissing, cause),
+    };
+    Some(finding.with_next(NextCommand::Log(SIGNER)))
 }
 
 /// `lease` is null if it does not exist. Its time is from the clock of the leader, which also dates the certificates.
@@ -176,6 +181,13 @@ pub fn check_signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFindi
     }
 }
 
-fn has_valid_ca(pem: &[u8], now: SystemTime) -> bool {
-    pki::parse_pem(pem).unwrap_or_default().iter().any(|ca| ca.validity().is_valid_at(now))
+fn last_valid_ca(pem: &[u8], now: SystemTime) -> Option<Certificate> {
+    let all = pki::parse_pem(pem).unwrap_or_default();
+    all.into_iter().filter(|ca| ca.validity().is_valid_at(now)).max_by_key(Certificate::not_after)
+}
+
+fn ending_ca(server: &CheckedObject, ca: &Certificate, runbook: &str, now: SystemTime) -> Option<DoctorFinding> {
+    let end = pki::timestamp(ca.not_after());
+    let cause = format!("its CA {} expires at {end}; replace it: docs/runbooks.md#{runbook}", ca.subject());
+    (pki::expiry_warning_at(ca) <= now).then(|| server.warning(Reason::CertificateExpiresSoon, cause))
 }

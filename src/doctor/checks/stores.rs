@@ -6,9 +6,7 @@ use std::time::SystemTime;
 
 use crate::base::reporting::rfc3339;
 use crate::base::{Finding, Reason};
-use crate::certificates::{
-    CertificateBundle, RenewalSchedule, expiry_warning, subject_or_fingerprint, verifying_anchors,
-};
+use crate::certificates::{CertificateBundle, RenewalSchedule, expiry_warning, subject_or_fingerprint};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::properties::{CheckedFile, exposed_secret};
 use crate::pki::{Certificate, TlsClient};
@@ -66,11 +64,13 @@ pub(crate) fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Ve
     let evidence = format!("{}; now it is {:.0}", describe_leaf(leaf), rfc3339(now));
     let anchors: Vec<String> = bundle.anchors().iter().map(subject_or_fingerprint).collect();
     let trusted = format!("{} has {}", truststore.display(), anchors.join(", "));
-    for finding in evaluate_preflight(&certificate, bundle, preflight, now) {
-        // A CA that has expired issues no leaf.
-        let next = if finding.reason == Reason::CaExpired { NextCommand::Status } else { NextCommand::Renew };
-        findings.push(finding.with_evidence(&trusted).with_next(next));
-    }
+    let of_preflight = evaluate_preflight(&certificate, bundle, preflight, now);
+    let is_ca_ending = of_preflight
+        .iter()
+        .any(|one| matches!(one.reason.known(), Some(Reason::CaExpired | Reason::CertificateExpiresSoon)));
+    // No leaf outlasts its CA.
+    let next = if is_ca_ending { NextCommand::Status } else { NextCommand::Renew };
+    findings.extend(of_preflight.into_iter().map(|finding| finding.with_evidence(&trusted).with_next(next.clone())));
     let late_at = schedule.renew_point_at(leaf.validity());
     let remaining = leaf.not_after().duration_since(late_at).unwrap_or_default();
     let is_late = late_at.checked_add(remaining / LATE_FRACTION).is_some_and(|at| at <= now);
@@ -78,7 +78,7 @@ pub(crate) fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Ve
         let cause = format!("the leaf should have been renewed by {:.0}", rfc3339(late_at));
         let due = format!("the renewal was due at {:.0}", rfc3339(schedule.due_at(leaf.validity())));
         let found = certificate.warning(Reason::RenewalOverdue, cause).with_evidence(&evidence).with_evidence(due);
-        findings.push(found.with_next(NextCommand::Renew));
+        findings.push(found.with_next(next));
     }
     findings
 }
@@ -92,13 +92,11 @@ pub(crate) fn evaluate_preflight(
 ) -> Vec<DoctorFinding> {
     let leaf = bundle.leaf();
     let evidence = format!("{}; now it is {:.0}", describe_leaf(leaf), rfc3339(now));
-    let valid_anchors = Vec::from_iter(bundle.anchors().iter().filter(|anchor| now <= anchor.not_after()).cloned());
-    let valid_issuers = verifying_anchors(leaf, bundle.intermediates(), &valid_anchors, bundle.valid_time(now));
     let mut findings = Vec::new();
     // The leaf's approaching expiry is ignored: leaves may be short-lived, and the schedule shows late renewals.
     for result in results.iter().filter(|result| **result != expiry_warning(leaf)) {
         // Java accepts a leaf of an expired CA, but clients with OpenSSL do not.
-        let is_critical = result.is_refusal() || result.reason == Reason::CaExpired && valid_issuers.is_empty();
+        let is_critical = result.is_refusal() || result.reason == Reason::CaExpired;
         let severity = if is_critical { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
         findings.push(certificate.finding(severity, result.reason, result).with_evidence(&evidence));
     }
@@ -117,7 +115,7 @@ mod tests {
     use super::*;
     use crate::base::disk::FileContent;
     use crate::certificates;
-    use crate::certificates::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
+    use crate::certificates::{CaLocation, CertificateRequirements, LeafAudience, PrincipalAuthorization};
     use crate::pki::{RenewPoint, testing};
 
     fn present_file(mode: u32) -> CheckedFile {
@@ -139,7 +137,7 @@ mod tests {
             audience: LeafAudience::Peers,
             listeners: Vec::new(),
             authorization: PrincipalAuthorization::NotChecked,
-            warn_within: testing::days(1),
+            ca_location: CaLocation::Files,
         };
         let now = testing::now() + testing::days(after_days) - Duration::from_secs(3600);
         let preflight = certificates::preflight(&bundle, &requirements, now);

@@ -39,3 +39,4 @@ pub use crl::CrlFile;
 pub(crate) use doctor::{check_applications, check_clients, check_restore};
 pub use init::{check_revocation_lists, plan_revocations};
 pub use revocation_report::{NodeCertificate, ReportedRevocation, RevocationReport};
+pub use selection::{ClusterAccess, RevocationTarget};

@@ -14,7 +14,7 @@ use crate::state::{Revocation, RevocationList, RevokedGroup};
 
 /// What the stored lists and the agents of a cluster have.
 #[derive(Debug, Default)]
-pub(super) struct ClusterAccess {
+pub struct ClusterAccess {
     pub stored: RevocationList,
     /// The CAs with which the signer issues or has issued for this cluster; empty with other sources.
     pub signer_cas: Vec<SignerCa>,
@@ -24,7 +24,7 @@ pub(super) struct ClusterAccess {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum RevocationTarget {
+pub enum RevocationTarget {
     Serials(Vec<SerialNumber>),
     Certificate(PresentedCertificate),
     /// The certificates with this subject: all that the signer has issued, and those of other CAs that the nodes have seen.
@@ -36,7 +36,7 @@ pub(super) enum RevocationTarget {
 
 /// The certificates that the signer has issued to a pod, and those that have come from its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ApplicationTarget {
+pub struct ApplicationTarget {
     /// `<namespace>/<name>`.
     pub pod: BoundedText,
     pub has_sidecar: bool,
@@ -49,11 +49,13 @@ pub(super) struct ApplicationTarget {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct SignerCa {
+pub struct SignerCa {
     /// SHA-256 of its name in DER.
     pub id: Fingerprint,
     pub name: BoundedText,
     pub not_after: SystemTime,
+    /// The limit of its leaves, if the signer has published one.
+    pub leaves_end_within: Option<Duration>,
 }
 
 /// The API server tells its time in whole seconds. So a group ends this long after that time, and its command waits.
@@ -71,16 +73,23 @@ const MIN_RANDOM_SERIAL_DIGITS: usize = 14;
 
 impl ClusterAccess {
     /// `anchors` are those that the signer has published. With a CA of one's own, the issuer is below them.
-    pub(super) fn set_signer_cas(&mut self, anchors: &[Certificate]) {
+    pub fn set_signer_cas(&mut self, anchors: &[Certificate], leaves_end_within: Option<Duration>) {
+        let published = Vec::from_iter(anchors.iter().map(|ca| SignerCa::of(ca, leaves_end_within)));
         let of_signer = self.node_certificates().filter(|(_, one)| one.leaf.serial.pod().is_some());
         let issuers = of_signer.filter_map(|(_, NodeCertificate { leaf, trusted_until, .. })| {
-            Some(SignerCa { id: leaf.issuer_id, name: leaf.issuer.clone(), not_after: (*trusted_until)? })
+            let leaves_end_within = published.iter().find(|ca| ca.id == leaf.issuer_id).and(leaves_end_within);
+            Some(SignerCa {
+                id: leaf.issuer_id,
+                name: leaf.issuer.clone(),
+                not_after: (*trusted_until)?,
+                leaves_end_within,
+            })
         });
-        self.signer_cas = anchors.iter().map(SignerCa::of).chain(issuers).collect();
+        self.signer_cas = published.iter().cloned().chain(issuers).collect();
     }
 
     /// The entries that revoke `target`. Those that are stored already are unchanged.
-    pub(super) fn select(
+    pub fn select(
         &self,
         target: &RevocationTarget,
         user: &BoundedText,
@@ -156,7 +165,7 @@ impl ClusterAccess {
     }
 
     /// The entries that undo the revocations of `target`.
-    pub(super) fn select_undo(
+    pub fn select_undo(
         &self,
         target: &RevocationTarget,
         user: &BoundedText,
@@ -298,7 +307,7 @@ impl ClusterAccess {
             issuer_id: Some(ca.id),
             issuer: Some(ca.name.clone()),
             subject: Some(subject.clone()),
-            not_after: ca.not_after,
+            not_after: ca.last_leaf_end(issued_until.max(now)),
             is_undone: false,
             changed_at: now,
             changed_by: user.clone(),
@@ -319,7 +328,7 @@ impl ClusterAccess {
             issuer_id: None,
             issuer: None,
             subject: None,
-            not_after: self.signer_cas.iter().map(|ca| ca.not_after).max()?,
+            not_after: self.signer_cas.iter().map(|ca| ca.last_leaf_end(issued_until.max(now))).max()?,
             is_undone: false,
             changed_at: now,
             changed_by: user.clone(),
@@ -344,6 +353,10 @@ impl ClusterAccess {
             return stored.clone();
         }
         change.changed_at = change.changed_at.max(latest_at + TICK);
+        if change.group.is_some() {
+            // The signer's limit may have been higher at the earlier change.
+            change.not_after = known.iter().map(|entry| entry.not_after).fold(change.not_after, SystemTime::max);
+        }
         change
     }
 
@@ -395,9 +408,15 @@ impl ApplicationTarget {
 }
 
 impl SignerCa {
-    fn of(ca: &Certificate) -> Self {
+    fn of(ca: &Certificate, leaves_end_within: Option<Duration>) -> Self {
         let id = Fingerprint::of(parsed(ca).subject().as_raw());
-        Self { id, name: short_name(ca.subject()), not_after: ca.not_after() }
+        Self { id, name: short_name(ca.subject()), not_after: ca.not_after(), leaves_end_within }
+    }
+
+    /// When all leaves have expired that it has issued until this time.
+    fn last_leaf_end(&self, issued_until: SystemTime) -> SystemTime {
+        let end = self.leaves_end_within.and_then(|limit| issued_until.checked_add(limit));
+        end.map_or(self.not_after, |end| end.min(self.not_after))
     }
 }
 
@@ -497,8 +516,27 @@ mod tests {
     }
 
     fn with_signer() -> ClusterAccess {
-        let ca = SignerCa { id: Fingerprint::of(b"ca"), name: text("CN=ca"), not_after: at(3650 * DAY) };
+        let ca = SignerCa {
+            id: Fingerprint::of(b"ca"),
+            name: text("CN=ca"),
+            not_after: at(3650 * DAY),
+            leaves_end_within: None,
+        };
         ClusterAccess { signer_cas: vec![ca], ..access() }
+    }
+
+    #[test]
+    fn group_ends_with_its_last_leaf_and_is_never_shortened() {
+        for target in [Application(web(true)), Subject(text("CN=unseen"))] {
+            let mut access = with_signer();
+            for (limit, want) in [(Some(DAY), DAY), (Some(60), DAY), (None, 3650 * DAY - 101)] {
+                access.signer_cas[0].leaves_end_within = limit.map(Duration::from_secs);
+                let now = access.stored.entries().find_map(Revocation::issued_until).unwrap_or(at(100));
+                access.stored = access.select(&target, &text("ann"), now).unwrap();
+                let group = access.stored.entries().find(|entry| entry.group.is_some()).unwrap();
+                assert_eq!(group.not_after, at(101 + want), "{target:?} {limit:?}");
+            }
+        }
     }
 
     #[test]

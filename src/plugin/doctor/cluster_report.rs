@@ -64,6 +64,7 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     access::check_clients(session, &snapshots, orders_port, &mut report).await;
     access::check_restore(session, &mut report).await;
     access::check_applications(session, &settings, &mut report).await;
+    dependencies::check_ca(session, &settings, &mut report).await;
     report.add_checks(of_dependencies.check_count, of_dependencies.all);
     report.unchecked.extend(of_dependencies.unchecked);
     doctor::withdraw_harmful_restarts(&mut report.all);

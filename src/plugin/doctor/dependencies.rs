@@ -6,14 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::error_chain;
+use crate::base::{Reason, error_chain};
 use crate::cluster::{CertificateConfig, Cluster};
-use crate::diagnosis::{DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
 use crate::doctor;
 use crate::health::Snapshot;
 use crate::kubernetes::SETTINGS_KEY;
 use crate::plugin::check;
-use crate::session::ClusterSession;
+use crate::session::{ClusterSession, published_data};
+use crate::state::PublishedCaStatus;
 use crate::workloads::{ClusterPod, StatefulSet};
 
 /// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
@@ -64,6 +65,36 @@ pub(super) async fn check_services(session: &ClusterSession, settings: &ClusterS
             report.all.push(finding.with_next(NextCommand::Check));
         }
     }
+}
+
+/// Adds what the signer has published about the cluster's CA to the findings about the nodes.
+pub(super) async fn check_ca(session: &ClusterSession, settings: &ClusterSettings, report: &mut DoctorReport) {
+    if !settings.values().any(needs_signer) {
+        return;
+    }
+    let status = match published_data(session).await {
+        Ok(data) => PublishedCaStatus::read(&data, &session.cluster),
+        Err(error) => return report.add_unchecked(format_args!("the signer's CA: {}", error.message())),
+    };
+    let ca = CheckedObject::new(DoctorArea::Certificates, "CA");
+    let mut findings = Vec::new();
+    for condition in status.conditions {
+        let message = condition.message.as_str();
+        if report.all.iter().any(|known| known.cause.as_str().ends_with(message)) {
+            continue;
+        }
+        findings.push(match condition.reason.known() {
+            Some(Reason::CaExpired) => ca.critical(Reason::CaExpired, message).with_next(NextCommand::Status),
+            Some(Reason::CaSetAside) => ca.warning(Reason::CaSetAside, message).with_next(NextCommand::Clients),
+            Some(reason @ Reason::CaRotationUnfinished) => {
+                // The nodes do not know the date.
+                report.all.retain(|known| known.reason != reason);
+                ca.warning(reason, message).with_next(NextCommand::RotateCa)
+            }
+            _ => ca.warning(condition.reason, message).with_next(NextCommand::Status),
+        });
+    }
+    report.add_check(findings);
 }
 
 fn needs_signer(settings: &Cluster) -> bool {

@@ -62,6 +62,20 @@ pub(crate) fn publish(
     });
     let condition = state.last_renewal.as_ref().and_then(|last| condition(name, last, state));
     publisher.set_conditions(&format!("certificate {name}"), condition);
+    publish_ca_expiry(executor, installed);
+}
+
+fn publish_ca_expiry(executor: &RenewalExecutor, installed: Option<&CertificateBundle>) {
+    let publisher = &executor.context.publisher;
+    let name = executor.name();
+    let mut expiry = installed.and_then(|bundle| executor.stores.ca_expiry(bundle, SystemTime::now()));
+    if let Some(condition) = &mut expiry {
+        condition.message = BoundedText::new(format_args!("certificate {name}: {}", condition.message));
+        if publisher.latest().conditions.iter().all(|known| known.message != condition.message) {
+            publisher.publish_warning(condition.reason.clone(), condition.message.as_str());
+        }
+    }
+    publisher.set_conditions(&format!("CA of {name}"), expiry);
 }
 
 /// The trust anchor of the bundle that issued the leaf's chain, if there is one.

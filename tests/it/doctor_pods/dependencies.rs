@@ -31,7 +31,7 @@ fn cluster_with_terminating_pod() -> FakeCluster {
     proxied
 }
 
-fn cluster_with_signer() -> FakeCluster {
+pub(crate) fn cluster_with_signer() -> FakeCluster {
     let proxied = cluster();
     install(&proxied.objects);
     proxied.objects.edit(SETTINGS, |settings| {

@@ -3,7 +3,7 @@
 //! The logs in `tests/fixtures/kafka-logs` are excerpts from Kafka 4.4.0, with the faults of the case
 //! `kafka/why-ended`. The states of the containers are written here.
 
-mod dependencies;
+pub(crate) mod dependencies;
 mod peers;
 
 use std::fs;

@@ -4,6 +4,7 @@ mod format;
 mod loss;
 mod migration;
 mod removal;
+mod status;
 mod tenant;
 
 use std::time::SystemTime;

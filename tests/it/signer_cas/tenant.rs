@@ -17,8 +17,8 @@ use crate::support::wait::wait_for;
 const SECRETS: &str = "/api/v1/namespaces/cas/secrets";
 const ALLOWED_NAMES: &str = "kraftlet.dev/allowed-names";
 const RESTORE: &str = "kraftlet.dev/restore";
-const FIRST_ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
-const OTHER_ID: &str = "q0vKzSbHQm6oXGrJv8mYmA";
+pub(super) const FIRST_ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
+pub(super) const OTHER_ID: &str = "q0vKzSbHQm6oXGrJv8mYmA";
 
 fn create_cluster(bench: &SignerTestBench, namespace_uid: &str, cluster_id: &str) {
     bench.objects.put("/api/v1/namespaces/prod", json!({"metadata": {"name": "prod", "uid": namespace_uid}}));
@@ -26,7 +26,11 @@ fn create_cluster(bench: &SignerTestBench, namespace_uid: &str, cluster_id: &str
 }
 
 /// Returns the trust anchors that the first pod gets.
-fn start_in_new_namespace(bench: &SignerTestBench, namespace_uid: &str, cluster_id: &str) -> Vec<Certificate> {
+pub(super) fn start_in_new_namespace(
+    bench: &SignerTestBench,
+    namespace_uid: &str,
+    cluster_id: &str,
+) -> Vec<Certificate> {
     bench.objects.remove(TRUST);
     create_cluster(bench, namespace_uid, cluster_id);
     bench.fetch().unwrap().anchors().to_vec()

@@ -1,6 +1,7 @@
 //! All metrics of the programs.
 
 use kraftlet::base::Reason;
+use kraftlet::base::reporting::HealthCondition;
 use kraftlet::health;
 use kraftlet::signer::{CaOwner, LostCas, SignerMetrics};
 use kraftlet::webhook::WebhookMetrics;
@@ -14,6 +15,7 @@ pub(crate) fn all_metrics() -> String {
     signer.count_response(Reason::CertificateIssued);
     let mut lost_cas = LostCas::default();
     lost_cas.insert(&CaOwner::Signer, Reason::CaLost);
+    let expiry = HealthCondition::new(Reason::CaExpired, "", snapshot.taken_at, snapshot.taken_at);
     let agent = health::render_metrics(&snapshot, snapshot.taken_at, Some(1), health::probe_durations());
-    agent + &webhook.render() + &signer.render(true, &lost_cas)
+    agent + &webhook.render() + &signer.render(true, &lost_cas, &[(CaOwner::Signer, expiry)].into())
 }

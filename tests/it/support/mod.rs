@@ -3,6 +3,7 @@
 pub(crate) mod fake_api_server;
 pub(crate) mod fake_kafka;
 pub(crate) mod fake_kubectl_proxy;
+pub(crate) mod aged_ca;
 pub(crate) mod agent_server;
 pub(crate) mod changed_manifests;
 pub(crate) mod changed_settings;

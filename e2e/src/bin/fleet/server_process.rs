@@ -19,7 +19,7 @@ use kraftlet::base::network;
 use kraftlet::base::network::{ConnectionLimits, HandshakeLimiter, HttpPort, HttpResponse, PortTls, TokenBucketRate};
 use kraftlet::kubernetes::ApiClient;
 use kraftlet::pki::{RenewPoint, certificate_pem, crypto_provider};
-use kraftlet::signer::{CaOwner, CaReplacementSchedule, CaStore};
+use kraftlet::signer::{CaOwner, CaReplacementSchedule, CaStore, TrustFirst};
 use kraftlet_e2e::process::{ChildProcess, resident_kb};
 use kube::Client;
 use kube::client::Body;
@@ -83,7 +83,7 @@ fn handle_secret_request(
 /// The signer's CAs, in Secrets of the simulated API server.
 pub(crate) fn ca_store(api: &ApiClient) -> Result<Arc<CaStore>> {
     let renew_point = RenewPoint::from_percent(80)?;
-    let schedule = CaReplacementSchedule { lifetime: 3650 * DAY, renew_point, trusted_first: DAY };
+    let schedule = CaReplacementSchedule { lifetime: 3650 * DAY, renew_point, trusted_first: TrustFirst::AtLeast(DAY) };
     // The receiver is dropped, so no Events are created.
     let (events, _) = mpsc::channel(1);
     Ok(Arc::new(CaStore::new(api.clone(), api.namespace(), SIGNER_NAME, 90 * DAY, schedule, events)))

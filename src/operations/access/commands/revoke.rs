@@ -20,12 +20,11 @@ use crate::operations::access::commands::{revocation_table, revoked_pod};
 use crate::operations::access::revocation_limits;
 use crate::operations::access::revocation_report::RevocationReport;
 use crate::operations::access::selection::{ClusterAccess, GROUP_MARGIN, RevocationTarget};
-use crate::pki::Certificate;
 use crate::program::{CommandError, CommandOutput, Exit, OutputFormat, print_note};
 use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs, RESPONSE_TIMEOUT, SettingsConfigMap, with_cluster,
 };
-use crate::state::RevocationList;
+use crate::state::{PublishedCaStatus, RevocationList};
 use crate::{agent_api, cluster, on_call, pki, session};
 
 #[derive(Debug, Args)]
@@ -206,15 +205,16 @@ async fn select(
             );
         }
     }
-    access.set_signer_cas(&signer_anchors(session).await);
+    read_signer_cas(session, access).await;
     access.select(target, &user, session.now().await).map_err(reported)
 }
 
-/// Empty for a cluster without the signer. If they cannot be read, the nodes still report their issuer.
-async fn signer_anchors(session: &ClusterSession) -> Vec<Certificate> {
-    let published =
-        session::published_data(session).await.unwrap_or_default().remove(&format!("{}.crt", session.cluster));
-    published.and_then(|text| pki::parse_pem(text.as_bytes()).ok()).unwrap_or_default()
+/// A cluster without the signer has none. If they cannot be read, the nodes still report their issuer.
+async fn read_signer_cas(session: &ClusterSession, access: &mut ClusterAccess) {
+    let published = session::published_data(session).await.unwrap_or_default();
+    let pem = published.get(&format!("{}.crt", session.cluster));
+    let anchors = pem.and_then(|text| pki::parse_pem(text.as_bytes()).ok()).unwrap_or_default();
+    access.set_signer_cas(&anchors, PublishedCaStatus::read(&published, &session.cluster).leaves_end_within());
 }
 
 async fn with_earlier_of_node(
