@@ -1,5 +1,5 @@
-//! Checks with promtool: the alert rules and their tests, the example configuration of Prometheus, and the queries of
-//! the dashboard.
+//! Checks with promtool: the alert rules and their tests, the example configuration of Prometheus, the queries of
+//! the dashboard, and the alerts in twelve simulated years.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,9 @@ use crate::testbed::programs::{cargo, target_folder};
 pub fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Source, "source/alerts-and-dashboard", 6, run)
+            .exclusive("cargo")
+            .needs_programs(&[PROMTOOL]),
+        TestCase::standalone(CaseTag::Source, "source/twelve-years", 50, twelve_years)
             .exclusive("cargo")
             .needs_programs(&[PROMTOOL]),
     ]
@@ -45,6 +48,30 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let (_, spec) = rule.split_once("\nspec:\n").context("prometheus-rule.sh prints no spec")?;
     let unwrapped: String = spec.lines().map(|line| format!("{}\n", line.strip_prefix("  ").unwrap_or(line))).collect();
     context.verify("the PrometheusRule has the same rules", unwrapped == alerts)
+}
+
+/// `tests/it/simulation/unattended` writes the metrics, and the alerts that are required and allowed on each day.
+fn twelve_years(context: &CaseContext<'_>) -> Result<()> {
+    let promtool = promtool(context)?;
+    run_tests(context, "simulation::unattended::")?;
+    let test = |name: &str| {
+        let mut command = Command::new(&promtool);
+        command.args(["test", "rules"]).arg(target_folder().join("tmp/unattended").join(name).join("test.yaml"));
+        // Go collects its garbage less often, which saves a quarter of the time.
+        command.env("GOGC", "400");
+        command
+    };
+    context.run(&mut test("twelve-years"))?;
+    for (control, fault) in
+        [("no-ca-rule", "missed"), ("one-day-of-notice", "missed"), ("rule-for-any-anchor", "unfounded")]
+    {
+        let output = run_command(&mut test(control))?.output();
+        context.verify(
+            &format!("the control {control} has {fault} alerts"),
+            output.contains(&format!("fault=\"{fault}\"")),
+        )?;
+    }
+    Ok(())
 }
 
 /// Runs the tests of `tests/it` whose names contain `filter`. They write files to the target folder.

@@ -1,4 +1,4 @@
-//! Simulates years of renewals, CA rotations, changes of voters, recoveries and replacements, without any I/O.
+//! Simulates years of renewals, CA rotations, changes of voters, recoveries and replacements, without a clock or a network.
 //!
 //! Seeds are fixed and printed; `KRAFTLET_SEED=<number>` adds one. `KRAFTLET_SIMULATION=full` runs all seeds and every
 //! fleet at its full size. That needs an optimised build: `e2e/test.sh --only simulations`.
@@ -8,6 +8,7 @@ mod ca_rotation;
 mod recovery;
 mod replacement;
 mod membership;
+mod unattended;
 
 /// SplitMix64: the same numbers for the same seed, on any machine.
 #[derive(Debug, Clone)]
