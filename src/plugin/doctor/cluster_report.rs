@@ -81,6 +81,7 @@ async fn check_without_nodes(session: &ClusterSession) -> DoctorReport {
     }
     let settings = dependencies::check_settings(session, &[], &mut report).await;
     dependencies::check_services(session, &settings, &mut report).await;
+    dependencies::check_ca(session, &settings, &mut report).await;
     report
 }
 
