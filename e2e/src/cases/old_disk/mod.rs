@@ -80,8 +80,8 @@ fn without_the_record(case: &mut RestorableCluster<'_>) -> Result<()> {
     context.eventually("a new pod ends the report", || {
         agent.check_response_contains("/v1/safe-to-stop", "\"safe\": true")
     })?;
-    let consumed = cluster.client()?.consume(TOPIC, RECORDS).map(drop);
-    context.verify_observed("the records are lost", consumed.is_err(), format_args!("{consumed:?}"))
+    let consumed = format!("{:?}", cluster.client()?.consume(TOPIC, RECORDS));
+    context.verify_observed("the records are lost", consumed.contains("the consumed records differ"), &consumed)
 }
 
 fn two_old_voters(case: &mut RestorableCluster<'_>) -> Result<()> {
