@@ -53,6 +53,6 @@ pub use status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, ListenerPort, LogRecovery,
     QuorumEvaluation, QuorumState, QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,
 };
-pub use stop::{MAX_OBSERVATION_AGE, PeerShutdown, PeerShutdownPhase, StopInputs};
+pub use stop::{ANNOUNCEMENT_DELAY, MAX_OBSERVATION_AGE, PeerShutdown, PeerShutdownPhase, StopInputs};
 pub use visibility::{AccessObstacles, UnknownPeer};
 pub use voters::{join_ids, majority};
