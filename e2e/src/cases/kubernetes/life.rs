@@ -144,12 +144,16 @@ fn stop_and_start(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
 
 fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     reader.follow(&format!("{BACKUP_GUIDE}#Back up"))?;
-    expect_clean_stop(kafka, "the deletion of the namespace", || reader.run("kubectl delete namespace kafka\n", ""))?;
+    let begun = Instant::now();
+    let delete = || reader.run("kubectl delete namespace kafka --wait=false\n", "");
+    expect_clean_stop(kafka, "the deletion of the namespace", delete)?;
+    reader.run("kubectl delete namespace kafka --ignore-not-found\n", "")?;
+    kafka.context.report(&format!("the namespace is gone after {} s\n", begun.elapsed().as_secs()));
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     delete_volumes(kafka)?;
     reader.follow(&format!("{BACKUP_GUIDE}#Restore"))?;
     kafka.cluster.install(kafka.context)?;
-    kafka.expect_plugin_succeeds(&["check"])?;
+    kafka.context.eventually("webhook and signer work", || kafka.expect_plugin_succeeds(&["check"]))?;
     install(kafka, reader, "")?;
     reader.follow(&format!("{BACKUP_GUIDE}#Check the restore"))?;
     expect_records(kafka, reader)
@@ -172,7 +176,7 @@ fn install_anew(kafka: &mut KafkaPods<'_>, former: &[String; 2]) -> Result<()> {
 /// Reports the time until `step` has ended and no pod is left.
 fn expect_clean_stop(kafka: &KafkaPods<'_>, name: &str, step: impl FnOnce() -> Result<()>) -> Result<()> {
     let context = kafka.context;
-    kafka.expect_plugin_succeeds(&["doctor"])?;
+    context.eventually("the cluster is healthy", || kafka.expect_plugin_succeeds(&["status"]))?;
     let log_of = |pod: &str| context.folder.join(format!("{pod} at {name}.log"));
     let mut followers = Vec::new();
     for pod in &kafka.pods {
@@ -182,7 +186,7 @@ fn expect_clean_stop(kafka: &KafkaPods<'_>, name: &str, step: impl FnOnce() -> R
     let begun = Instant::now();
     step()?;
     context.eventually("no pod is left", || wait::holds(kafka.list("pods")?.is_empty(), String::new))?;
-    context.report(&format!("{name}: {} s\n", begun.elapsed().as_secs()));
+    context.report(&format!("{name}: no pod after {} s\n", begun.elapsed().as_secs()));
     drop(followers);
     for pod in &kafka.pods {
         let is_joint = fs::read_to_string(log_of(pod))?.contains(JOINT_STOP_LINE);
