@@ -20,7 +20,7 @@ pub const JOINT_STOP_LINE: &str = "shuts down together with all others";
 pub fn cases() -> Vec<TestCase> {
     let case = |spec: ClusterSpec| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/joint-stop/{spec}"), spec.nodes() + 1, move |context| {
-            run(context, TestCluster::from_spec(context.testbed, &context.folder, &spec)?)
+            run(context, &spec)
         })
     };
     vec![
@@ -30,7 +30,8 @@ pub fn cases() -> Vec<TestCase> {
     ]
 }
 
-fn run(context: &CaseContext<'_>, mut cluster: TestCluster) -> Result<()> {
+fn run(context: &CaseContext<'_>, spec: &ClusterSpec) -> Result<()> {
+    let mut cluster = TestCluster::from_spec(context.testbed, &context.folder, spec)?;
     // By default, an agent whose peers respond too slowly gives up its wait after 10 s.
     cluster.edit_settings(|text| format!("agent: {{terminationGracePeriodSeconds: 300}}\n{text}"))?;
     cluster.bring_up()?;
@@ -47,6 +48,7 @@ fn run(context: &CaseContext<'_>, mut cluster: TestCluster) -> Result<()> {
     for pod in brokers.iter().chain(&controllers) {
         hooks.remove(pod).context("no hook")?.join().map_err(|_| anyhow!("the thread of {pod} has panicked"))??;
         let node = cluster.node_mut(pod)?;
+        // The deadline of this call ends before Kafka's own wait for a controller.
         node.kafka.stop()?;
         context.verify_that(
             &format!("{pod} knows that all nodes stop"),
@@ -55,8 +57,6 @@ fn run(context: &CaseContext<'_>, mut cluster: TestCluster) -> Result<()> {
         if brokers.contains(pod) {
             context
                 .verify(&format!("{pod} has ended cleanly"), node.data_folder().join(CLEAN_SHUTDOWN_FILE).exists())?;
-            let timeout = node.kafka.check_logged(0, &["Timed out waiting for the controller"]);
-            context.verify(&format!("{pod} has not waited for Kafka's timeout"), timeout.is_err())?;
             context.verify(
                 "no dedicated controller may stop yet",
                 controllers.iter().all(|pod| !hooks[pod].is_finished()),
@@ -64,7 +64,8 @@ fn run(context: &CaseContext<'_>, mut cluster: TestCluster) -> Result<()> {
         }
         node.sidecar.stop()?;
     }
-    if controllers.is_empty() {
+    // Kafka 4 writes no line of this logger after SIGTERM.
+    if controllers.is_empty() && spec.release.starts_with("3.") {
         let last = cluster.node(brokers.last().context("no broker")?)?;
         let logged = last.kafka.check_logged(0, &["exception waiting for controlled shutdown"]);
         context.verify_that("the engine has ended the wait of the last node", logged)?;
