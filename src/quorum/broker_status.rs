@@ -22,8 +22,9 @@ pub(crate) struct BrokerStatusEvaluator {
     /// Since when the leader has not listed it.
     unlisted_since: Option<TimelineMark>,
     applied_offset: Option<i64>,
-    /// Whether the broker is frozen, but still fetches from the leader. It may only be slow, and lead its partitions.
-    pub is_frozen_and_fetching: bool,
+    /// Whether the broker seems frozen or fenced, but no other broker confirms that. It may only be slow, and lead its
+    /// partitions.
+    pub may_still_lead: bool,
     /// Since when it has fetched from the leader without serving.
     joining_since: Option<TimelineMark>,
 }
@@ -79,8 +80,9 @@ impl BrokerStatusEvaluator {
         } else {
             self.status_by_peers(&observation.listed_as_unfenced, history, config)
         };
-        self.is_frozen_and_fetching = status == BrokerStatus::Frozen
-            && matches!(self.leader_contact(history, config), BrokerEvidence::Serving(_));
+        let listings = &observation.listed_as_unfenced;
+        let is_confirmed = !listings.is_empty() && !listings.contains(&true);
+        self.may_still_lead = matches!(status, BrokerStatus::Frozen | BrokerStatus::Fenced) && !is_confirmed;
         let is_outside = matches!(status, BrokerStatus::Starting | BrokerStatus::Fenced);
         let is_fetching = last_fetch_ago(history, config).is_some_and(|ago| ago <= RECENT_FETCH);
         self.joining_since = (is_outside && is_fetching).then(|| self.joining_since.unwrap_or(now));
@@ -139,6 +141,10 @@ impl BrokerStatusEvaluator {
         let is_fenced = fenced >= wanted && fenced > unfenced;
         let listed_as_fenced = format!("{fenced} of {all} other brokers list it as fenced");
         match self.leader_contact(history, config) {
+            // Kafka fences by heartbeats, which a slow disk does not delay as it does the fetches.
+            BrokerEvidence::Fenced(contact) if unfenced > fenced => {
+                BrokerEvidence::Serving(format!("{listed}, although {contact}"))
+            }
             lost @ BrokerEvidence::Fenced(_) => lost,
             // A broker without a registration continues to fetch, and never registers again (`STALE_BROKER_EPOCH`).
             BrokerEvidence::Serving(contact) if is_fenced => BrokerEvidence::Fenced(format!(
@@ -308,11 +314,20 @@ mod tests {
     }
 
     #[test]
-    fn frozen_broker_may_serve_until_it_stops_fetching() {
-        let mut simulation = BrokerSimulation::of(&[101, 102, 103]);
-        for (leader, want) in [(FETCHES, true), (LeaderRow::Fetched(20_000), false), (LeaderRow::NoLeader, false)] {
-            assert_eq!(simulation.observe(20, 's', "uu", leader).status, BrokerStatus::Frozen);
-            assert_eq!(simulation.verdict.is_frozen_and_fetching, want);
+    fn silent_broker_may_lead_until_the_others_list_it_as_fenced() {
+        let silent = LeaderRow::Fetched(20_000);
+        for (port, others, leader, want) in [
+            ('s', "uu", FETCHES, true),
+            ('s', "uu", silent, true),
+            ('s', "uu", LeaderRow::NoLeader, true),
+            ('s', "ff", silent, false),
+            ('a', "", silent, true),
+            ('a', "fu", silent, true),
+            ('a', "f", silent, false),
+        ] {
+            let mut simulation = BrokerSimulation::of(&[101, 102, 103]);
+            assert!(!simulation.observe(20, port, others, leader).status.may_serve());
+            assert_eq!(simulation.verdict.may_still_lead, want, "{port} {others}");
         }
     }
 
@@ -336,8 +351,9 @@ mod tests {
             (three, 'a', "f", LeaderRow::NoLeader, Unknown),
             // Its own response proves nothing.
             (three, 'a', "", LeaderRow::NoLeader, Unknown),
-            (three, 'a', "uu", LeaderRow::Fetched(9_001), Fenced),
-            (three, 'a', "uu", LeaderRow::Fetched(9_000), Unfenced),
+            (three, 'a', "uu", LeaderRow::Fetched(9_001), Unfenced),
+            (three, 'a', "f", LeaderRow::Fetched(9_001), Fenced),
+            (three, 'a', "f", LeaderRow::Fetched(9_000), Unfenced),
             (&[101, 102], 'a', "f", FETCHES, Fenced),
             (&[101, 102, 103, 104, 105], 'a', "ffuu", FETCHES, Unfenced),
             (&[101, 102, 103, 104, 105], 'a', "fffu", FETCHES, Fenced),

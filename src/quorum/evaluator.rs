@@ -105,7 +105,7 @@ impl QuorumEvaluator {
     /// Whether this node may be a serving broker, whose partitions a stop would affect.
     pub(crate) fn may_serve(&self) -> bool {
         let by_status = self.broker.as_ref().is_none_or(|broker| broker.status.may_serve());
-        self.config.roles.is_broker() && (by_status || self.broker_evaluator.is_frozen_and_fetching)
+        self.config.roles.is_broker() && (by_status || self.broker_evaluator.may_still_lead)
     }
 
     /// Whether this node is a broker that is about to serve.

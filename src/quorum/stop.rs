@@ -17,7 +17,7 @@
 //!   expired). So nothing blocks a dedicated controller then. A serving broker waits: without a leader no other
 //!   broker can take over its partitions, and it could not register again after a restart. If there is evidence of a
 //!   working leader nevertheless, the state counts as unknown.
-//! * A broker that does not serve (fenced, listeners not open yet, or frozen and no longer fetching) does not wait,
+//! * A broker that does not serve (its listeners are closed, or the other brokers list it as fenced) does not wait,
 //!   unless it has just begun to fetch from the leader. Then partitions may depend on it at any moment.
 //! * Of two nodes that want to stop, the one with the lower node id goes first, and a node that is stopping already
 //!   goes before all others. The other node waits until that one is back, which the quorum and the in-sync replicas
@@ -38,7 +38,7 @@ use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::peer_links::{PeerLinks, SpareRole, describe_unavailable};
 use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
 use crate::quorum::removal;
-use crate::quorum::status::{QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
+use crate::quorum::status::{BrokerStatus, QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
 use crate::quorum::timeline::format_seconds;
 use crate::quorum::visibility::MAX_ELECTION_TIME;
 use crate::quorum::voters::{is_caught_up, majority};
@@ -86,7 +86,7 @@ const MAX_CATCH_UP_TIME: Duration = Duration::from_mins(5);
 impl StopInputs<'_> {
     /// The blockers are sorted: the quorum, its partitions, its peers. The caller adds when the node was released.
     pub fn evaluate(&self) -> StopDecision {
-        let partitions = self.evaluator.partitions.as_ref().filter(|_| self.evaluator.may_serve());
+        let partitions = self.evaluator.partitions.as_ref().filter(|_| self.may_serve());
         let observed_at = self.evaluator.history.timeline.observed_at;
         let mut removal_blockers = removal::blockers(self.evaluator, |at| self.is_fresh(at));
         // A voter of a static quorum keeps its vote until after its removal.
@@ -110,7 +110,7 @@ impl StopInputs<'_> {
             blockers.extend(self.broker_blockers().into_iter().filter(|known| known.reason != Reason::IsrNotObserved));
             return blockers;
         }
-        let needs_quorum = self.evaluator.config.roles.is_controller() || self.evaluator.may_serve();
+        let needs_quorum = self.evaluator.config.roles.is_controller() || self.may_serve();
         let of_quorum = if needs_quorum { self.quorum_blocker() } else { None };
         let blockers =
             self.loss_blocker().into_iter().chain(of_quorum).chain(self.broker_blockers()).chain(self.peer_blocker());
@@ -159,6 +159,12 @@ impl StopInputs<'_> {
     /// Whether the quorum has no working leader, and waiting does not help.
     fn has_broken_quorum(&self) -> bool {
         matches!(self.quorum_state(), QuorumState::MajorityLost | QuorumState::Wedged)
+    }
+
+    /// Without a quorum, nothing fences a frozen broker. Its restart takes nothing from clients, and may repair the quorum.
+    fn may_serve(&self) -> bool {
+        let is_frozen = self.evaluator.broker.as_ref().is_some_and(|broker| broker.status == BrokerStatus::Frozen);
+        self.evaluator.may_serve() && !(is_frozen && self.has_broken_quorum())
     }
 
     fn quorum_blocker(&self) -> Option<StopFinding> {
@@ -253,7 +259,7 @@ impl StopInputs<'_> {
             let message = format!("broker {id} is about to serve, and it is not known yet which partitions need it");
             return vec![StopFinding::new(Reason::IsrNotObserved, message)];
         }
-        if !self.evaluator.may_serve() || is_alone {
+        if !self.may_serve() || is_alone {
             return Vec::new();
         }
         let isr = self.evaluator.partitions.as_ref().filter(|isr| self.is_fresh(isr.observed_at));
@@ -292,7 +298,7 @@ impl StopInputs<'_> {
     fn peer_blocker(&self) -> Option<StopFinding> {
         let own_id = self.evaluator.config.node_id;
         let votes = self.evaluator.config.roles.is_controller() && !self.has_broken_quorum();
-        if !votes && !self.evaluator.may_serve() {
+        if !votes && !self.may_serve() {
             return None;
         }
         let mut peers: Vec<_> = self.peers.iter().filter(|peer| self.is_relevant(peer)).collect();

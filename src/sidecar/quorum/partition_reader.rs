@@ -52,6 +52,8 @@ pub struct PartitionQuery {
     pub observed_at: SystemTime,
     pub now: Instant,
     pub may_serve: bool,
+    /// Also for a broker that seems fenced or frozen, until others confirm that.
+    pub may_lead: bool,
     /// Whether the settings do not list the broker, so that it may be removed if it has no replica.
     pub is_removable: bool,
     pub is_stopping: bool,
@@ -119,7 +121,7 @@ impl PartitionReader {
     /// Returns `None` for a broker whose topics are unknown, while neither a stop nor a removal depends on them.
     pub async fn read(&mut self, query: &PartitionQuery) -> Result<Option<PartitionReport>, PartitionReadError> {
         let outcome = self.mark_outdated(query).await;
-        if self.topics.coverage == TopicCoverage::Unknown && !query.may_serve && !query.is_removable {
+        if self.topics.coverage == TopicCoverage::Unknown && !query.may_lead && !query.is_removable {
             return Ok(None);
         }
         if self.needs_broker(query) {

@@ -93,6 +93,7 @@ impl PartitionWatch {
             observed_at: *observed_at,
             now: Instant::now(),
             may_serve: status.may_serve(),
+            may_lead: evaluator.may_serve(),
             is_removable: !evaluator.config.brokers.contains(&broker),
             is_stopping,
         };

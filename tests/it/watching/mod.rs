@@ -35,6 +35,7 @@ impl ModelAgent {
             observed_at: SystemTime::now(),
             now: Instant::now(),
             may_serve: true,
+            may_lead: true,
             is_removable: false,
             is_stopping: false,
         };
