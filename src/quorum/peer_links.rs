@@ -56,6 +56,15 @@ impl PeerLink {
         self.failure.as_ref().is_some_and(|failure| failure.reason != Reason::KafkaNotRunning)
     }
 
+    /// Whether no listener of its Kafka is open.
+    pub fn is_down(&self) -> bool {
+        self.has_reason(&[Reason::KafkaNotRunning]) && !self.is_broker_only
+    }
+
+    pub fn has_reason(&self, reasons: &[Reason]) -> bool {
+        self.failure.as_ref().is_some_and(|failure| reasons.iter().any(|reason| failure.reason == *reason))
+    }
+
     fn failure_of(&self, role: SpareRole) -> Option<&str> {
         if self.is_broker_only && role == SpareRole::Voter {
             return None;

@@ -42,6 +42,22 @@ pub struct ShutdownTimeouts {
     pub grace_period: Duration,
 }
 
+/// Enough for most restarts.
+const UNANNOUNCED_TURN: Duration = Duration::from_secs(60);
+
+impl ShutdownTimeouts {
+    /// Nodes that cannot hear each other's announcements must not give up at the same time. `rank` is the number of nodes
+    /// with a lower id.
+    pub fn staggered(self, blockers: &[StopFinding], rank: usize) -> Self {
+        if blockers.iter().all(|blocker| blocker.reason != Reason::PeerStatusUnknown) {
+            return self;
+        }
+        let turns = self.max_wait.saturating_sub(self.max_wait_alone).as_secs() / UNANNOUNCED_TURN.as_secs() + 1;
+        let turn = u32::try_from(rank as u64 % turns).unwrap_or_default();
+        Self { max_wait_alone: self.max_wait_alone + UNANNOUNCED_TURN * turn, ..self }
+    }
+}
+
 impl ShutdownPhase {
     /// Announces a shutdown. The caller waits for a release that is newer than this call. After a release, another
     /// call starts a new wait, because no stop may have followed the first one. While Kafka is down there is nothing
@@ -155,6 +171,16 @@ mod tests {
         let phase = after(events);
         assert_eq!(phase.announced_at(), announced.map(at), "{events:?}");
         assert_eq!(phase.released_at(), released.map(at), "{events:?}");
+    }
+
+    #[test]
+    fn nodes_that_do_not_hear_each_other_give_up_in_turn() {
+        let timeouts = ShutdownTimeouts { max_wait: Duration::from_secs(170), ..TIMEOUTS };
+        let waits = |reason| {
+            [0, 1, 2, 3].map(|rank| timeouts.staggered(&[StopFinding::new(reason, "")], rank).max_wait_alone.as_secs())
+        };
+        assert_eq!(waits(Reason::PeerStatusUnknown), [40, 100, 160, 40]);
+        assert_eq!(waits(Reason::PartitionsAtMinIsr), [40; 4]);
     }
 
     #[test]

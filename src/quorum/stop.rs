@@ -312,10 +312,8 @@ impl StopInputs<'_> {
             let message = format!("node {} is about to stop and goes first", peer.node_id);
             return Some(StopFinding::new(Reason::PeerStopAnnounced, message));
         }
-        let has_report = |node_id| peers.iter().any(|peer| peer.node_id == node_id);
         let mut unknown = self.evaluator.unknown_peers().map(|(peer, _)| peer);
-        if let Some(peer) = unknown.find(|peer| self.is_related(peer.node_id, peer.roles) && !has_report(peer.node_id))
-        {
+        if let Some(peer) = unknown.find(|peer| self.is_related(peer.node_id, peer.roles)) {
             let message = format!("it is unknown whether node {} is about to stop: {}", peer.node_id, peer.cause);
             return Some(StopFinding::new(Reason::PeerStatusUnknown, message));
         }

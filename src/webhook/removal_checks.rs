@@ -74,7 +74,9 @@ async fn check_pod(pod: RemovedPod, deadline: Instant) -> Result<(), String> {
 
 pub(crate) fn not_queried(pod: &str, error: &AgentError) -> String {
     let cause = match error {
-        AgentError::Unreachable(error) if error.is_peer_absent() => format!("it does not run ({error})"),
+        AgentError::Unreachable(error) if error.is_peer_absent() => {
+            format!("it does not run, or a NetworkPolicy rejects the connection ({error})")
+        }
         AgentError::Unreachable(_) | AgentError::TimedOut { .. } => {
             "a NetworkPolicy may block the connection".to_owned()
         }
@@ -127,7 +129,10 @@ mod tests {
         let closed = TcpSocket::new_v4().unwrap();
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let agent = closed.local_addr().unwrap().to_string();
-        let want = format!("the agent of events-3 cannot be queried: it does not run (cannot connect to {agent})");
+        let want = format!(
+            "the agent of events-3 cannot be queried: it does not run, or a NetworkPolicy rejects the connection \
+             (cannot connect to {agent})"
+        );
         let pods =
             [RemovedPod { name: "events-3".to_owned(), agent, scale_down_to: None, if_absent: AbsentAgent::Refuse }];
         assert_eq!(RemovalChecks::default().check("prod", pods.into_iter(), Duration::from_secs(300)).await, Err(want));

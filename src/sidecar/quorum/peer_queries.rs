@@ -20,7 +20,7 @@ use crate::program::run_concurrently;
 use crate::quorum::{PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer};
 use crate::sidecar::quorum::listener_checks::ListenerChecks;
 
-/// The result of one query of some peers. A peer on which no agent runs has only its link.
+/// The result of one query of some peers. A peer that is down has only its link.
 #[derive(Debug, Default)]
 pub struct PeerReports {
     pub links: BTreeMap<NodeId, PeerLink>,
@@ -107,18 +107,21 @@ impl PeerReports {
                 self.with_loss.extend(status.reports_loss.then_some(node_id));
                 self.links_of_peers.insert(node_id, status.broken_links);
             }
-            // No agent runs there, so none has announced a stop. A missing DNS name does not prove that: without
-            // `publishNotReadyAddresses`, a pod loses its name as soon as it is deleted.
-            Err(AgentError::Unreachable(DialError::ConnectionRefused { .. })) => {}
+            // A NetworkPolicy can refuse a connection too, so only a Kafka that refuses as well shows that the pod is down.
+            Err(error) if is_refused(&error) && link.is_down() => {}
             Err(error) => {
                 let cause = error_chain(&error);
-                if !is_kafka_checked {
+                if !is_kafka_checked && !is_refused(&error) {
                     link.failure = Some(StopFinding::new(agent_failure_reason(&error), &cause));
                 }
                 self.unknown.push(UnknownPeer { node_id, roles, cause });
             }
         }
     }
+}
+
+fn is_refused(error: &AgentError) -> bool {
+    matches!(error, AgentError::Unreachable(DialError::ConnectionRefused { .. }))
 }
 
 /// The reason that the same failure of a Kafka listener has.

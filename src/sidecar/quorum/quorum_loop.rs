@@ -279,7 +279,9 @@ impl QuorumLoop {
         if phase.released_at().is_none() {
             self.handover.is_joint_stop = joint_stop.is_some();
         }
-        let phase = phase.after_observation(may_stop, self.kafka, context.shutdown_timeouts, steady_now());
+        let rank = self.controllers.nodes.iter().filter(|node| node.node_id < self.evaluator.config.node_id).count();
+        let timeouts = context.shutdown_timeouts.staggered(&stop.blockers, rank);
+        let phase = phase.after_observation(may_stop, self.kafka, timeouts, steady_now());
         self.enter_phase(&context.publisher, phase, &stop.blockers);
         self.handover.advance(context, &self.evaluator, phase);
     }

@@ -216,7 +216,8 @@ fn peer_reports(gap: Option<Gap>, now: SystemTime) -> PeerReports {
         let status = health::parse_peer_status(br#"{"stop": null}"#).unwrap();
         reports.add(node(2), ProcessRoles::Combined, observed_at(gap, now), Ok(status));
     }
-    if let Some(gap) = gap {
+    // A failed query blocks by itself, and would hide the report from the future.
+    if let Some(gap) = gap.filter(|gap| !matches!(gap, Gap::FromFuture)) {
         reports.add(node(2), ProcessRoles::Combined, now, Err(failed_status(gap, health::parse_peer_status)));
     }
     reports
