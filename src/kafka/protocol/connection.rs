@@ -132,6 +132,12 @@ impl KafkaConnection {
         self.send_request(KafkaApi::API_VERSIONS, requests::encode_api_versions(), requests::decode_api_versions).await
     }
 
+    /// The same request with so many more bytes.
+    pub async fn padded_api_versions(&mut self, bytes: u16) -> Result<ApiVersions, ConnectionError> {
+        let request = requests::encode_padded_api_versions(bytes);
+        self.send_request(KafkaApi::API_VERSIONS, request, requests::decode_api_versions).await
+    }
+
     /// Only the leader answers. Brokers forward the request to it.
     pub async fn describe_quorum(&mut self) -> Result<QuorumInfo, ConnectionError> {
         let api = self.require_common_version(KafkaApi::DESCRIBE_QUORUM).await?;

@@ -235,7 +235,23 @@ pub(crate) fn read_node_id(reader: &mut WireReader<'_>, field: &str) -> Result<N
 }
 
 pub(crate) fn encode_api_versions() -> WireWriter {
-    WireWriter::new().compact_string(env!("CARGO_PKG_NAME")).compact_string(env!("CARGO_PKG_VERSION")).end_body()
+    client_software().end_body()
+}
+
+/// With a tagged field of this size, which Kafka does not know and so ignores (KIP-482).
+pub(crate) fn encode_padded_api_versions(bytes: u16) -> WireWriter {
+    let mut request = client_software();
+    request.unsigned_varint(1).unsigned_varint(UNKNOWN_TAG).unsigned_varint(bytes.into()).raw(&vec![0; bytes.into()]);
+    request
+}
+
+/// Kafka numbers its tags from 0.
+const UNKNOWN_TAG: u32 = 9640;
+
+fn client_software() -> WireWriter {
+    let mut request = WireWriter::new();
+    request.compact_string(env!("CARGO_PKG_NAME")).compact_string(env!("CARGO_PKG_VERSION"));
+    request
 }
 
 /// An error response has the format of version 0, so only its error code is read.

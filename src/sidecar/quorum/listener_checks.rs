@@ -26,6 +26,9 @@ struct CheckedListener {
     result: Result<KafkaConnection, ConnectionError>,
 }
 
+/// More than a jumbo frame. With a wrong MTU, small requests still pass, and records do not.
+const REQUEST_BYTES: u16 = 10_000;
+
 impl ListenerChecks {
     /// Checks the controller listener and the inter-broker listener of each peer. A dedicated controller has no certificate
     /// for the latter, and gets no link to a dedicated broker.
@@ -83,14 +86,14 @@ async fn request_versions(
 ) -> Result<KafkaConnection, ConnectionError> {
     if let Some(mut connection) = kept {
         connection.deadline = deadline;
-        match connection.api_versions().await {
+        match connection.padded_api_versions(REQUEST_BYTES).await {
             // Kafka may have restarted since.
             Err(ConnectionError::ConnectionClosed { .. }) => {}
             result => return result.map(|_| connection),
         }
     }
     let mut connection = KafkaConnection::open(endpoint, deadline).await?;
-    connection.api_versions().await?;
+    connection.padded_api_versions(REQUEST_BYTES).await?;
     Ok(connection)
 }
 

@@ -105,7 +105,7 @@ fn take_failed_kafka<'a>(node: &LinkedNode<'_>, failed: &mut Vec<FailedLink<'a>>
     // A single peer that gets no response may be cut off itself.
     let found = if incoming.len() > 1 && incoming.contains(&LinkFault::Silent) {
         let cause = "Kafka responds to none of its peers: the process hangs, or the network drops its packets";
-        let found = kafka.critical(Reason::KafkaNotResponding, cause);
+        let found = kafka.critical(Reason::KafkaNotResponding, cause).with_evidence_lines(node.mtu_hint());
         found.with_evidence(FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
     } else if incoming.contains(&LinkFault::Refused) {
         let cause = "Kafka does not accept the connections of its peers: it has ended, or is starting";
@@ -154,6 +154,9 @@ fn network_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>]) -> DoctorFin
     if node.snapshot.is_none() && !node.pod.machine().is_empty() {
         let machine = node.pod.machine();
         found = found.with_evidence(format_args!("its agent does not respond either; machine {machine} may be down"));
+    }
+    if links.iter().all(|link| link.fault == LinkFault::Silent) {
+        found = found.with_evidence_lines(node.mtu_hint());
     }
     found.with_evidence_lines(evidence(links)).with_next(NextCommand::Describe)
 }
@@ -223,6 +226,13 @@ impl LinkedNode<'_> {
 
     fn has_address(&self, address: IpAddr) -> bool {
         self.pod.ip().parse() == Ok(address)
+    }
+
+    /// For a node whose connections open, and then get no response.
+    fn mtu_hint(&self) -> Option<&'static str> {
+        let is_serving = self.snapshot?.broker.as_ref()?.status == BrokerStatus::Unfenced;
+        is_serving
+            .then_some("its own agent reaches Kafka, so large packets may be lost; compare the MTU of its machine")
     }
 
     fn is_fenced(&self) -> bool {
