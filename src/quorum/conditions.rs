@@ -12,7 +12,7 @@ use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::partitions::BrokerPartitions;
-use crate::quorum::status::{BrokerStatus, ControllerStatus, QuorumState};
+use crate::quorum::status::{ControllerStatus, QuorumState};
 use crate::quorum::voters::join_ids;
 
 /// Every command that a condition may name.
@@ -153,13 +153,7 @@ fn controller_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> 
 
 fn broker_condition(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let broker = evaluator.broker.as_ref()?;
-    let reason = match broker.status {
-        BrokerStatus::Unknown | BrokerStatus::Starting | BrokerStatus::Unfenced => return None,
-        BrokerStatus::Fenced => Reason::BrokerFenced,
-        BrokerStatus::Stale => Reason::BrokerMetadataStale,
-        BrokerStatus::Frozen => Reason::BrokerFrozen,
-    };
-    Some(condition_with_remedy(reason, &broker.message, broker.since, Duration::ZERO, DOCTOR))
+    Some(condition_with_remedy(broker.status.reason()?, &broker.message, broker.since, Duration::ZERO, DOCTOR))
 }
 
 fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition> {

@@ -7,6 +7,7 @@ mod timeline;
 mod fetch_times;
 mod voters;
 mod peer_links;
+mod peer_failures;
 mod controller_reachability;
 mod high_watermark;
 mod durable_ends;
@@ -42,6 +43,7 @@ pub use node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT
 pub use observation::{BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation};
 pub use own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
 pub use partitions::BrokerPartitions;
+pub use peer_failures::PeerFailures;
 pub use peer_links::{PeerLink, PeerLinks};
 pub use pollers::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controllers};
 pub use quorum_state::describe_voter;

@@ -45,6 +45,9 @@ pub(crate) enum SpareRole {
 /// Nodes that cannot take over, each with the cause.
 pub(crate) type UnavailablePeers = BTreeMap<NodeId, String>;
 
+const FAULTS_OF_NODE: &[Reason] =
+    &[Reason::KafkaNotRunning, Reason::BrokerFenced, Reason::BrokerFrozen, Reason::NodeUnstable];
+
 impl PeerLink {
     pub fn reached(node_id: NodeId, address: Option<IpAddr>) -> Self {
         Self { node_id, address, failure: None, is_broker_only: false }
@@ -53,7 +56,7 @@ impl PeerLink {
     /// Whether the failure is that of a connection between two nodes. That a node is down, each agent observes itself, and
     /// the report of another agent would only be older.
     pub fn is_broken_connection(&self) -> bool {
-        self.failure.as_ref().is_some_and(|failure| failure.reason != Reason::KafkaNotRunning)
+        self.failure.is_some() && !self.has_reason(FAULTS_OF_NODE)
     }
 
     /// Whether no listener of its Kafka is open.

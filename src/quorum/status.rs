@@ -232,6 +232,16 @@ impl StopFinding {
 }
 
 impl BrokerStatus {
+    /// `None` unless it is a fault.
+    pub fn reason(self) -> Option<Reason> {
+        match self {
+            Self::Unknown | Self::Starting | Self::Unfenced => None,
+            Self::Fenced => Some(Reason::BrokerFenced),
+            Self::Stale => Some(Reason::BrokerMetadataStale),
+            Self::Frozen => Some(Reason::BrokerFrozen),
+        }
+    }
+
     /// Whether clients may depend on a broker with this status.
     pub fn may_serve(self) -> bool {
         match self {

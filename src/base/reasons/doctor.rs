@@ -278,4 +278,10 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// [Spread the pods](../production.md#placement), and [move one](../how-to/replace-a-disk.md#move-a-node). A
     /// cluster for tests on one machine always has this warning.
     VotersOnOneMachine,
+
+    /// A node has failed repeated checks of its peers, or one of its [vital signs](rules.md#vital-signs) is far worse than
+    /// theirs. No other node stops while that would need this one.
+    ///
+    /// Follow the message: give it more CPU or heap, or check its disk and its network. You can restart the node itself.
+    NodeUnstable,
 }}}

@@ -17,7 +17,7 @@ use crate::cluster::{ClusterNode, ProcessRoles};
 use crate::health::PeerStatus;
 use crate::kafka::NodeId;
 use crate::program::run_concurrently;
-use crate::quorum::{PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer};
+use crate::quorum::{PeerFailures, PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer};
 use crate::sidecar::quorum::listener_checks::ListenerChecks;
 
 /// The result of one query of some peers. A peer that is down has only its link.
@@ -37,6 +37,7 @@ pub struct PeerReports {
 pub(crate) struct PeerQueries {
     endpoints: ClusterEndpoints,
     listeners: ListenerChecks,
+    failures: PeerFailures,
 }
 
 type AgentResponse = Result<PeerStatus, AgentError>;
@@ -61,6 +62,7 @@ impl PeerQueries {
                 Err(cause) => reports.unknown.push(unknown_peer(node, &cause)),
             }
         }
+        self.failures.record(&mut reports.links, queried_at);
         reports
     }
 }
@@ -99,7 +101,8 @@ impl PeerReports {
             Ok(status) => {
                 if let Some(broker) = status.broker.filter(|one| !one.status.may_serve() && link.failure.is_none()) {
                     let message = format!("its agent reports the broker as {}: {}", broker.status, broker.message);
-                    link.failure = Some(StopFinding::new(Reason::KafkaNotRunning, message));
+                    link.failure =
+                        Some(StopFinding::new(broker.status.reason().unwrap_or(Reason::KafkaNotRunning), message));
                     link.is_broker_only = roles.is_controller();
                 }
                 self.stops.push(PeerShutdown { node_id, roles, phase: status.shutdown, queried_at });

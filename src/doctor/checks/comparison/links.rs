@@ -44,6 +44,8 @@ enum LinkFault {
     Refused,
     /// The port is open, and Kafka does not respond.
     Silent,
+    /// Kafka responds now, but has failed repeatedly.
+    Unstable,
 }
 
 /// A NetworkPolicy takes some seconds to apply to the address of a new pod.
@@ -86,7 +88,7 @@ pub fn compare_links(
         }
     }
     failed.retain(|link| !link.is_expected(now));
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(nodes.values().filter_map(|node| take_unstable(node, &mut failed)));
     for node in nodes.values().filter(|node| !reached.contains(node.name())) {
         findings.extend(take_failed_kafka(node, &mut failed));
     }
@@ -95,6 +97,21 @@ pub fn compare_links(
         findings.push(network_finding(node, &own));
     }
     findings
+}
+
+/// Removes the links to a node that has failed repeatedly. If only one peer reports that, the fault may be its own.
+fn take_unstable(node: &LinkedNode<'_>, failed: &mut Vec<FailedLink<'_>>) -> Option<DoctorFinding> {
+    let reports = failed.iter().filter(|link| link.to.name() == node.name()).count();
+    let own = Vec::from_iter(
+        failed.extract_if(.., |link| link.to.name() == node.name() && link.fault == LinkFault::Unstable),
+    );
+    if own.is_empty() || reports < 2 {
+        return None;
+    }
+    let kafka = CheckedObject::of_pod(DoctorArea::Kafka, node.name(), "Kafka");
+    let found =
+        kafka.warning(Reason::NodeUnstable, "it has responded to its peers only at times, so they do not count on it");
+    Some(found.with_evidence_lines(evidence(&own)).with_next(NextCommand::Describe))
 }
 
 /// The finding if packets reach a node, and its Kafka responds to no peer. Removes the links to it from `failed`.
@@ -192,8 +209,9 @@ impl<'a> FailedLink<'a> {
                 LinkFault::Name
             }
             Some(Reason::PeerUnreachable) => LinkFault::Network,
-            Some(Reason::KafkaNotRunning) => LinkFault::Refused,
-            Some(Reason::PeerNotResponding) => LinkFault::Silent,
+            Some(Reason::KafkaNotRunning | Reason::BrokerFenced) => LinkFault::Refused,
+            Some(Reason::PeerNotResponding | Reason::BrokerFrozen) => LinkFault::Silent,
+            Some(Reason::NodeUnstable) => LinkFault::Unstable,
             _ => LinkFault::Other,
         };
         Self { from, to, fault, detail: failure.message.clone() }
@@ -214,7 +232,7 @@ impl<'a> FailedLink<'a> {
             LinkFault::Network => self.to.has_started_within(NETWORK_SETUP),
             // An agent also reports a fenced peer in this way, which has a finding of its own.
             LinkFault::Refused => !is_ready || self.to.is_fenced(),
-            LinkFault::Other | LinkFault::Silent => !is_ready && pods::is_new(self.to.pod, now),
+            LinkFault::Other | LinkFault::Silent | LinkFault::Unstable => !is_ready && pods::is_new(self.to.pod, now),
         }
     }
 }
