@@ -2,6 +2,7 @@
 //!
 //! This file does I/O.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -20,7 +21,7 @@ use crate::health::Watchdog;
 use crate::kafka::{Endpoint, EndpointTls, KafkaVersion, NodeId};
 use crate::node::{NodeInputs, QuorumClientConfig, peer_tls_client};
 use crate::pki::{Fingerprint, Host, TlsClient};
-use crate::quorum::{OwnListenerObservation, ShutdownTimeouts};
+use crate::quorum::{OwnListenerObservation, ShutdownTimeouts, VitalSigns};
 use crate::reload::{
     ListenerName, ListenerPurpose, ListenerReport, NodeChannels, NodeListener, StartNote, StoreFingerprint, TlsChannel,
 };
@@ -62,6 +63,8 @@ pub(crate) struct NodeState {
     pub scale_down_policy: watch::Sender<ScaleDownPolicy>,
     /// The installed leaves that are revoked, from the access loop for the renewal loops.
     pub revoked_leaves: watch::Sender<Vec<Fingerprint>>,
+    /// From the startup loop for the peer loop.
+    pub own_vitals: Cell<VitalSigns>,
     /// Each loop has its own heartbeat in it.
     pub watchdog: Watchdog,
 }
@@ -87,6 +90,7 @@ impl NodeState {
             scale_down: watch::Sender::default(),
             scale_down_policy: watch::Sender::default(),
             revoked_leaves: watch::Sender::default(),
+            own_vitals: Cell::default(),
             watchdog: Watchdog::default(),
         }
     }

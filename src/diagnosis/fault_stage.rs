@@ -124,7 +124,7 @@ impl FaultStage {
             | KafkaOutOfFileDescriptors | KafkaOutOfMemory | KafkaPortInUse | KafkaStoreUnreadable
             | LoginRejected | NodePrincipalDenied | PodNotInjected => Ended,
             KafkaNotResponding | KafkaNotRunning | LogRecoveryRunning => Down,
-            BrokerFrozen | ClusterIdMismatch | ControllerWedged | NodeDiffers | NodeIdDuplicate | NodeUnstable => Isolated,
+            BrokerFrozen | ClusterIdMismatch | ControllerWedged | NodeDiffers | NodeIdDuplicate => Isolated,
             PodNotReady => NotReady,
             BrokerFenced | BrokerMetadataStale | ControllerBehind | ControllerDirectoryIdMismatch
             | ControllerNotFetching | ControllerNotListed | ControllerNotVoter | EngineReportMissing

@@ -105,6 +105,7 @@ impl<'a> StagedFinding<'a> {
         let is_severe = self.finding.severity <= other.finding.severity.max(DoctorSeverity::Critical)
             || is_same_pod && self.finding.reason == Reason::PropertiesMismatch
             || self.finding.reason == Reason::LogRecoveryRunning
+            || self.finding.reason == Reason::NodeUnstable
             || self.finding.area == DoctorArea::Clock && FindingRank::of(other.finding) == FindingRank::Symptom;
         let reasons = self.finding.reason.known().zip(other.finding.reason.known());
         let is_direct = is_same_pod && reasons.is_some_and(|(cause, consequence)| is_direct_cause(cause, consequence));

@@ -20,7 +20,9 @@ mod output;
 pub use agents::query_agent;
 pub use checks::agents::{AgentReport, check_agents, snapshots, unexplained_health};
 pub use checks::changed_node::{DownNode, check_changed_nodes, nodes_that_cannot_join};
-pub use checks::comparison::{NodeDetails, add_differences, compare_clocks, compare_links, lacks_cause};
+pub use checks::comparison::{
+    NodeDetails, add_differences, compare_clocks, compare_links, compare_vitals, lacks_cause,
+};
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
 pub use checks::installation::{
     SIGNER, WEBHOOK, check_agent_versions, check_ca_bundles, check_images, check_kubernetes_version, check_permission,

@@ -77,6 +77,7 @@ pub fn render_metrics(
         register_quorum(&mut metrics, quorum);
     }
     register_node(&mut metrics, snapshot, now);
+    register_vitals(&mut metrics, snapshot);
     let help = "Time to compute the response of a health probe, without the network";
     metrics.register_with_unit("kraftlet_probe_duration", help, Unit::Seconds, durations);
     register_conditions(&mut metrics, &snapshot.conditions);
@@ -189,6 +190,20 @@ fn register_quorum(metrics: &mut Registry, quorum: &QuorumEvaluation) {
         .register(metrics, by_voter(|one| Some(one.lag? as f64)));
     Gauge("kraftlet_quorum_voter_fetch_age_seconds", "Time since a voter's last fetch, by the leader's clock")
         .register(metrics, by_voter(|one| Some(one.last_fetch_ago?.as_secs_f64())));
+}
+
+fn register_vitals(metrics: &mut Registry, Snapshot { vitals, peers, .. }: &Snapshot) {
+    let ratio = |percent: Option<u32>| single(percent.map(|percent| f64::from(percent) / 100.0));
+    Gauge("kraftlet_jvm_timer_loss_ratio", "The share of the last 15 s in which a timer in Kafka could not run")
+        .register(metrics, ratio(vitals.timer_loss_percent));
+    Gauge("kraftlet_jvm_gc_ratio", "The share of the last 15 s that Kafka has paused for garbage collection")
+        .register(metrics, ratio(vitals.gc_percent));
+    Gauge("kraftlet_jvm_descriptors_ratio", "The share of its limit of open files that Kafka uses")
+        .register(metrics, ratio(vitals.descriptors_percent));
+    Gauge("kraftlet_fsync_duration_seconds", "The shorter of the last two fsyncs of the metadata log")
+        .register(metrics, single(vitals.fsync_millis.map(|millis| f64::from(millis) / 1000.0)));
+    Gauge("kraftlet_peers_failing", "Nodes that do not respond to a large request, or are unstable")
+        .register(metrics, single(peers.iter().filter(|link| link.failure.is_some()).count() as f64));
 }
 
 /// The status of this node as a controller and as a broker, and what follows from it.

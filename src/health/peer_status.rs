@@ -14,7 +14,7 @@ use crate::health::snapshot::{Snapshot, StatusApiVersion};
 use crate::health::status_document::{DocumentError, from_json_bytes};
 use crate::kafka::{ClusterId, NodeId};
 use crate::pki::Fingerprint;
-use crate::quorum::{BrokerEvaluation, PeerLink, PeerShutdownPhase, QuorumEvaluation};
+use crate::quorum::{BrokerEvaluation, PeerLink, PeerShutdownPhase, QuorumEvaluation, VitalSigns};
 
 /// What an agent needs from a peer before its own node stops.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,6 +24,7 @@ pub struct PeerStatus {
     pub node_id: Option<NodeId>,
     pub quorum: Option<QuorumEvaluation>,
     pub broker: Option<BrokerEvaluation>,
+    pub vitals: VitalSigns,
     /// The nodes that the peer cannot reach, although they may be running.
     pub broken_links: Vec<PeerLink>,
     /// Whether the peer has the condition `MetadataLost`.
@@ -88,6 +89,11 @@ struct QuorumField {
 }
 
 #[derive(Deserialize)]
+struct VitalsField {
+    vitals: VitalSigns,
+}
+
+#[derive(Deserialize)]
 struct BrokerField {
     broker: Option<BrokerEvaluation>,
 }
@@ -127,19 +133,35 @@ const MAX_BROKEN_LINKS: usize = 8;
 
 impl PeerStatus {
     pub fn of_shutdown(shutdown: PeerShutdownPhase) -> Self {
-        Self { shutdown, node_id: None, quorum: None, broker: None, broken_links: Vec::new(), reports_loss: false }
+        Self {
+            shutdown,
+            node_id: None,
+            quorum: None,
+            broker: None,
+            vitals: VitalSigns::default(),
+            broken_links: Vec::new(),
+            reports_loss: false,
+        }
     }
 }
 
 /// The keys of the status document that [`parse_peer_status`] and [`parse_formation`] read. Their size does not depend on
 /// the number of brokers.
 pub fn render_peer_status(snapshot: &Snapshot) -> String {
-    let Snapshot { node, quorum, broker, stop, peers, .. } = snapshot;
+    let Snapshot { node, quorum, broker, stop, peers, vitals, .. } = snapshot;
     let peers = broken_links(peers);
     let node = json!({"nodeId": node.node_id, "clusterId": node.cluster_id});
     let is_lost = snapshot.conditions.iter().any(|condition| condition.reason == Reason::MetadataLost);
-    json!({"node": node, "quorum": quorum, "broker": broker, "stop": stop, "peers": peers, "metadataLost": is_lost})
-        .to_string()
+    json!({
+        "node": node,
+        "quorum": quorum,
+        "broker": broker,
+        "stop": stop,
+        "vitals": vitals,
+        "peers": peers,
+        "metadataLost": is_lost,
+    })
+    .to_string()
 }
 
 pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
@@ -162,10 +184,11 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
     };
     let quorum = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|QuorumField { quorum }| quorum);
     let broker = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|BrokerField { broker }| broker);
+    let vitals = from_json_bytes(bytes, &[]).map(|VitalsField { vitals }| vitals).unwrap_or_default();
     let node_id = from_json_bytes(bytes, &[]).ok().map(|NodeField { node }| node.node_id);
     let links = from_json_bytes(bytes, &[]).map(|PeersField { peers }| peers).unwrap_or_default();
     let reports_loss = from_json_bytes(bytes, &[]).is_ok_and(|LossField { metadata_lost }| metadata_lost);
-    Ok(PeerStatus { shutdown, node_id, quorum, broker, broken_links: broken_links(&links), reports_loss })
+    Ok(PeerStatus { shutdown, node_id, quorum, broker, vitals, broken_links: broken_links(&links), reports_loss })
 }
 
 fn broken_links(links: &[PeerLink]) -> Vec<PeerLink> {

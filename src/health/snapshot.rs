@@ -21,6 +21,7 @@ use crate::kafka::NodeId;
 use crate::pki::{Certificate as X509, Fingerprint};
 use crate::quorum::{
     BrokerEvaluation, ControllerEvaluation, ListenerPort, PeerLink, QuorumEvaluation, StartupProgress, StopDecision,
+    VitalSigns,
 };
 use crate::reload::{ChannelName, LeafStatus, NodeClient};
 use crate::state::LogPosition;
@@ -78,6 +79,8 @@ pub struct Snapshot {
     /// Those that the agent sees. An older agent reports none.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
+    #[serde(default, skip_serializing_if = "VitalSigns::is_empty")]
+    pub vitals: VitalSigns,
     #[serde(default)]
     pub unfinished: UnfinishedChanges,
     /// `None` while the SSL engine does not report its clients.
@@ -383,6 +386,7 @@ impl Snapshot {
             startup: None,
             stop: None,
             peers: Vec::new(),
+            vitals: VitalSigns::default(),
             cannot_observe: false,
             ports: Vec::new(),
             restart_pending: None,

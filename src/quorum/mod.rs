@@ -6,6 +6,7 @@ mod node_config;
 mod timeline;
 mod fetch_times;
 mod voters;
+mod vital_signs;
 mod peer_links;
 mod peer_failures;
 mod controller_reachability;
@@ -57,4 +58,5 @@ pub use status::{
 };
 pub use stop::{ANNOUNCEMENT_DELAY, MAX_OBSERVATION_AGE, PeerShutdown, PeerShutdownPhase, StopInputs};
 pub use visibility::{AccessObstacles, UnknownPeer};
+pub use vital_signs::VitalSigns;
 pub use voters::{join_ids, majority};

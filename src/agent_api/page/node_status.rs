@@ -60,6 +60,11 @@ pub(crate) fn node(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
         page.raw("<small>").text(BoundedText::new(&one.message)).raw(", ");
         page.duration_since(one.since, now).raw("</small></dd>");
     }
+    if !snapshot.vitals.is_empty() {
+        page.raw("<dt>Vital signs</dt><dd>");
+        messages(page, snapshot.vitals.lines().iter().collect());
+        page.raw("</dd>");
+    }
     stopping(page, snapshot, now);
     page.raw("</dl></section>");
 }

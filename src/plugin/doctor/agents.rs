@@ -64,6 +64,7 @@ fn compare(session: &ClusterSession, settings: &ClusterSettings, agents: &[Agent
         pods.entry(snapshot.node.node_id).or_insert_with(|| snapshot.node.pod.to_string());
     }
     let mut findings = doctor::compare_clocks(agents);
+    findings.extend(doctor::compare_vitals(&doctor::snapshots(agents)));
     findings.extend(doctor::compare_links(&session.pods, agents, &pods, SystemTime::now()));
     findings
 }

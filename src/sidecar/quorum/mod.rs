@@ -1,6 +1,7 @@
 //! Observes the quorum, the other nodes, and the start, the partitions and the disks of this node.
 
 pub(super) mod log_dir_observer;
+mod vitals_observer;
 pub(super) mod startup_loop;
 pub(super) mod metadata_follower;
 pub(super) mod partition_reader;

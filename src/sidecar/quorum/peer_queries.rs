@@ -17,13 +17,14 @@ use crate::cluster::{ClusterNode, ProcessRoles};
 use crate::health::PeerStatus;
 use crate::kafka::NodeId;
 use crate::program::run_concurrently;
-use crate::quorum::{PeerFailures, PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer};
+use crate::quorum::{PeerFailures, PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer, VitalSigns};
 use crate::sidecar::quorum::listener_checks::ListenerChecks;
 
 /// The result of one query of some peers. A peer that is down has only its link.
 #[derive(Debug, Default)]
 pub struct PeerReports {
     pub links: BTreeMap<NodeId, PeerLink>,
+    pub vitals: BTreeMap<NodeId, VitalSigns>,
     pub stops: Vec<PeerShutdown>,
     pub quorums: Vec<(NodeId, QuorumEvaluation)>,
     /// The links that the agents of the peers report as broken.
@@ -63,6 +64,7 @@ impl PeerQueries {
             }
         }
         self.failures.record(&mut reports.links, queried_at);
+        reports.compare_vitals(&context.state.own_vitals.get());
         reports
     }
 }
@@ -105,6 +107,7 @@ impl PeerReports {
                         Some(StopFinding::new(broker.status.reason().unwrap_or(Reason::KafkaNotRunning), message));
                     link.is_broker_only = roles.is_controller();
                 }
+                self.vitals.insert(node_id, status.vitals);
                 self.stops.push(PeerShutdown { node_id, roles, phase: status.shutdown, queried_at });
                 self.quorums.extend(status.quorum.map(|quorum| (node_id, quorum)));
                 self.with_loss.extend(status.reports_loss.then_some(node_id));
@@ -119,6 +122,15 @@ impl PeerReports {
                 }
                 self.unknown.push(UnknownPeer { node_id, roles, cause });
             }
+        }
+    }
+
+    /// Gives a failure to each peer that responds, but is far slower than the other nodes.
+    fn compare_vitals(&mut self, own: &VitalSigns) {
+        for (node_id, link) in self.links.iter_mut().filter(|(_, link)| link.failure.is_none()) {
+            let others = self.vitals.iter().filter(|(other, _)| *other != node_id).map(|(_, signs)| signs);
+            let abnormality = self.vitals.get(node_id).and_then(|signs| signs.abnormality(others.chain([own])));
+            link.failure = abnormality.map(|message| StopFinding::new(Reason::NodeUnstable, message));
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::agent::{BackgroundTask, SidecarContext};
 use crate::quorum;
 use crate::quorum::{LogDir, RecoveryScanner, StartupTracker};
 use crate::sidecar::quorum::log_dir_observer::LogDirObserver;
+use crate::sidecar::quorum::vitals_observer::VitalsObserver;
 
 /// A check of the locks takes a few system calls. Kafka cannot restart and lock its directories again in this time.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,12 +34,14 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut lock_task: BackgroundTask<(SystemTime, Vec<LogDir>)> = BackgroundTask::default();
     let mut count_task = BackgroundTask::default();
     let mut log_dir_observer = LogDirObserver::default();
+    let mut vitals_observer = VitalsObserver::default();
     // Each count continues where the one before ended.
     let mut scanner = RecoveryScanner::default();
     let mut published = None;
     loop {
         heartbeat.record(Instant::now());
         log_dir_observer.advance(&context.publisher, &paths).await;
+        vitals_observer.advance(&context).await;
         if let Some((at, log_dirs)) = lock_task.take_result().await {
             start.record(log_dirs, *context.state.own_listener.borrow(), at);
         }

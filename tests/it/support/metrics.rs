@@ -3,12 +3,19 @@
 use kraftlet::base::Reason;
 use kraftlet::base::reporting::HealthCondition;
 use kraftlet::health;
+use kraftlet::quorum::VitalSigns;
 use kraftlet::signer::{CaOwner, LostCas, SignerMetrics};
 use kraftlet::webhook::WebhookMetrics;
 
 /// The metrics of agent, webhook and signer, with a sample for each.
 pub(crate) fn all_metrics() -> String {
-    let snapshot = health::parse_status(include_bytes!("../../fixtures/status.json")).unwrap();
+    let mut snapshot = health::parse_status(include_bytes!("../../fixtures/status.json")).unwrap();
+    snapshot.vitals = VitalSigns {
+        timer_loss_percent: Some(2),
+        gc_percent: Some(1),
+        descriptors_percent: Some(1),
+        fsync_millis: Some(4),
+    };
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
     webhook.set_refused("prod", "events-0", true, snapshot.taken_at, snapshot.taken_at);

@@ -19,7 +19,7 @@ final class EngineRegistry {
      * The interval at which the files are checked. Without this check, the first connection after a change would start the
      * reload and still use the old files. A client that connects rarely would then present a leaf that has expired.
      */
-    private static final long CHECK_INTERVAL_MS = 200;
+    static final long CHECK_INTERVAL_MS = 200;
 
     /** Weak references, because Kafka does not close every factory (SslFactory.validateReconfiguration). */
     private static final Set<FileSslEngineFactory> INSTANCES = Collections.newSetFromMap(new WeakHashMap<>());

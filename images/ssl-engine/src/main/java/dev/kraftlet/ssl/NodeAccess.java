@@ -44,6 +44,7 @@ final class NodeAccess {
 
     // After the constructor, only the thread of EngineRegistry uses these fields.
     private final Map<CertificateId, Integer> endedConnections = new HashMap<>();
+    private final VitalSigns vitalSigns = new VitalSigns();
     private List<Object> listMetadata;
     private String listError;
     private boolean isListReported;
@@ -124,6 +125,14 @@ final class NodeAccess {
             write(ClientTable.FILE_NAME, clients.render());
         }
         shutdownLimit.update();
+        try {
+            String signs = vitalSigns.countRound();
+            if (signs != null) {
+                write(VitalSigns.FILE_NAME, signs);
+            }
+        } catch (LinkageError missing) {
+            // The runtime of an application may lack the module java.management. Its stores must still be reloaded.
+        }
     }
 
     /** If the file cannot be read, the previous list stays in force, and the next round tries again. */
