@@ -38,7 +38,7 @@ pub use container_exit::{ContainerExit, ExitSequel};
 pub use error::{ApiError, ApiResult};
 pub use fair_share::namespace_to_reduce;
 pub use fields::{annotation, annotation_lists, has_named, list, lists, object_name, text};
-pub use machine::MachineZone;
+pub use machine::{MachineObject, MachinePower, OUT_OF_SERVICE_TAINT};
 pub use object_meta::{ObjectMeta, OwnerReference};
 pub use pod::downward_api::{read_downward_api, read_environment};
 pub use pod::metadata::{PodMetadata, parse_pod_metadata};

@@ -15,7 +15,7 @@ use crate::base::network::{RateLimiter, TokenBucketRate};
 use crate::base::{error_chain, lock, steady_now};
 use crate::inject;
 use crate::inject::{AdmissionRequest, InjectionPlan};
-use crate::kubernetes::{ApiClient, ApiError, ApiResource, MachineZone, ZONE_ANNOTATION, text};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, MachineObject, ZONE_ANNOTATION, text};
 use crate::workloads::Pod;
 
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl ZoneCopier {
         }
         let name = request.object.get("target").and_then(|target| text(target, "name"));
         let path = ApiResource::NODES.cluster_scoped(name.unwrap_or_default())?;
-        let machine: MachineZone = self.api.get(&path).await?;
-        Ok(machine.into_name())
+        let machine: MachineObject = self.api.get(&path).await?;
+        Ok(machine.zone())
     }
 }

@@ -5,11 +5,12 @@
 
 use std::time::{Duration, SystemTime};
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::Reason;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::kubernetes::{ApiResult, list, text};
+use crate::kubernetes::{ApiResult, MachineObject};
 use crate::workloads::ClusterPod;
 
 /// After the grace period, the kubelet kills the containers and unmounts the volumes.
@@ -24,7 +25,7 @@ pub fn check_machine(pod: &ClusterPod, machine: &ApiResult<Option<Value>>, now: 
     let deadline = pod.deletion_deadline().filter(|deadline| SystemTime::from(*deadline) + CLEANUP_DURATION < now);
     let overdue = deadline.map(|deadline| format!("the pod should have ended at {deadline}, and is still Terminating"));
     let fault = match machine {
-        Ok(Some(machine)) => not_ready_cause(machine),
+        Ok(Some(machine)) => MachineObject::deserialize(machine).unwrap_or_default().not_ready_cause(),
         Ok(None) => Some("the machine is gone: its Node was deleted".to_owned()),
         Err(_) => None,
     };
@@ -38,14 +39,4 @@ pub fn check_machine(pod: &ClusterPod, machine: &ApiResult<Option<Value>>, now: 
         (None, None) => return None,
     };
     Some(found.with_evidence(REMEDY).with_next(NextCommand::Replace))
-}
-
-fn not_ready_cause(machine: &Value) -> Option<String> {
-    let ready = list(machine.get("status"), "conditions").iter().find(|one| text(one, "type") == Some("Ready"))?;
-    if text(ready, "status") == Some("True") {
-        return None;
-    }
-    let since = text(ready, "lastTransitionTime").map(|time| format!(" since {time}")).unwrap_or_default();
-    let message = text(ready, "message").map(|message| format!(": {message}")).unwrap_or_default();
-    Some(format!("the machine is not ready{since}{message}"))
 }

@@ -3,8 +3,9 @@
 //! A refusal is retryable if the cluster can end it by itself. The command then waits.
 
 use crate::base::{Reason, ReportedError};
+use crate::kubernetes::{MachinePower, OUT_OF_SERVICE_TAINT};
 use crate::operations::replacement::copies::{CopyReport, MetadataCopies, PartitionCopies};
-use crate::operations::replacement::machines::{DiskPlace, MachinePower, OUT_OF_SERVICE_TAINT};
+use crate::operations::replacement::machines::DiskPlace;
 use crate::operations::replacement::observation::{
     NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation,
 };

@@ -1,33 +1,14 @@
-//! Whether a machine runs, and from which machines a volume can be used, from Nodes and PersistentVolumes.
+//! From which machines a volume can be used, from Nodes and PersistentVolumes.
 
 use serde::Deserialize;
 
-use crate::kubernetes::ObjectMeta;
-
-/// A `Node`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct MachineObject {
-    metadata: ObjectMeta,
-    spec: MachineSpec,
-    status: MachineStatus,
-}
+use crate::kubernetes::{MachineObject, MachinePower};
 
 /// A `PersistentVolume`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct VolumeObject {
     spec: VolumeSpec,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MachinePower {
-    /// Its kubelet reports which containers run.
-    On,
-    /// It is not ready. It may be off, or cut off with running pods.
-    Unknown,
-    /// Its Node is deleted, or is not ready and out of service. Kubernetes accepts these two proofs (KEP-2268).
-    Off,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,31 +25,6 @@ pub enum DiskPlace {
     WithoutMachine,
     /// The claim had a volume, which was deleted.
     VolumeDeleted,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct MachineSpec {
-    taints: Vec<MachineTaint>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct MachineTaint {
-    key: String,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct MachineStatus {
-    conditions: Vec<MachineCondition>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct MachineCondition {
-    r#type: String,
-    status: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -104,28 +60,12 @@ struct SelectorRequirement {
     values: Vec<String>,
 }
 
-pub(crate) const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
-
 /// The only field of a Node that a selector can have.
 const NAME_FIELD: &str = "metadata.name";
 
 /// The last parts of the keys that name one machine, as in `kubernetes.io/hostname`, `topology.topolvm.io/node`,
 /// `openebs.io/nodename` and `openebs.io/nodeid`. A volume with another key never counts as lost.
 const MACHINE_KEYS: [&str; 5] = [NAME_FIELD, "hostname", "node", "nodename", "nodeid"];
-
-impl MachineObject {
-    /// A machine that is ready runs, also with the taint.
-    pub(super) fn power(&self) -> MachinePower {
-        let mut conditions = self.status.conditions.iter();
-        if conditions.any(|condition| condition.r#type == "Ready" && condition.status == "True") {
-            MachinePower::On
-        } else if self.spec.taints.iter().any(|taint| taint.key == OUT_OF_SERVICE_TAINT) {
-            MachinePower::Off
-        } else {
-            MachinePower::Unknown
-        }
-    }
-}
 
 impl VolumeObject {
     /// `machines` are all Nodes.
@@ -137,7 +77,7 @@ impl VolumeObject {
             return DiskPlace::Reachable;
         }
         if let Some(machine) = with_power(MachinePower::Unknown) {
-            return DiskPlace::OnUnknownMachine(machine.metadata.name.clone());
+            return DiskPlace::OnUnknownMachine(machine.name().to_owned());
         }
         let names: Option<Vec<String>> = terms.iter().map(SelectorTerm::machine_names).collect();
         names.map_or(DiskPlace::WithoutMachine, |names| DiskPlace::OnLostMachine(names.join(", ")))
@@ -146,10 +86,10 @@ impl VolumeObject {
 
 impl SelectorTerm {
     /// Only the operator `In` excludes a machine here. To select too many can only keep a volume.
-    fn selects(&self, MachineObject { metadata, .. }: &MachineObject) -> bool {
+    fn selects(&self, machine: &MachineObject) -> bool {
         self.requirements().all(|SelectorRequirement { key, values, .. }| {
-            let value = if key == NAME_FIELD { Some(&metadata.name) } else { metadata.labels.get(key) };
-            value.is_some_and(|value| values.contains(value))
+            let value = if key == NAME_FIELD { Some(machine.name()) } else { machine.label(key) };
+            values.iter().any(|listed| Some(listed.as_str()) == value)
         })
     }
 
@@ -170,6 +110,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::kubernetes::OUT_OF_SERVICE_TAINT;
 
     const HOSTNAME: &str = "kubernetes.io/hostname";
     const ZONE: &str = "topology.kubernetes.io/zone";

@@ -24,6 +24,6 @@ pub(crate) mod testing;
 pub(crate) use agent::read_copies;
 pub(crate) use command::{KubectlReplaceArgs, run as replace};
 pub use copies::{CopyQuery, CopyReport, MetadataCopies, PartitionCopies};
-pub use machines::{DiskPlace, MachinePower};
+pub use machines::DiskPlace;
 pub use observation::{DiskId, DiskOwner, NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation};
 pub use steps::{ReplacementPlan, ReplacementStep, next_step};

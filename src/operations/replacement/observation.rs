@@ -6,9 +6,9 @@ use std::str::FromStr;
 use crate::base::reporting::BoundedText;
 use crate::cluster::{Cluster, ClusterNode, MembershipMode, ProcessRoles, QuorumVoters};
 use crate::kafka::NodeId;
-use crate::kubernetes::{ContainerExit, ExitSequel, INIT_CONTAINER};
+use crate::kubernetes::{ContainerExit, ExitSequel, INIT_CONTAINER, MachinePower};
 use crate::operations::replacement::copies::CopyReport;
-use crate::operations::replacement::machines::{DiskPlace, MachinePower};
+use crate::operations::replacement::machines::DiskPlace;
 use crate::workloads::ClusterPod;
 
 #[derive(Debug, Clone)]

@@ -2,8 +2,9 @@
 
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::cluster::ProcessRoles;
+use crate::kubernetes::MachinePower;
 use crate::operations::replacement::copies::CopyReport;
-use crate::operations::replacement::machines::{DiskPlace, MachinePower};
+use crate::operations::replacement::machines::DiskPlace;
 use crate::operations::replacement::observation::{DiskOwner, NodeDisk, NodePod, ReplacementObservation};
 use crate::operations::replacement::steps::{PodDeletion, ReplacementPlan};
 use crate::quorum::join_ids;

@@ -14,9 +14,9 @@ use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{Cluster, ClusterNode};
 use crate::kafka::NodeId;
-use crate::kubernetes::{ApiError, ApiResource};
+use crate::kubernetes::{ApiError, ApiResource, MachineObject, MachinePower};
 use crate::operations::replacement::copies::{CopyQuery, CopyReport};
-use crate::operations::replacement::machines::{DiskPlace, MachineObject, MachinePower, VolumeObject};
+use crate::operations::replacement::machines::{DiskPlace, VolumeObject};
 use crate::operations::replacement::observation::{
     DiskId, DiskOwner, NodeDisk, NodePod, ReplacedNode, ReplacementObservation,
 };

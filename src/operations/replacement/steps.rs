@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::base::ReportedError;
+use crate::kubernetes::MachinePower;
 use crate::operations::replacement::copies::CopyReport;
 use crate::operations::replacement::guards;
-use crate::operations::replacement::machines::MachinePower;
 use crate::operations::replacement::observation::{
     DiskId, DiskOwner, NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation,
 };

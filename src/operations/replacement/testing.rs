@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::cluster::ProcessRoles;
 use crate::kafka::NodeId;
+use crate::kubernetes::MachinePower;
 use crate::operations::replacement::copies::{CopyReport, MetadataCopies, PartitionCopies};
-use crate::operations::replacement::machines::{DiskPlace, MachinePower};
+use crate::operations::replacement::machines::DiskPlace;
 use crate::operations::replacement::observation::{
     DiskOwner, NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation,
 };

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::base::error_chain;
 use crate::diagnosis::DoctorReport;
-use crate::kubernetes::{ApiClient, ApiResource, ApiResult, MachineZone};
+use crate::kubernetes::{ApiClient, ApiResource, ApiResult, MachineObject};
 use crate::plugin::doctor::logs::MAX_CONCURRENT_READS;
 use crate::session::ClusterSession;
 use crate::workloads::ClusterPod;
@@ -51,7 +51,7 @@ impl Machines {
     }
 
     pub(super) fn zone_of(&self, pod: &ClusterPod) -> Option<String> {
-        pod.zone().map(str::to_owned).or_else(|| MachineZone::deserialize(self.of(pod)?).ok()?.into_name())
+        pod.zone().map(str::to_owned).or_else(|| MachineObject::deserialize(self.of(pod)?).ok()?.zone())
     }
 }
 

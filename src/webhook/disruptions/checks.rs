@@ -20,14 +20,13 @@ use crate::base::{HasReason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
 use crate::inject;
 use crate::inject::{InjectionConfig, InjectionPlan, InjectionRefusal, PlanResult, SettingsResult};
-use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION, MachineObject};
 use crate::webhook::check_slots::CheckSlots;
 use crate::webhook::disruptions::admitted_stops::{AdmittedStopsLease, LEASE_NAME, has_room_for};
 use crate::webhook::disruptions::decision::{
     DisruptionTarget, PossiblyLostPod, SiblingCheck, needs_installed_signer, unfinished_check,
 };
 use crate::webhook::disruptions::event_times::EventTimes;
-use crate::webhook::disruptions::machine::PodMachine;
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 use crate::webhook::disruptions::verdict::{AgentVerdict, outage_warnings};
 use crate::webhook::memory_estimate;
@@ -280,7 +279,7 @@ impl DisruptionChecks {
     }
 
     async fn is_machine_ready(&self, name: &str) -> ApiResult<bool> {
-        let machine: Option<PodMachine> = self.api.find(&ApiResource::NODES.cluster_scoped(name)?).await?;
+        let machine: Option<MachineObject> = self.api.find(&ApiResource::NODES.cluster_scoped(name)?).await?;
         Ok(machine.is_some_and(|machine| machine.is_ready()))
     }
 

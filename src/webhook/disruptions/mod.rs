@@ -1,7 +1,6 @@
 //! Refuses the eviction of a Kafka pod, and its deletion in a rolling update, while its cluster needs it.
 
 pub(super) mod request;
-pub(super) mod machine;
 pub(super) mod event_times;
 pub(super) mod admitted_stops;
 pub(super) mod verdict;

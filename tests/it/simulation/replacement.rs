@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use kraftlet::base::HasReason;
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::{NodeId, TopicPartitionInfo};
+use kraftlet::kubernetes::MachinePower;
 use kraftlet::operations::replacement::{
-    CopyQuery, CopyReport, DiskId, DiskOwner, DiskPlace, MachinePower, MetadataCopies, NodeDisk, NodePod, NodeProcess,
+    CopyQuery, CopyReport, DiskId, DiskOwner, DiskPlace, MetadataCopies, NodeDisk, NodePod, NodeProcess,
     PartitionCopies, ReplacedNode, ReplacementObservation, ReplacementPlan, ReplacementStep, next_step,
 };
 
