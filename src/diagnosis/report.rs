@@ -16,6 +16,10 @@ pub struct DoctorReport {
     /// The findings of all checks, also those that others explain.
     pub all: Vec<DoctorFinding>,
     pub check_count: usize,
+    /// What clients suffer. It is shown before the findings.
+    pub effects: Vec<BoundedText>,
+    /// What is no fault, but worth knowing.
+    pub notes: Vec<BoundedText>,
     /// What was not checked, and why not.
     pub unchecked: Vec<BoundedText>,
 }

@@ -7,8 +7,8 @@ use anstyle::Style;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use crate::base::Reason;
 use crate::base::reporting::{BoundedText, pluralize};
+use crate::base::{Reason, Severity};
 use crate::deprecated;
 use crate::deprecated::DOCTOR_KEYS;
 use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity};
@@ -44,8 +44,14 @@ impl DoctorView<'_> {
     pub fn table(&self) -> String {
         let mut text = String::new();
         let findings = self.report.findings();
+        for effect in &self.report.effects {
+            let _ = writeln!(text, "{RED}clients{RED:#}  {BOLD}{effect}{BOLD:#}\n");
+        }
         for finding in &findings {
             let _ = writeln!(text, "{}", self.paragraph(finding));
+        }
+        for note in &self.report.notes {
+            let _ = writeln!(text, "{DIMMED}{}{DIMMED:#}", Severity::Note.label(note));
         }
         for what in &self.report.unchecked {
             let _ = writeln!(text, "{DIMMED}not checked: {what}{DIMMED:#}");
@@ -92,7 +98,9 @@ impl DoctorView<'_> {
             "nodes": self.nodes,
             "checks": self.report.check_count,
             "durationMs": u64::try_from(self.duration.as_millis()).unwrap_or(u64::MAX),
+            "effects": self.report.effects,
             "findings": findings,
+            "notes": self.report.notes,
             "notChecked": self.report.unchecked,
         });
         deprecated::add_old_keys(report, DOCTOR_KEYS)

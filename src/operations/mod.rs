@@ -15,5 +15,6 @@
 pub mod adoption;
 pub mod membership;
 pub mod replacement;
+pub mod outage;
 pub mod recovery;
 pub mod access;

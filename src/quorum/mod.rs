@@ -43,7 +43,7 @@ pub use joint_stop::{JointStop, PeerPresences};
 pub use node_config::{FETCH_TIMEOUT, NO_OP_INTERVAL, NodeConfig, SESSION_TIMEOUT};
 pub use observation::{BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation};
 pub use own_topics::{OwnTopicConfig, OwnTopics, TopicCoverage};
-pub use partitions::BrokerPartitions;
+pub use partitions::{BrokerPartitions, PartitionSample};
 pub use peer_failures::PeerFailures;
 pub use peer_links::{PeerLink, PeerLinks};
 pub use pollers::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controllers};

@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::SystemTime;
 
+use serde::{Deserialize, Serialize};
+
 use crate::base::Reason;
 use crate::kafka::{ListedBroker, NodeId, TopicDescription, TopicPartitionInfo};
 use crate::quorum::peer_links::{PeerLinks, SpareRole, describe_unavailable};
@@ -42,7 +44,7 @@ pub struct BrokerPartitions {
     by_margin: BTreeMap<usize, BTreeMap<NodeId, PartitionSample>>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionSample {
     pub count: u64,
     /// The first few.

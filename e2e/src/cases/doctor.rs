@@ -64,12 +64,14 @@ fn run_tool(context: &CaseContext<'_>, cluster: &TestCluster, class: &str, flags
     output_of(tool.arg("--command-config").arg(cluster.client()?.properties).args(flags)).map(drop)
 }
 
-/// Waits until the first line of `kubectl kraftlet doctor` begins with `first`. Returns its output.
+/// Waits until the first finding of `kubectl kraftlet doctor` begins with `first`. Returns its output.
 fn expect_first_from_outside(context: &CaseContext<'_>, cluster: &TestCluster, first: &str) -> Result<String> {
     let api = ApiStandIn::start(cluster)?;
     let output = context.eventually(&format!("the plugin prints {first:?} first"), || {
         let finished = api.plugin("doctor")?;
-        ensure!(finished.stdout.starts_with(first), "{}", finished.output());
+        let lines = finished.stdout.split_inclusive('\n');
+        let findings = String::from_iter(lines.skip_while(|line| line.starts_with("clients ") || *line == "\n"));
+        ensure!(findings.starts_with(first), "{}", finished.output());
         Ok(finished.stdout)
     })?;
     context.note(&output);

@@ -23,7 +23,7 @@ use crate::operations::recovery::messages::{
     BrokerPartitions, LeaderElection, LeaderlessReplica, NodePhase, QuorumLeader, RecoveryRequest, RecoveryResponse,
 };
 use crate::operations::recovery::participant::{RecoveryParticipant, read_recovery_record};
-use crate::operations::replacement;
+use crate::operations::{outage, replacement};
 use crate::quorum::QuorumState;
 use crate::{kafka, program};
 
@@ -89,6 +89,10 @@ async fn respond(
         }
         RecoveryRequest::Copies(query) => {
             Ok(RecoveryResponse::Copies(Box::new(replacement::read_copies(&endpoints, &query).await?)))
+        }
+        RecoveryRequest::Outage(query) => {
+            let outage = outage::read_outage(connect_to_broker(&endpoints).await?, &query).await;
+            Ok(RecoveryResponse::Outage(Box::new(outage.map_err(broker_error)?)))
         }
         RecoveryRequest::Record(_)
         | RecoveryRequest::BeginSeed

@@ -214,7 +214,10 @@ impl NodeRecovery {
                 let record = self.record.clone();
                 node.on_disks("cannot install the seed", move |disks| disks.install_seed(&record, as_voter)).await?;
             }
-            RecoveryRequest::Partitions | RecoveryRequest::Elect(_) | RecoveryRequest::Copies(_) => {
+            RecoveryRequest::Partitions
+            | RecoveryRequest::Elect(_)
+            | RecoveryRequest::Copies(_)
+            | RecoveryRequest::Outage(_) => {
                 return Err(ReportedError::retryable(Reason::RecoveryUnfinished, "Kafka has not been started yet"));
             }
         }

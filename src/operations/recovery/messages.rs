@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::kafka::{NodeId, Uuid};
+use crate::operations::outage::{OutageQuery, PartitionOutage};
 use crate::operations::replacement::{CopyQuery, CopyReport};
 use crate::state::LogPosition;
 
@@ -38,6 +39,8 @@ pub enum RecoveryRequest {
     Elect(Vec<LeaderElection>),
     /// For the replacement of a single node.
     Copies(CopyQuery),
+    /// For `doctor`.
+    Outage(OutageQuery),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +51,7 @@ pub enum RecoveryResponse {
     Chunk(SeedChunk),
     Partitions(BrokerPartitions),
     Copies(Box<CopyReport>),
+    Outage(Box<PartitionOutage>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

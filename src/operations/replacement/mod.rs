@@ -18,12 +18,14 @@ mod plan_text;
 mod agent;
 mod replaced_pod;
 mod command;
+mod doctor;
 #[cfg(test)]
 pub(crate) mod testing;
 
 pub(crate) use agent::read_copies;
 pub(crate) use command::{KubectlReplaceArgs, run as replace};
 pub use copies::{CopyQuery, CopyReport, MetadataCopies, PartitionCopies};
+pub(crate) use doctor::check_unscheduled_pods;
 pub use machines::DiskPlace;
 pub use observation::{DiskId, DiskOwner, NodeDisk, NodePod, NodeProcess, ReplacedNode, ReplacementObservation};
 pub use steps::{ReplacementPlan, ReplacementStep, next_step};

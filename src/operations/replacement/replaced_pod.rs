@@ -34,7 +34,7 @@ pub(crate) struct ReplacedPod<'a> {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct ClaimObject {
+pub(super) struct ClaimObject {
     metadata: KnownMetadata,
     spec: ClaimSpec,
 }
@@ -170,7 +170,11 @@ impl ReplacedPod<'_> {
     }
 
     /// `power` is that of the pod's machine. If that runs, the list of all machines is not needed.
-    async fn read_disk(&self, claim: &ClaimObject, power: Option<MachinePower>) -> Result<NodeDisk, ApiError> {
+    pub(super) async fn read_disk(
+        &self,
+        claim: &ClaimObject,
+        power: Option<MachinePower>,
+    ) -> Result<NodeDisk, ApiError> {
         let api = &self.session.api;
         let place = if claim.spec.volume_name.is_empty() {
             DiskPlace::Unbound

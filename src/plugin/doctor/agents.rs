@@ -57,12 +57,18 @@ pub(super) async fn compare_agents(
     second
 }
 
-fn compare(session: &ClusterSession, settings: &ClusterSettings, agents: &[AgentReport]) -> Vec<DoctorFinding> {
+/// The names of the pods by their node ids, also of those whose agents do not respond.
+pub(super) fn pods_by_id(settings: &ClusterSettings, agents: &[AgentReport]) -> BTreeMap<NodeId, String> {
     let configured = settings.values().flat_map(|settings| &settings.pools).flat_map(|pool| pool.nodes());
     let mut pods: BTreeMap<NodeId, String> = configured.map(|(pod, node_id)| (node_id, pod.to_string())).collect();
     for snapshot in doctor::snapshots(agents) {
         pods.entry(snapshot.node.node_id).or_insert_with(|| snapshot.node.pod.to_string());
     }
+    pods
+}
+
+fn compare(session: &ClusterSession, settings: &ClusterSettings, agents: &[AgentReport]) -> Vec<DoctorFinding> {
+    let pods = pods_by_id(settings, agents);
     let mut findings = doctor::compare_clocks(agents);
     findings.extend(doctor::compare_vitals(&doctor::snapshots(agents)));
     findings.extend(doctor::compare_links(&session.pods, agents, &pods, SystemTime::now()));

@@ -10,7 +10,7 @@ use crate::diagnosis::DoctorReport;
 use crate::doctor::{ContainerFault, DownNode, NodeDetails, PlacedNode};
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, object_name};
-use crate::operations::{access, recovery};
+use crate::operations::{access, outage, recovery, replacement};
 use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};
 use crate::plugin::doctor::machines::Machines;
 use crate::plugin::doctor::{agents, dependencies, logs, stateful_sets};
@@ -39,6 +39,7 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     let snapshots = doctor::snapshots(&responses);
     let now = SystemTime::now();
     machines.check(&session.pods, &mut report);
+    replacement::check_unscheduled_pods(session, &mut report).await;
     report.add_checks(2 * responses.len(), differences);
     let mut down = check_containers(&faults, &snapshots, &mut report);
     report.add_checks(2 * session.pods.len(), doctor::check_pods(&session.pods, &snapshots, now));
@@ -61,6 +62,8 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     if doctor::lacks_cause(&report) {
         compare_details(session, &snapshots, &machines, &mut report).await;
     }
+    outage::check_outage(session, &snapshots, &agents::pods_by_id(&settings, &responses), orders_port, &mut report)
+        .await;
     access::check_clients(session, &snapshots, orders_port, &mut report).await;
     access::check_restore(session, &mut report).await;
     access::check_applications(session, &settings, &mut report).await;

@@ -183,3 +183,24 @@ fn application_without_a_certificate_is_a_warning() {
     assert_eq!(warnings(&with_application("events", 0)), [""; 0]);
     assert_eq!(warnings(&with_application("other/events", 5)), [""; 0]);
 }
+
+#[test]
+fn pod_that_is_not_scheduled_names_the_machine_with_its_disk() {
+    let proxied = cluster_with_unready_pod();
+    edit_pod(&proxied, "events-1", |pod| {
+        pod["spec"]["nodeName"] = json!("");
+        pod["status"] = json!({"phase": "Pending"});
+    });
+    proxied
+        .objects
+        .edit(STATEFUL_SET, |set| set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]));
+    proxied
+        .objects
+        .put("/api/v1/namespaces/prod/persistentvolumeclaims/data-events-1", json!({"spec": {"volumeName": "v"}}));
+    let term =
+        json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["worker-2"]}]});
+    let volume = json!({"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}});
+    proxied.objects.put("/api/v1/persistentvolumes/v", volume);
+    let all = check_first(&proxied, 1, "MachineNotReady", "its disk data-events-1", REPLACE);
+    assert_eq!(all[0]["subject"], "events-1: machine worker-2");
+}

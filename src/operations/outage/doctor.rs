@@ -1,0 +1,90 @@
+//! Asks an agent for the partitions that clients cannot use.
+//!
+//! This file does I/O.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::agent_api;
+use crate::base::reporting::BoundedText;
+use crate::base::{HasReason, Reason, error_chain};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, NextCommand};
+use crate::health::Snapshot;
+use crate::kafka::NodeId;
+use crate::operations::outage::partitions::{OutageQuery, PartitionOutage};
+use crate::quorum::BrokerStatus;
+use crate::session::ClusterSession;
+
+/// The request and the response, on the route of a recovery.
+#[derive(Serialize, Deserialize)]
+struct OutageMessage<T> {
+    outage: T,
+}
+
+/// 200,000 partitions need about 3 s on an idle broker.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+const UNREACHABLE: [Reason; 5] = [
+    Reason::BrokerFrozen,
+    Reason::KafkaNotResponding,
+    Reason::KafkaNotRunning,
+    Reason::NodeAddressMismatch,
+    Reason::NodeCutOff,
+];
+
+/// `pods` are by their node ids, and `report` must have the findings about the nodes already.
+pub(crate) async fn check_outage(
+    session: &ClusterSession,
+    snapshots: &[&Snapshot],
+    pods: &BTreeMap<NodeId, String>,
+    orders_port: u16,
+    report: &mut DoctorReport,
+) {
+    let mut query = OutageQuery::default();
+    for finding in report.all.iter().filter(|finding| UNREACHABLE.iter().any(|reason| finding.reason == *reason)) {
+        query.unreachable.extend(pods.iter().filter(|(_, pod)| finding.pod() == Some(pod.as_str())).map(|(id, _)| id));
+    }
+    let is_serving =
+        |snapshot: &&&Snapshot| snapshot.broker.as_ref().is_some_and(|one| one.status == BrokerStatus::Unfenced);
+    let healthiest = snapshots.iter().filter(is_serving).min_by_key(|snapshot| {
+        let findings = report.all.iter().filter(|finding| finding.pod() == Some(snapshot.node.pod.as_str()));
+        (query.unreachable.contains(&snapshot.node.node_id), findings.count())
+    });
+    let Some(pod) = session.pods.iter().find(|pod| healthiest.is_some_and(|one| one.node.pod.as_str() == pod.name()))
+    else {
+        return report.add_unchecked("the partitions: no broker is known to serve");
+    };
+    let agent = session.orders_port(pod, orders_port).address;
+    let request = OutageMessage { outage: query };
+    let partitions = CheckedObject::new(DoctorArea::Agent, "partitions");
+    let deadline = Instant::now() + RESPONSE_TIMEOUT;
+    let outage: PartitionOutage = match agent_api::ask_for_recovery(&agent, &request, deadline).await {
+        Ok(OutageMessage { outage }) => outage,
+        Err(error) if Instant::now() >= deadline => {
+            return report
+                .add_check([partitions.unknown(Reason::IsrNotObserved, error).with_next(NextCommand::Status)]);
+        }
+        Err(error) if error.reason() == Reason::RecoveryUnsupported => {
+            return report.add_unchecked("the partitions: the agent is attached, or of an earlier release");
+        }
+        Err(error) => return report.add_unchecked(format_args!("the partitions: {}", error_chain(&error))),
+    };
+    let lines =
+        outage.lines(|id| pods.get(&id).map_or_else(|| format!("broker {id}"), |pod| with_machine(pod, report)));
+    report.add_check(
+        lines
+            .first()
+            .map(|line| partitions.critical(Reason::PartitionsUnderMinIsr, line).with_next(NextCommand::Status)),
+    );
+    report.effects.extend(lines.iter().map(BoundedText::new));
+}
+
+/// The name of a pod, with its machine if that is down.
+fn with_machine(pod: &str, report: &DoctorReport) -> String {
+    let of_machine =
+        report.all.iter().find(|finding| finding.reason == Reason::MachineNotReady && finding.pod() == Some(pod));
+    of_machine.map_or(pod, |finding| finding.subject.as_str()).replace(": machine ", " on the machine ")
+}
