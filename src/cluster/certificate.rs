@@ -8,7 +8,7 @@ use jiff::{Span, SpanRelativeTo, Unit};
 
 use crate::cluster::finding::EntryFindings;
 use crate::cluster::settings::{CertificateSettings, StoreType};
-use crate::cluster::source::{ConfiguredSource, SIGNER_NAME};
+use crate::cluster::source::{ConfiguredSource, SIGNER_ADDRESS, SIGNER_NAME};
 use crate::cluster::template::Template;
 use crate::kubernetes::is_dns_name;
 use crate::pki::{KeyAlgorithm, MAX_COMMON_NAME, MAX_LIFETIME, MIN_LIFETIME, RenewPoint};
@@ -36,6 +36,12 @@ pub struct CertificateConfig {
 const POD_CERTIFICATE_LIFETIMES: RangeInclusive<Duration> = Duration::from_hours(1)..=Duration::from_hours(91 * 24);
 
 impl CertificateConfig {
+    /// Whether it is from the signer that is installed with the webhook.
+    pub fn is_from_installed_signer(&self) -> bool {
+        let is_elsewhere = matches!(&self.source, ConfiguredSource::Signer(address) if address != SIGNER_ADDRESS);
+        self.is_from_signer() && !is_elsewhere
+    }
+
     pub fn new(name: &str, settings: &CertificateSettings, cluster: &str) -> Result<Self, EntryFindings> {
         let mut findings = EntryFindings::default();
         // The name becomes a folder below the run folder.

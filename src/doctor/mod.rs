@@ -27,7 +27,7 @@ pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
 pub use checks::installation::{
     SIGNER, WEBHOOK, check_agent_versions, check_ca_bundles, check_images, check_kubernetes_version, check_permission,
     check_replicas, check_signer_ca, check_signer_leader, check_webhook, injected_image, installation_exists,
-    installation_missing,
+    installation_missing, signer_missing,
 };
 pub use checks::kafka_log::{last_error, own_denied_request};
 pub use checks::log_recovery::check_recovery;

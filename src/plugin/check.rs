@@ -107,7 +107,7 @@ pub(crate) async fn check_services(api: &ApiClient, needs_signer: bool, report: 
     if !needs_signer {
         deployments.signer = None;
     } else if deployments.signer.is_none() {
-        report.add_unchecked(NO_SIGNER);
+        report.add_check([doctor::signer_missing()]);
     }
     if !deployments.check_replicas(api, report).await? {
         return Ok(());

@@ -136,7 +136,10 @@ fn broker_not_observable(evaluator: &QuorumEvaluator) -> Option<HealthCondition>
 fn unknown_peer(evaluator: &QuorumEvaluator) -> Option<HealthCondition> {
     let timeline = &evaluator.history.timeline;
     let (peer, since) = evaluator.unknown_peers().find(|(_, since)| timeline.age(*since) >= MAX_PEER_SILENCE)?;
-    let message = format!("it is unknown whether node {} is about to stop: {}", peer.node_id, peer.cause);
+    let message = format!(
+        "it is unknown whether node {} is about to stop; check its agent and the NetworkPolicies: {}",
+        peer.node_id, peer.cause
+    );
     Some(condition_with_remedy(Reason::PeerStatusUnknown, message, timeline.timestamp(*since), DAY, STATUS))
 }
 

@@ -205,9 +205,9 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Run the command again, or raise `--timeout`.
     ReplacementTimedOut,
 
-    /// The restart cannot continue, because an agent does not report its state.
+    /// The restart cannot continue, because an agent does not report its state, or a pod would not start again.
     ///
-    /// Check the agent that the message names, then run the command again.
+    /// Correct what the message names, then run the command again.
     RestartBlocked,
 
     /// A pod could not stop, or was not ready again, in time.

@@ -52,6 +52,11 @@ pub fn installation_missing(configuration: &str) -> DoctorFinding {
     object("kraftlet").critical(Reason::InstallationIncomplete, cause)
 }
 
+pub fn signer_missing() -> DoctorFinding {
+    let cause = "it is not installed, so no certificate is renewed and no new pod starts; install kraftlet again";
+    object("signer").critical(Reason::InstallationIncomplete, cause)
+}
+
 /// `review` is the SelfSubjectAccessReview for creating `resource`.
 pub fn check_permission(resource: &str, review: &Value) -> Option<DoctorFinding> {
     let finding =

@@ -13,7 +13,7 @@ use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, object_name}
 use crate::operations::{access, outage, recovery, replacement};
 use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};
 use crate::plugin::doctor::machines::Machines;
-use crate::plugin::doctor::{agents, dependencies, logs, stateful_sets};
+use crate::plugin::doctor::{agents, dependencies, logs, next_stop, stateful_sets};
 use crate::session::ClusterSession;
 use crate::workloads::ClusterPod;
 use crate::{doctor, program, session};
@@ -70,6 +70,7 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     dependencies::check_ca(session, &settings, &mut report).await;
     report.add_checks(of_dependencies.check_count, of_dependencies.all);
     report.unchecked.extend(of_dependencies.unchecked);
+    next_stop::check_next_stop(session, &mut report).await;
     doctor::withdraw_harmful_restarts(&mut report.all);
     report
 }

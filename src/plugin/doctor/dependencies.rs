@@ -99,5 +99,5 @@ pub(super) async fn check_ca(session: &ClusterSession, settings: &ClusterSetting
 
 fn needs_signer(settings: &Cluster) -> bool {
     let mut used = settings.listeners.iter().filter_map(|listener| settings.certificate(listener));
-    used.any(CertificateConfig::is_from_signer)
+    used.any(CertificateConfig::is_from_installed_signer)
 }

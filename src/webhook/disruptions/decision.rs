@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
-use crate::cluster::{Cluster, ConfiguredSource, SIGNER_ADDRESS};
+use crate::cluster::{CertificateConfig, Cluster};
 use crate::inject::InjectionRefusal;
 use crate::kubernetes::{ACCEPT_ANNOTATION, PodName, lists};
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
@@ -230,11 +230,7 @@ impl SiblingCheck<'_> {
 
 /// Whether a new pod gets a certificate from the signer that is installed with the webhook.
 pub(crate) fn needs_installed_signer(cluster: &Cluster) -> bool {
-    cluster.certificates.values().any(|certificate| {
-        let is_elsewhere =
-            matches!(&certificate.source, ConfiguredSource::Signer(address) if address != SIGNER_ADDRESS);
-        certificate.is_from_signer() && !is_elsewhere
-    })
+    cluster.certificates.values().any(CertificateConfig::is_from_installed_signer)
 }
 
 /// The refusal if the webhook itself is busy or cannot read an object. The agent may know blockers, so an annotation

@@ -204,3 +204,24 @@ fn pod_that_is_not_scheduled_names_the_machine_with_its_disk() {
     let all = check_first(&proxied, 1, "MachineNotReady", "its disk data-events-1", REPLACE);
     assert_eq!(all[0]["subject"], "events-1: machine worker-2");
 }
+
+#[test]
+fn cluster_that_works_is_checked_for_its_next_stop() {
+    let proxied = cluster_with_signer();
+    proxied.objects.remove(SIGNER);
+    check_first(&proxied, 1, "InstallationIncomplete", "no certificate is renewed", CHECK);
+
+    let proxied = cluster();
+    let spec = json!({"containers": [{"name": "kafka"}], "volumes": [{"name": "a", "secret": {"secretName": "gone"}}]});
+    proxied.objects.edit(STATEFUL_SET, |set| set["spec"]["template"] = json!({"metadata": {}, "spec": spec}));
+    check_first(&proxied, 0, "RestartBlocked", "Secret gone does not exist", CHECK);
+
+    let proxied = cluster();
+    proxied.objects.set_refusal(&format!("{POD}/eviction"), 429, "the agent of events-1 cannot be queried: refused");
+    check_first(&proxied, 0, "DisruptionUnchecked", "cannot be queried", CHECK);
+    for (value, has_note) in [("false", true), ("true", false)] {
+        let namespace = json!({"metadata": {"labels": {"kraftlet.dev/guard-evictions": value}}});
+        proxied.objects.put("/api/v1/namespaces/prod", namespace);
+        assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "doctor").1.contains("kubectl label namespace prod"), has_note);
+    }
+}
