@@ -64,6 +64,9 @@ public final class HistoryClient {
     private static final short REPLICAS = 3;
     private static final int MIN_IN_SYNC = 2;
     private static final long PAUSE_MS = 50;
+    /** Every so many records, one is larger than a packet. Each partition gets its turn. */
+    private static final int LARGE_EVERY = 25;
+    private static final byte[] PADDING = new byte[2_000];
     /** Each one costs a handshake with every broker in every observation. */
     private static final int MAX_CERTIFICATES = 2;
     private static final int OBSERVATION_TIMEOUT_MS = 3_000;
@@ -152,6 +155,9 @@ public final class HistoryClient {
         for (long next = 0; ; next++) {
             long number = next;
             ProducerRecord<Long, Long> record = new ProducerRecord<>(topic, (int) (number % PARTITIONS), null, number);
+            if (number % LARGE_EVERY == 0) {
+                record.headers().add("padding", PADDING);
+            }
             nullOnFailure(() -> producer.send(record, (written, problem) -> {
                 if (problem == null) {
                     acknowledged.add(number);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::faults::history::{AgentUsage, Entry, Event, History, Observation};
 use crate::faults::steps::Topology;
 use crate::faults::stop_rule::unsafe_stops;
+use crate::faults::write_rules::{overlooked_outages, stops_that_end_writes};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
@@ -19,6 +20,8 @@ pub struct Violation {
 pub enum Rule {
     NoRecordLost,
     StopsAreSafe,
+    StopsKeepWrites,
+    DoctorSeesOutages,
     RevokedIsRefused,
     ClusterHeals,
     UsageIsFlat,
@@ -46,6 +49,8 @@ pub fn check(history: &History) -> Vec<Violation> {
     };
     add(Rule::NoRecordLost, lost_records(history));
     add(Rule::StopsAreSafe, unsafe_stops(history));
+    add(Rule::StopsKeepWrites, stops_that_end_writes(history));
+    add(Rule::DoctorSeesOutages, overlooked_outages(history));
     add(Rule::RevokedIsRefused, revoked_but_served(history));
     add(Rule::ClusterHeals, failures_to_heal(history));
     add(Rule::UsageIsFlat, growing_agents(history));

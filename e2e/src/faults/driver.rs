@@ -17,6 +17,7 @@ use crate::faults::client::HistoryClient;
 use crate::faults::history::{AgentUsage, Diagnosis, Event, History, Observation, Recorder};
 use crate::faults::steps::{Fault, Step, Topology, Work};
 use crate::faults::system::SystemUnderTest;
+use crate::faults::write_rules::are_writes_failing;
 use crate::process::resident_kb;
 use crate::testbed::context::CaseContext;
 use crate::wait;
@@ -113,7 +114,7 @@ impl<'scope, 'run: 'scope> Driver<'scope, 'run> {
                     let from = self.run.recorder.now();
                     let is_usual =
                         |finding: &Diagnosis| self.usual_findings.iter().any(|usual| usual.reason == finding.reason);
-                    let first = self.findings().into_iter().find(|finding| !is_usual(finding));
+                    let first = self.run.run_doctor().into_iter().find(|finding| !is_usual(finding));
                     self.run.recorder.record_since(from, Event::Diagnosed(first));
                 }
                 Step::Heal => self.heal()?,
@@ -176,8 +177,15 @@ impl<'scope, 'run: 'scope> Driver<'scope, 'run> {
             }
             Ok(())
         });
+        let run = self.run;
+        self.repeat(MEASUREMENT_PAUSE, move || {
+            if are_writes_failing(&History { entries: recorder.since(Duration::ZERO), ..History::default() }) {
+                run.run_doctor();
+            }
+            Ok(())
+        });
         self.heal()?;
-        self.usual_findings = self.findings();
+        self.usual_findings = self.run.run_doctor();
         self.usual_findings.retain(|finding| finding.severity == "warning");
         Ok(())
     }
@@ -268,20 +276,31 @@ impl<'scope, 'run: 'scope> Driver<'scope, 'run> {
             Ok(obstacle.map_or(Ok(()), |obstacle| Err(Error::msg(obstacle))))
         })
     }
+}
 
+impl SharedRun<'_> {
     /// Empty if `doctor` fails, which is a miss like any other.
-    fn findings(&self) -> Vec<Diagnosis> {
+    fn run_doctor(&self) -> Vec<Diagnosis> {
         #[derive(Deserialize)]
         struct DoctorOutput {
             findings: Vec<Diagnosis>,
         }
-        let output = self.run.system.doctor().unwrap_or_else(|error| format!("{error:#}"));
-        self.run.context.note(format_args!("doctor: {}", Vec::from_iter(output.lines().map(str::trim)).join(" ")));
-        serde_json::from_str::<DoctorOutput>(&output).map(|output| output.findings).unwrap_or_default()
+        let from = self.recorder.now();
+        let finished = match self.system.doctor() {
+            Ok(finished) => finished,
+            Err(error) => {
+                self.context.note(format_args!("doctor: {error:#}"));
+                return Vec::new();
+            }
+        };
+        if finished.code() == 0 {
+            self.recorder.record_since(from, Event::DoctorPassed);
+        }
+        let output = finished.output();
+        self.context.note(format_args!("doctor: {}", Vec::from_iter(output.lines().map(str::trim)).join(" ")));
+        serde_json::from_str::<DoctorOutput>(&finished.stdout).map(|output| output.findings).unwrap_or_default()
     }
-}
 
-impl SharedRun<'_> {
     fn check_threads(&self) -> Result<()> {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), Err)
     }

@@ -44,6 +44,8 @@ pub enum Event {
     Revoked(String),
     /// The first finding of `doctor` that the healthy cluster did not have.
     Diagnosed(Option<Diagnosis>),
+    /// `doctor` has exited with 0.
+    DoctorPassed,
     Observed(Observation),
     /// The pods without the condition `Ready`.
     NotReady(Vec<String>),

@@ -7,6 +7,7 @@
 //!
 //! `docs/random-faults.md` has the rules, and how to replay a seed.
 
+pub mod impairment;
 pub mod steps;
 pub mod schedule;
 pub mod history;
@@ -14,6 +15,7 @@ pub mod history;
 mod testing;
 pub mod outages;
 pub mod stop_rule;
+pub mod write_rules;
 pub mod checker;
 pub mod score;
 pub mod timeline;

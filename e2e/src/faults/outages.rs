@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::faults::history::{Entry, Event, History};
+use crate::faults::impairment::Impairment;
 use crate::faults::steps::{Container, Fault};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +51,7 @@ impl Outage {
     }
 }
 
-/// The outages that this history shows. A full disk and a clock step are none, until Kafka reports their effects.
+/// The outages that this history shows. A full disk, a clock step and slowness are none, until Kafka reports their effects.
 pub fn outages(history: &History) -> Vec<Outage> {
     let node = |pod: &str| history.topology.id_of(pod).map(OutageSubject::Node);
     let mut outages = Vec::new();
@@ -69,10 +70,14 @@ pub fn outages(history: &History) -> Vec<Outage> {
                 let replaced = [Event::Mended(fault.clone()), Event::KafkaStarted(fault.part().to_owned())];
                 match fault {
                     Fault::Kill { pod, container: Container::Kafka } => add(node(pod), CRASH_UNKNOWN_FOR, &replaced),
-                    Fault::Freeze { pod, container: Container::Kafka } | Fault::LostDisk { pod } => {
+                    Fault::Freeze { pod, container: Container::Kafka }
+                    | Fault::LostDisk { pod }
+                    | Fault::Impaired { pod, by: Impairment::OldSnapshot { .. } } => {
                         add(node(pod), SILENCE_UNKNOWN_FOR, &replaced);
                     }
-                    Fault::WrongDns { pod, .. } | Fault::LostMachine { pod } => {
+                    Fault::WrongDns { pod, .. }
+                    | Fault::LostMachine { pod }
+                    | Fault::Impaired { pod, by: Impairment::PowerLoss { .. } | Impairment::SmallMtu { .. } } => {
                         add(node(pod), SILENCE_UNKNOWN_FOR, &mended);
                     }
                     Fault::Partition { .. } => {
@@ -85,6 +90,7 @@ pub fn outages(history: &History) -> Vec<Outage> {
                     Fault::Kill { container: Container::Agent, .. }
                     | Fault::Freeze { container: Container::Agent, .. }
                     | Fault::ClockStep { .. }
+                    | Fault::Impaired { .. }
                     | Fault::FullDisk { .. }
                     | Fault::WebhookDown
                     | Fault::SignerDown => {}

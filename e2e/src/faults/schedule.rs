@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+use crate::faults::impairment::Impairment;
 use crate::faults::steps::{Container, Direction, Fault, Step, Topology, Work};
 
 /// What a system can execute. The schedule draws again until it has such a step.
@@ -18,6 +19,7 @@ pub trait Repertoire {
 
 pub struct Schedule<'a> {
     random: Rng,
+    has_impairments: bool,
     topology: &'a Topology,
     repertoire: &'a dyn Repertoire,
 }
@@ -30,8 +32,9 @@ pub const DIAGNOSIS_AFTER: Duration = Duration::from_secs(20);
 const CLOCK_STEPS_S: [i32; 5] = [-3600, -120, -30, 30, 90];
 
 impl<'a> Schedule<'a> {
+    /// Four seeds with impairments follow four without, so that each of four layouts gets both.
     pub fn new(seed: u64, topology: &'a Topology, repertoire: &'a dyn Repertoire) -> Self {
-        Self { random: Rng::with_seed(seed), topology, repertoire }
+        Self { random: Rng::with_seed(seed), has_impairments: seed % 8 >= 4, topology, repertoire }
     }
 
     pub fn next_episode(&mut self) -> Vec<Step> {
@@ -88,7 +91,7 @@ impl<'a> Schedule<'a> {
         loop {
             let pod = self.peer_of("");
             let container = self.one_of(&[Container::Kafka, Container::Kafka, Container::Agent]);
-            let fault = match self.random.u8(..15) {
+            let fault = match self.random.u8(..if self.has_impairments { 75 } else { 15 }) {
                 0..2 => Fault::Kill { pod, container },
                 2..4 => Fault::Freeze { pod, container },
                 4..7 => {
@@ -103,7 +106,8 @@ impl<'a> Schedule<'a> {
                 11 => Fault::LostDisk { pod },
                 12 => Fault::LostMachine { pod },
                 13 => Fault::WebhookDown,
-                _ => Fault::SignerDown,
+                14 => Fault::SignerDown,
+                _ => Fault::Impaired { pod, by: Impairment::draw(&mut self.random) },
             };
             if self.repertoire.supports_fault(&fault) {
                 return fault;
@@ -115,7 +119,7 @@ impl<'a> Schedule<'a> {
     fn second_fault(&mut self, first: &Fault) -> Fault {
         loop {
             let fault = self.fault();
-            if fault.part() != first.part() && !matches!(fault, Fault::LostDisk { .. }) {
+            if fault.part() != first.part() && !fault.loses_records() {
                 return fault;
             }
         }
@@ -184,9 +188,20 @@ mod tests {
     }
 
     #[test]
+    fn all_impairments_occur() {
+        let kinds = episodes(4).concat().into_iter().filter_map(|step| match step {
+            Step::Strike(Fault::Impaired { by, .. }) => Some(discriminant(&by)),
+            _ => None,
+        });
+        assert_eq!(kinds.collect::<HashSet<_>>().len(), 9);
+    }
+
+    #[test]
     fn episode_loses_at_most_one_disk_and_heals() {
-        for episode in episodes(3) {
-            assert!(episode.iter().filter(|step| matches!(step, Step::Strike(Fault::LostDisk { .. }))).count() <= 1);
+        for episode in [episodes(3), episodes(4)].concat() {
+            assert!(
+                episode.iter().filter(|step| matches!(step, Step::Strike(fault) if fault.loses_records())).count() <= 1
+            );
             assert_eq!(episode.last(), Some(&Step::Heal));
         }
     }

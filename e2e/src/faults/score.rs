@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::faults::history::{Diagnosis, Entry, Event, History};
+use crate::faults::impairment::Impairment;
 use crate::faults::steps::{Fault, Topology};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,8 +37,14 @@ pub fn score(history: &History) -> Vec<ScoredDiagnosis> {
             (Event::Diagnosed(first), [fault]) => {
                 let is_other_down = down_until.iter().any(|(pod, until)| *pod != fault.part() && until > from);
                 // The kubelet ends these faults by itself.
-                let is_over =
-                    are_all_ready && first.is_none() && matches!(fault, Fault::Kill { .. } | Fault::LostDisk { .. });
+                let is_over = are_all_ready
+                    && first.is_none()
+                    && matches!(
+                        fault,
+                        Fault::Kill { .. }
+                            | Fault::LostDisk { .. }
+                            | Fault::Impaired { by: Impairment::OldSnapshot { .. }, .. }
+                    );
                 if !is_other_down && !is_over {
                     let is_hit = first.as_ref().is_some_and(|first| names(&history.topology, first, fault));
                     scored.push(ScoredDiagnosis { fault: (*fault).clone(), first: first.clone(), is_hit });

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::faults::impairment::Impairment;
+
 /// The nodes of a cluster while no work changes their number.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Topology {
@@ -72,6 +74,10 @@ pub enum Fault {
     LostMachine {
         pod: String,
     },
+    Impaired {
+        pod: String,
+        by: Impairment,
+    },
     WebhookDown,
     SignerDown,
 }
@@ -132,12 +138,28 @@ impl Fault {
             | Self::Partition { pod, .. }
             | Self::WrongDns { pod, .. }
             | Self::ClockStep { pod, .. }
+            | Self::Impaired { pod, .. }
             | Self::FullDisk { pod }
             | Self::LostDisk { pod }
             | Self::LostMachine { pod } => pod,
             Self::WebhookDown => "webhook",
             Self::SignerDown => "signer",
         }
+    }
+
+    pub fn impairment_of(&self, name: &str) -> Option<Impairment> {
+        match self {
+            Self::Impaired { pod, by } if pod == name => Some(*by),
+            _ => None,
+        }
+    }
+
+    pub fn loses_records(&self) -> bool {
+        matches!(
+            self,
+            Self::LostDisk { .. }
+                | Self::Impaired { by: Impairment::PowerLoss { .. } | Impairment::OldSnapshot { .. }, .. }
+        )
     }
 
     /// The pairs of client and server between which no connection works.
@@ -174,6 +196,7 @@ impl fmt::Display for Fault {
             Self::FullDisk { pod } => write!(f, "the disk of {pod} is full"),
             Self::LostDisk { pod } => write!(f, "the disk of {pod} is lost"),
             Self::LostMachine { pod } => write!(f, "the machine of {pod} is off"),
+            Self::Impaired { pod, by } => write!(f, "{pod} {by}"),
             Self::WebhookDown | Self::SignerDown => write!(f, "the {} is down", self.part()),
         }
     }

@@ -8,6 +8,7 @@ use anyhow::Result;
 use crate::faults::history::Recorder;
 use crate::faults::schedule::Repertoire;
 use crate::faults::steps::{Fault, Topology, Work};
+use crate::process::ProcessOutput;
 
 /// A running cluster with at least three brokers. The driver calls it from several threads.
 ///
@@ -47,8 +48,8 @@ pub trait SystemUnderTest: Repertoire + Sync {
     /// The process id of the pod's agent, if it runs.
     fn agent_pid(&self, pod: &str) -> Option<u32>;
 
-    /// The standard output of `kubectl kraftlet doctor --output json`.
-    fn doctor(&self) -> Result<String>;
+    /// Runs `kubectl kraftlet doctor --output json`.
+    fn doctor(&self) -> Result<ProcessOutput>;
 
     /// Copies the logs of all nodes to an existing folder.
     fn save_logs(&self, folder: &Path) -> Result<()>;

@@ -57,6 +57,7 @@ pub fn timeline(history: &History, violations: &[Violation]) -> String {
             Event::KafkaStarted(pod) => format!("  Kafka of {pod} starts"),
             Event::Revoked(name) => format!("{name} is revoked"),
             Event::Diagnosed(first) => format!("doctor: {}", finding(first.as_ref())),
+            Event::DoctorPassed => "doctor exits with 0".to_owned(),
             Event::Read(records) => format!("the topic has {} records", records.len()),
         };
         lines.push((entry.from, text));

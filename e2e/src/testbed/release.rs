@@ -91,10 +91,15 @@ impl KafkaRelease {
     /// A command that runs a Kafka node. `engine` is the CLASSPATH that init prints. Kafka's scripts put it before
     /// Kafka's jars, here it comes after them. The order does not matter, because the jars have no classes in common.
     pub fn server(&self, engine: Option<&str>, properties: &Path, logs: &Path) -> Command {
+        self.server_by("kafka.Kafka", engine, properties, logs)
+    }
+
+    /// The same, with a main class that starts Kafka.
+    pub fn server_by(&self, main: &str, engine: Option<&str>, properties: &Path, logs: &Path) -> Command {
         let mut command = self.java(NODE_HEAP, "node.jsa");
         command.arg(self.logging_to(CONSOLE_LOG_1)).arg(format!("-Dkafka.logs.dir={}", logs.display()));
         let engine = engine.map(|engine| format!(":{engine}")).unwrap_or_default();
-        command.args(["-cp", &format!("{}/*{engine}", self.libs.display()), "kafka.Kafka"]).arg(properties);
+        command.args(["-cp", &format!("{}/*{engine}", self.libs.display()), main]).arg(properties);
         command
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -23,6 +23,7 @@ use crate::cluster::node::engine_class_path;
 use crate::faults::history::{Event, Recorder};
 use crate::faults::processes::container::ProcessContainer;
 use crate::faults::processes::network::Machines;
+use crate::faults::processes::shims::FULL_HEAP_CLASS;
 use crate::faults::steps::Container;
 use crate::http_client::BlockingHttpClient;
 
@@ -147,8 +148,8 @@ impl KubeletStandIn {
         Ok(())
     }
 
-    /// Replaces the pod with one that has an empty disk.
-    pub fn lose_disk(&self, name: &str) -> Result<()> {
+    /// Replaces the pod with one that has an empty disk, or this folder of the disk as its log directory.
+    pub fn replace_disk(&self, name: &str, copy: Option<&Path>) -> Result<()> {
         let mut pod = self.pod(name)?;
         pod.kill_all();
         pod.uid = None;
@@ -156,7 +157,10 @@ impl KubeletStandIn {
         self.recorder.record(Event::KafkaEnded(name.to_owned()));
         let log_dir = self.disk(name)?.join("log");
         if log_dir.exists() {
-            fs::remove_dir_all(log_dir)?;
+            fs::remove_dir_all(&log_dir)?;
+        }
+        if let Some(copy) = copy {
+            fs::rename(copy, log_dir)?;
         }
         Ok(())
     }
@@ -208,7 +212,10 @@ impl KubeletStandIn {
         if pod.kafka.is_due() {
             let node = self.cluster.node(name)?;
             let engine = engine_class_path(&pod.init.log(false)?);
-            let server = self.cluster.release.server(engine.as_deref(), &node.properties_file(), &node.folder);
+            let classes =
+                Vec::from_iter(engine.into_iter().chain([self.machines.shims.display().to_string()])).join(":");
+            let server =
+                self.cluster.release.server_by(FULL_HEAP_CLASS, Some(&classes), &node.properties_file(), &node.folder);
             self.recorder.record(Event::KafkaStarted(name.to_owned()));
             pod.probe_passed_at = None;
             pod.kafka.start(self.machines.command(name, &server)?)?;

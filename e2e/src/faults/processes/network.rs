@@ -17,6 +17,8 @@ use anyhow::{Context, Result, anyhow};
 use nix::sched::{CloneFlags, setns};
 
 use crate::cluster::files::replace_file;
+use crate::faults::impairment::Impairment;
+use crate::faults::processes::shims::SLOW_FSYNC_LIBRARY;
 use crate::faults::steps::Fault;
 use crate::machine::apt;
 use crate::process::{output_of, run_command_with_input};
@@ -27,6 +29,8 @@ pub struct Machines {
     /// The beginning of the namespaces' names, by which the supervisor removes them after a killed run.
     prefix: String,
     folder: PathBuf,
+    /// The folder of [`crate::faults::processes::shims`].
+    pub shims: PathBuf,
     /// [`CLIENTS`] and the pods. The position determines the address.
     names: Vec<String>,
 }
@@ -51,11 +55,11 @@ const ONLY_WALL_CLOCK: [&str; 4] =
     ["FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0", "NO_FAKE_STAT=1", "FAKETIME_CACHE_DURATION=1"];
 
 impl Machines {
-    pub fn create(run_folder: &Path, folder: &Path, pods: &[String]) -> Result<Self> {
+    pub fn create(run_folder: &Path, folder: &Path, shims: PathBuf, pods: &[String]) -> Result<Self> {
         static CREATED: AtomicU32 = AtomicU32::new(0);
         let prefix = format!("{}-faults{}-", supervisor::run_name(run_folder), CREATED.fetch_add(1, Ordering::Relaxed));
         let names = [&[CLIENTS.to_owned()], pods].concat();
-        let machines = Self { prefix, folder: folder.join("machines"), names };
+        let machines = Self { prefix, folder: folder.join("machines"), shims, names };
         fs::create_dir_all(&machines.folder)?;
         let switch = machines.namespace(CLIENTS);
         for (index, name) in machines.names.iter().enumerate() {
@@ -93,7 +97,10 @@ impl Machines {
         command.arg(self.file(name, "hosts"));
         if name != CLIENTS {
             let library = apt::FAKETIME.find().context("libfaketime is not installed")?;
-            command.arg(format!("LD_PRELOAD={}", library.display())).args(ONLY_WALL_CLOCK);
+            let slow_fsync = self.shims.join(SLOW_FSYNC_LIBRARY);
+            command.arg(format!("LD_PRELOAD={}:{}", library.display(), slow_fsync.display())).args(ONLY_WALL_CLOCK);
+            command.arg(format!("FSYNC_DELAY_FILE={}", self.file(name, "fsync").display()));
+            command.arg(format!("GC_PERCENT_FILE={}", self.file(name, "gc").display()));
             command.arg(format!("FAKETIME_TIMESTAMP_FILE={}", self.file(name, "clock").display()));
         }
         command.arg(program.get_program()).args(program.get_args());
@@ -111,7 +118,7 @@ impl Machines {
         thread::scope(|scope| scope.spawn(enter_and_act).join()).map_err(|_| anyhow!("a thread has panicked"))?
     }
 
-    /// Makes the filters, names and clocks of all machines those of these faults.
+    /// Makes the filters, names, clocks and shims of all machines those of these faults.
     pub fn apply(&self, faults: &[Fault]) -> Result<()> {
         for name in &self.names {
             let mut nft = Command::new("ip");
@@ -126,6 +133,11 @@ impl Machines {
                 _ => None,
             });
             replace_file(&self.file(name, "clock"), format!("{:+}\n", offset.unwrap_or_default()))?;
+            let impairment = faults.iter().find_map(|fault| fault.impairment_of(name));
+            let delay = if let Some(Impairment::SlowFsync { millis }) = impairment { millis } else { 0 };
+            replace_file(&self.file(name, "fsync"), delay.to_string())?;
+            let share = if let Some(Impairment::FullHeap { gc_percent }) = impairment { gc_percent } else { 0 };
+            replace_file(&self.file(name, "gc"), share.to_string())?;
         }
         Ok(())
     }
@@ -137,7 +149,11 @@ impl Machines {
             for (client, _) in fault.broken_links().into_iter().filter(|(_, server)| *server == name) {
                 let _ = writeln!(input, "ip saddr {} tcp dport {SERVER_PORTS} drop", self.address(client));
             }
-            if matches!(fault, Fault::LostMachine { pod } if pod == name) {
+            if let Some(rule) = self.impairment_rule(name, fault) {
+                let _ = writeln!(input, "iifname eth0 {rule}");
+            }
+            if matches!(fault, Fault::LostMachine { pod } | Fault::Impaired { pod, by: Impairment::PowerLoss { .. } } if pod == name)
+            {
                 input.push_str("iifname eth0 drop\n");
                 output = "oifname eth0 drop\n";
             }
@@ -147,6 +163,24 @@ impl Machines {
              chain input {{\ntype filter hook input priority 0;\n{input}}}\n\
              chain output {{\ntype filter hook output priority 0;\n{output}}}\n}}\n"
         )
+    }
+
+    /// The receiver drops a packet, because a sender would learn of its own filter.
+    fn impairment_rule(&self, receiver: &str, fault: &Fault) -> Option<String> {
+        let Fault::Impaired { pod, by } = fault else { return None };
+        let senders =
+            if pod == receiver { format!("!= {}", self.address(CLIENTS)) } else { self.address(pod).to_string() };
+        match by {
+            _ if receiver == CLIENTS => None,
+            Impairment::SmallMtu { bytes } => Some(format!("ip saddr {senders} ip length > {bytes} drop")),
+            Impairment::PacketLoss { percent } => {
+                Some(format!("ip saddr {senders} numgen random mod 100 < {percent} drop"))
+            }
+            Impairment::RejectedPort { port } if pod == receiver => {
+                Some(format!("ip saddr {senders} tcp dport {port} reject with tcp reset"))
+            }
+            _ => None,
+        }
     }
 
     /// A pod always resolves its own name correctly, because the kubelet writes it to the pod's hosts file.

@@ -18,14 +18,17 @@ use crate::cluster::spec::{ClusterSpec, NodeLayout, QuorumType};
 use crate::faults::client;
 use crate::faults::driver::EndOnDrop;
 use crate::faults::history::Recorder;
+use crate::faults::impairment::Impairment;
 use crate::faults::processes::kubelet::KubeletStandIn;
 use crate::faults::processes::network::{CLIENTS, CLOCK_DELAY, DOMAIN, Machines};
+use crate::faults::processes::setbacks::{SegmentLengths, restore_snapshot};
+use crate::faults::processes::shims::build_shims;
 use crate::faults::processes::work::{ProcessWork, REVOCABLE_FILE, WorkProgress};
 use crate::faults::schedule::Repertoire;
 use crate::faults::steps::{Container, Fault, Topology, TopologyNode, Work};
 use crate::faults::system::SystemUnderTest;
 use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
-use crate::process::output_of;
+use crate::process::{ProcessOutput, output_of};
 use crate::testbed::context::CaseContext;
 use crate::workload::ClientIdentities;
 use crate::{supervisor, wait};
@@ -46,7 +49,7 @@ pub struct ProcessSystem {
 /// The path of another binary of kraftlet to test, such as an earlier release.
 const BINARY_VARIABLE: &str = "KRAFTLET_FAULT_BINARY";
 
-/// Each disk is a tmpfs, so that it can be filled. An hour of records takes 10 MB.
+/// Each disk is a tmpfs, so that it can be filled. An hour of records takes 20 MB.
 const DISK_OPTIONS: &str = "size=256m";
 
 const SYNC_PAUSE: Duration = Duration::from_millis(200);
@@ -60,6 +63,8 @@ impl ProcessSystem {
         let result = thread::scope(|scope| {
             for pod in system.kubelet.cluster.pods() {
                 let system = &system;
+                let throttled = pod.clone();
+                scope.spawn(move || system.repeat(context, Duration::ZERO, || system.throttle(&throttled)));
                 let probed = pod.clone();
                 scope.spawn(move || system.repeat(context, PROBE_PAUSE, || system.kubelet.probe_readiness(&probed)));
                 scope.spawn(move || {
@@ -100,7 +105,8 @@ impl ProcessSystem {
         let extra_pod = format!("{pool}-{}", spec.replicas);
         cluster.add_pods(vec![extra_pod.clone()]);
         let client_class = client::class_file(&context.testbed.cache, &cluster.release)?;
-        let machines = Machines::create(&context.testbed.run_folder, folder, &cluster.pods())?;
+        let shims = build_shims(&context.testbed.cache)?;
+        let machines = Machines::create(&context.testbed.run_folder, folder, shims, &cluster.pods())?;
         let kubelet = Arc::new(KubeletStandIn::new(cluster, machines));
         for pod in kubelet.cluster.pods() {
             fs::create_dir_all(kubelet.disk(&pod)?)?;
@@ -141,6 +147,24 @@ impl ProcessSystem {
             }
             wait::pause(pause);
         }
+    }
+
+    /// One period in which Kafka stands still and runs, if a fault says so.
+    fn throttle(&self, pod: &str) -> Result<()> {
+        let faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let millis = match faults.iter().find_map(|fault| fault.impairment_of(pod)) {
+            Some(Impairment::ThrottledCpu { percent }) => [1000 - 10 * percent, 10 * percent],
+            Some(Impairment::Pauses { seconds }) => [1000 * seconds; 2],
+            _ => {
+                wait::pause(SYNC_PAUSE);
+                return Ok(());
+            }
+        };
+        for (signal, millis) in [Signal::SIGSTOP, Signal::SIGCONT].into_iter().zip(millis) {
+            self.kubelet.pod(pod)?.container(Container::Kafka).signal(signal);
+            wait::pause(Duration::from_millis(millis));
+        }
+        Ok(())
     }
 
     fn change_faults(&self, change: impl FnOnce(&mut Vec<Fault>)) -> Result<()> {
@@ -196,7 +220,18 @@ impl SystemUnderTest for ProcessSystem {
         match fault {
             Fault::Kill { pod, container } => self.kubelet.kill_and_hold(pod, *container)?,
             Fault::Freeze { pod, container } => self.kubelet.pod(pod)?.container(*container).signal(Signal::SIGSTOP),
-            Fault::Partition { .. } | Fault::WrongDns { .. } => add()?,
+            Fault::Impaired { pod, by: Impairment::OldSnapshot { seconds } } => {
+                restore_snapshot(&self.kubelet, pod, Duration::from_secs(*seconds))?;
+            }
+            Fault::Impaired { pod, by: Impairment::PowerLoss { seconds } } => {
+                let disk = self.kubelet.disk(pod)?;
+                let synced = SegmentLengths::read(&disk);
+                wait::pause(Duration::from_secs(*seconds));
+                add()?;
+                self.kubelet.switch_off(pod)?;
+                synced.restore(&disk)?;
+            }
+            Fault::Partition { .. } | Fault::WrongDns { .. } | Fault::Impaired { .. } => add()?,
             Fault::ClockStep { .. } => {
                 add()?;
                 wait::pause(CLOCK_DELAY);
@@ -207,7 +242,7 @@ impl SystemUnderTest for ProcessSystem {
                     other => bail!("the disk is not full: {other:?}"),
                 }
             }
-            Fault::LostDisk { pod } => self.kubelet.lose_disk(pod)?,
+            Fault::LostDisk { pod } => self.kubelet.replace_disk(pod, None)?,
             Fault::LostMachine { pod } => {
                 // The filter comes first, so that no peer sees a connection close.
                 add()?;
@@ -223,11 +258,13 @@ impl SystemUnderTest for ProcessSystem {
         match fault {
             Fault::Kill { pod, container } => self.kubelet.pod(pod)?.container(*container).is_held = false,
             Fault::Freeze { pod, container } => self.kubelet.pod(pod)?.container(*container).signal(Signal::SIGCONT),
-            Fault::Partition { .. } | Fault::WrongDns { .. } | Fault::ClockStep { .. } => remove()?,
             Fault::FullDisk { pod } => fs::remove_file(self.filler(pod)?)?,
-            Fault::LostMachine { pod } => {
+            Fault::LostMachine { pod } | Fault::Impaired { pod, by: Impairment::PowerLoss { .. } } => {
                 remove()?;
                 self.kubelet.switch_on(pod)?;
+            }
+            Fault::Partition { .. } | Fault::WrongDns { .. } | Fault::ClockStep { .. } | Fault::Impaired { .. } => {
+                remove()?
             }
             Fault::LostDisk { .. } | Fault::WebhookDown | Fault::SignerDown => {}
         }
@@ -263,9 +300,8 @@ impl SystemUnderTest for ProcessSystem {
         self.kubelet.pod(pod).ok()?.container(Container::Agent).pid()
     }
 
-    fn doctor(&self) -> Result<String> {
-        let finished = self.api.plugin("doctor --output json")?;
-        Ok(if finished.stdout.is_empty() { finished.stderr } else { finished.stdout })
+    fn doctor(&self) -> Result<ProcessOutput> {
+        self.api.plugin("doctor --output json")
     }
 
     fn save_logs(&self, folder: &Path) -> Result<()> {

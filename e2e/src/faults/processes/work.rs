@@ -133,7 +133,10 @@ impl ProcessWork<'_> {
 
     fn lose_majority(&self) -> Result<()> {
         let controllers: Vec<_> = self.topology.nodes.iter().filter(|node| node.is_controller).collect();
-        controllers.iter().take(controllers.len() / 2 + 1).try_for_each(|node| self.kubelet.lose_disk(&node.pod))
+        controllers
+            .iter()
+            .take(controllers.len() / 2 + 1)
+            .try_for_each(|node| self.kubelet.replace_disk(&node.pod, None))
     }
 
     /// The command also fails if the quorum is recovered and a fault keeps the cluster from being healthy.

@@ -33,7 +33,7 @@ use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::with_lifetime;
 use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
 use crate::kubernetes::{KAFKA_VERSION, SYSTEM_NAMESPACE};
-use crate::process::{output_of, run_command};
+use crate::process::{ProcessOutput, output_of, run_command};
 
 const SEEDS: usize = 1;
 const MINUTES: u64 = 15;
@@ -110,7 +110,7 @@ impl<'a> PodSystem<'a> {
 
 impl Repertoire for PodSystem<'_> {
     fn supports_fault(&self, fault: &Fault) -> bool {
-        !matches!(fault, Fault::ClockStep { .. })
+        !matches!(fault, Fault::ClockStep { .. } | Fault::Impaired { .. })
     }
 
     fn supports_work(&self, work: &Work) -> bool {
@@ -172,8 +172,8 @@ impl SystemUnderTest for PodSystem<'_> {
         self.process_of(pod, Container::Agent)
     }
 
-    fn doctor(&self) -> Result<String> {
-        Ok(run_command(&mut self.kafka.plugin(&["doctor", "--output", "json"]))?.stdout)
+    fn doctor(&self) -> Result<ProcessOutput> {
+        run_command(&mut self.kafka.plugin(&["doctor", "--output", "json"]))
     }
 
     fn save_logs(&self, folder: &Path) -> Result<()> {

@@ -35,6 +35,7 @@ impl PodSystem<'_> {
             Fault::LostMachine { pod } => self.kafka.cluster.machine(self.machine_of(pod)?)?.switch_off()?,
             Fault::WebhookDown | Fault::SignerDown => self.remove_pods_of(fault.part())?,
             Fault::ClockStep { .. } => bail!("pods have no clock of their own"),
+            Fault::Impaired { .. } => bail!("only processes can be impaired"),
         }
         Ok(())
     }
@@ -47,7 +48,7 @@ impl PodSystem<'_> {
             Fault::FullDisk { pod } => fs::remove_file(self.disk_of(pod)?.join(FILLER))?,
             Fault::LostMachine { pod } => self.kafka.cluster.machine(self.machine_of(pod)?)?.switch_on()?,
             Fault::WebhookDown | Fault::SignerDown => self.kafka.scale(fault.part(), "2")?,
-            Fault::Kill { .. } | Fault::LostDisk { .. } | Fault::ClockStep { .. } => {}
+            Fault::Kill { .. } | Fault::LostDisk { .. } | Fault::ClockStep { .. } | Fault::Impaired { .. } => {}
         }
         Ok(())
     }

@@ -1,6 +1,8 @@
 //! Random faults on clusters of processes, the negative controls of the checker, and scripted histories of faults that
 //! once made a verdict false. `docs/random-faults.md` describes them.
 
+mod impairments;
+
 use std::fs;
 use std::time::Duration;
 
@@ -51,23 +53,28 @@ pub fn cases() -> Vec<TestCase> {
                 conclude(context, system, "script", &drive(context, system, |driver| script(context, system, driver))?)
             })
         };
-        case(&format!("scripted/{name}"), nodes, body).only_in_all()
+        case(name, nodes, body).only_in_all()
     };
     vec![
         case("fixed-seed", 3, |context| seed(context, FIXED_SEED, RunLength::Episodes(FIXED_EPISODES))),
         case("processes", 7, |context| {
-            for_each_seed(CLUSTERS.len(), MINUTES_FOR_EACH_SEED, |number, length| seed(context, number, length))
+            for_each_seed(2 * CLUSTERS.len(), MINUTES_FOR_EACH_SEED, |number, length| seed(context, number, length))
         })
         .only_in_all(),
         case("negative-controls", 3, negative_controls).only_in_all(),
-        scripted("leader-clock-set-back", DEDICATED, leader_clock_set_back),
-        scripted("stop-after-crash", DEDICATED, stop_after_crash),
-        scripted("unreachable-by-name", COMBINED, unreachable_by_name),
-        scripted("tls-after-clock-step", COMBINED, tls_after_clock_step),
-        scripted("locked-directory", COMBINED, locked_directory),
-        scripted("cut-off-broker", COMBINED, cut_off_broker),
-        scripted("returning-broker", DEDICATED, returning_broker),
-        scripted("vote-of-a-new-disk", COMBINED, vote_of_a_new_disk),
+        scripted("scripted/leader-clock-set-back", DEDICATED, leader_clock_set_back),
+        scripted("scripted/stop-after-crash", DEDICATED, stop_after_crash),
+        scripted("scripted/unreachable-by-name", COMBINED, unreachable_by_name),
+        scripted("scripted/tls-after-clock-step", COMBINED, tls_after_clock_step),
+        scripted("scripted/locked-directory", COMBINED, locked_directory),
+        scripted("scripted/cut-off-broker", COMBINED, cut_off_broker),
+        scripted("scripted/returning-broker", DEDICATED, returning_broker),
+        scripted("scripted/vote-of-a-new-disk", COMBINED, vote_of_a_new_disk),
+        scripted("impaired/slow-disk", COMBINED.replicas(5), impairments::slow_disk),
+        scripted("impaired/wrong-mtu", COMBINED, impairments::wrong_mtu),
+        scripted("impaired/pauses", COMBINED, impairments::pauses),
+        scripted("impaired/rejected-agents", COMBINED, impairments::rejected_agents),
+        scripted("busy-machine", COMBINED, impairments::busy_machine),
     ]
 }
 

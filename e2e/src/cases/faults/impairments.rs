@@ -1,0 +1,111 @@
+//! Scripted histories with nodes that are slow or half connected.
+
+use std::hint::spin_loop;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+
+use crate::agent::READ_PORT;
+use crate::cases::faults::{EXPOSURE, REACTION_DEADLINE, follower, kill, wait_until_stoppable};
+use crate::faults::driver::{Driver, EndOnDrop};
+use crate::faults::history::Event;
+use crate::faults::impairment::Impairment;
+use crate::faults::processes::system::ProcessSystem;
+use crate::faults::score::score;
+use crate::faults::steps::Step::{self, Begin, Diagnose, Heal, Pause, Strike};
+use crate::faults::steps::{Fault, Work};
+use crate::faults::system::SystemUnderTest;
+use crate::harness::case::CaseContext;
+use crate::wait;
+
+const BUSY_THREADS_FOR_EACH_CORE: usize = 4;
+
+/// Such a broker fetches no metadata in time, but sends its heartbeats and stays in sync.
+pub(super) fn slow_disk(_: &CaseContext<'_>, _: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    driver.execute([Strike(kill(&follower(driver)?))])?;
+    let needed = driver.wait_for("a partition is at its minimum", |observed| {
+        let leader = observed.quorum.as_ref()?.leader;
+        let partition = observed.partitions.iter().find(|one| one.in_sync.len() == one.minimum)?;
+        partition.in_sync.iter().copied().find(|id| *id != leader)
+    })?;
+    let pod = driver.topology().pod_of(needed).context("the node has no pod")?;
+    driver.execute([impair(pod, Impairment::SlowFsync { millis: 5000 }), Pause(2 * EXPOSURE), Diagnose])
+}
+
+/// Heartbeats and small requests pass.
+pub(super) fn wrong_mtu(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    wait_until_stoppable(system, &driver.leader()?)?;
+    driver.execute([impair(&follower(driver)?, Impairment::SmallMtu { bytes: 1400 }), Pause(EXPOSURE)])?;
+    verify_diagnosis(context, driver)?;
+    driver.execute([Pause(EXPOSURE)])
+}
+
+/// The node responds between its pauses, and a drain asks until it gets a yes.
+pub(super) fn pauses(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    let sick = follower(driver)?;
+    wait_until_stoppable(system, &driver.leader()?)?;
+    driver.execute([impair(&sick, Impairment::Pauses { seconds: 6 }), Pause(2 * EXPOSURE)])?;
+    let from = system.recorder().now();
+    driver.execute([Pause(EXPOSURE)])?;
+    let mut permissions = system.recorder().since(from);
+    permissions.retain(|entry| matches!(&entry.event, Event::StopPermitted(pod) if *pod != sick));
+    context.verify_observed("no healthy node may stop", permissions.is_empty(), format_args!("{permissions:?}"))?;
+    verify_diagnosis(context, driver)?;
+    wait_until_stoppable(system, &sick)
+}
+
+/// A NetworkPolicy that lacks the agents' port keeps two stopping nodes from hearing of each other.
+pub(super) fn rejected_agents(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    wait_until_stoppable(system, "demo-0")?;
+    driver
+        .execute(["demo-0", "demo-1", "demo-2"].map(|pod| impair(pod, Impairment::RejectedPort { port: READ_PORT })))?;
+    let claim = "doctor names the NetworkPolicies";
+    let is_named = wait::poll(REACTION_DEADLINE, claim, || {
+        let doctor = system.doctor()?;
+        Ok(wait::holds(doctor.stdout.contains("NetworkPolicies"), || doctor.output()))
+    });
+    driver.execute(["demo-0", "demo-1"].map(|pod| Begin(Work::Stop(pod.to_owned()))))?;
+    driver.execute([Pause(EXPOSURE)])?;
+    context.verify_that(claim, is_named)
+}
+
+pub(super) fn busy_machine(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    let has_ended = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let _end = EndOnDrop(&has_ended);
+        for _ in 0..BUSY_THREADS_FOR_EACH_CORE * thread::available_parallelism()?.get() {
+            scope.spawn(|| {
+                while !has_ended.load(Ordering::Relaxed) {
+                    spin_loop();
+                }
+            });
+        }
+        for _ in 0..5 {
+            driver.execute([Pause(Duration::from_secs(8))])?;
+            let doctor = system.doctor()?;
+            context.verify_observed("doctor has no critical finding", doctor.code() == 0, doctor.output())?;
+        }
+        driver.execute([Begin(Work::RollingRestart), Heal])
+    })
+}
+
+fn impair(pod: &str, by: Impairment) -> Step {
+    Strike(Fault::Impaired { pod: pod.to_owned(), by })
+}
+
+fn verify_diagnosis(context: &CaseContext<'_>, driver: &mut Driver<'_, '_>) -> Result<()> {
+    driver.execute([Diagnose])?;
+    let scored = score(&driver.history()).pop();
+    let is_hit = scored.as_ref().is_some_and(|scored| scored.is_hit);
+    context.verify_observed("doctor names the impaired node first", is_hit, format_args!("{scored:?}"))
+}
