@@ -14,7 +14,7 @@
   refusal: want <type>:<name>
 - name: larger disks
   set: {/storage: 20Gi}
-  refusal: --cascade=orphan
+  refusal: enlarge
 - name: a second pool
   set: {/pools/1: {name: more, roles: [broker], nodeIds: {first: 2000}, replicas: 2}}
 - name: the removal of that pool

@@ -45,7 +45,10 @@ impl Attempt<'_> {
         let now = self.now.get(&key);
         ensure!(now["metadata"]["uid"] == before["metadata"]["uid"], "{key} was deleted with {pod}");
         let ordinal: u64 = pod[set.len() + 1..].parse()?;
-        ensure!(now["spec"]["replicas"].as_u64() > Some(ordinal), "{key} was scaled down with {pod}");
+        // The chart writes this only if the values ask for a stop.
+        let stopped = text(&now["metadata"]["annotations"]["kraftlet.dev/stopped-replicas"]).parse().ok();
+        let replicas = stopped.or(now["spec"]["replicas"].as_u64());
+        ensure!(replicas > Some(ordinal), "{key} was scaled down with {pod}");
         ensure!(!self.now.get(&format!("PodDisruptionBudget/{set}")).is_null(), "{pod} has lost its disruption budget");
         let mut labels = before["spec"]["template"]["metadata"]["labels"].clone();
         labels["statefulset.kubernetes.io/pod-name"] = json!(pod);
