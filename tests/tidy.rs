@@ -285,6 +285,14 @@ fn only_marked_files_do_io() {
         }
     }
     assert_none(&violations, "a pure file does I/O; pass the value as an argument, or mark the file in its header");
+
+    // A false mark would exempt a verdict.
+    let mut marked = sources();
+    marked.retain(|source| {
+        source.may_do_io() && ["src/quorum/", "src/health/"].iter().any(|name| source.name().starts_with(name))
+    });
+    marked.retain(|source| !source.code().any(|(_, line)| IO_NAMES.iter().any(|name| line.contains(name))));
+    assert_none(&Vec::from_iter(marked.iter().map(Source::name)), "a file does no I/O; remove its mark");
 }
 
 #[test]

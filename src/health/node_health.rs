@@ -1,6 +1,4 @@
 //! The overall health of a node, as `kraftlet status` and the pages show it.
-//!
-//! This file does I/O.
 
 use std::time::SystemTime;
 

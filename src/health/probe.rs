@@ -33,8 +33,6 @@
 //!
 //! The text format is that of the Kubernetes API server (`[+]name ok`). Unlike there, messages of failed checks are
 //! always included: during an incident they may be the only information at hand.
-//!
-//! This file does I/O.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};

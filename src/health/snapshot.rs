@@ -2,8 +2,6 @@
 //!
 //! The sidecar fills it. Probes, metrics, the status page and other agents read it. It contains only plain values, so
 //! its readers do not depend on the renewal code.
-//!
-//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,8 +2,6 @@
 //!
 //! Each condition has a deadline: the time from which it does harm. A lost majority does harm at once. After the
 //! failure of a voter there is a day if another one may still fail, and the time of a restart if not.
-//!
-//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

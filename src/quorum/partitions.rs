@@ -5,8 +5,6 @@
 //! Only a category that can improve by waiting blocks a stop. A partition that
 //! has no more replicas than `min.insync.replicas` (most often a single replica) is affected by every stop, now or
 //! later, so waiting for it would never end.
-//!
-//! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -4,8 +4,6 @@
 //! election may take, so that a failover raises no alarm. After that, the reachability of the controllers decides.
 //! With a leader, the checks are: frequent leader changes, a stalled high watermark, voters that are not caught up. A
 //! healthy quorum becomes degraded only after [`DAMPING`]; it becomes healthy when every voter is caught up.
-//!
-//! This file does I/O.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! Outages and other scenarios: one observation each second, and the expected evaluation of each.
-//!
-//! This file does I/O.
 
 use std::time::Duration;
 

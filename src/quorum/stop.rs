@@ -26,8 +26,6 @@
 //! * Brokers in the same rack do not wait for each other, unless they have a partition in common.
 //!
 //! The caller limits the wait, because a pod can always be deleted.
-//!
-//! This file does I/O.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,8 +1,6 @@
 //! Derives the next step of a recovery from its record and from the reports of the nodes.
 //!
 //! Nothing else is remembered, and each step can be repeated. So a second run continues where the first one stopped.
-//!
-//! This file does I/O.
 
 use std::collections::BTreeSet;
 
