@@ -155,7 +155,7 @@ fn uncertified_host(connection: NodeConnection<'_>, namespace: &str) -> Option<H
         let node = server.first_node(server.pool(&pool.stateful_set)?, namespace)?;
         let is_served = server.listeners_of(&node).any(|listener| listener.name == served.name);
         let calls = [
-            (&used.advertised_host, server.certificate(served).filter(|_| is_served)),
+            (&used.advertised_host, if is_served { server.certificate(served) } else { None }),
             (&client.templates.host, server.agent_certificate()),
         ];
         calls.into_iter().find_map(|(template, certificate)| {

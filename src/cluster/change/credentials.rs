@@ -60,7 +60,7 @@ pub(super) fn principals(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let SettingsUpdate { before, now, .. } = update;
     let mut findings = update.obstacles(|connection| {
         let principal = denied_principal(connection)?;
-        let problem = format!("{}: some nodes would be {principal}, whom others deny", principal_keys(connection)?);
+        let problem = format!("{}: some nodes would be {principal}, which the others deny", principal_keys(connection)?);
         let stages = "1. add the old and the new principal of the nodes to superUsers; 2. make this change; 3. remove \
                       a principal from there only when no node has it";
         Some(needs_stages(&problem, stages))
@@ -86,7 +86,7 @@ pub(super) fn principals(update: SettingsUpdate<'_>) -> Vec<Finding> {
 /// With SASL, the principal is in a JAAS line, which may be in a Secret.
 fn denied_principal(NodeConnection { client, server, used, served }: NodeConnection<'_>) -> Option<String> {
     let served = served.filter(|served| served.security_protocol == used.security_protocol)?;
-    let certificate = client.certificate(used).filter(|_| served.client_auth != ClientAuth::None);
+    let certificate = if served.client_auth == ClientAuth::None { None } else { client.certificate(used) };
     let principal = certificate.map_or_else(|| "User:ANONYMOUS".to_owned(), CertificateConfig::principal);
     (!used.security_protocol.has_sasl() && denies(server, &principal)).then_some(principal)
 }
