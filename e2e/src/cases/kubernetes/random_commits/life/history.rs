@@ -16,6 +16,7 @@ use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, nodes, t
 use crate::cases::kubernetes::random_commits::release::ChartRelease;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::velero;
+use crate::wait;
 
 pub(super) struct LifeHistory<'a, 'b> {
     pub release: ChartRelease<'a, 'b>,
@@ -139,9 +140,13 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
     fn delete(&mut self, objects: &[Value]) -> Result<()> {
         self.checker.forget_keys(objects);
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-        let finished = self.kafka.cluster.kubectl_with(&["delete", "-f", "-"], &list.to_string())?;
+        let finished = self.kafka.cluster.kubectl_with(&["delete", "--wait=false", "-f", "-"], &list.to_string())?;
         self.kafka.context.note(finished.output());
-        Ok(())
+        // Only claims have a finalizer. kubectl can wait without end for one that its StatefulSet has created again.
+        wait::until("no claim is being deleted", || {
+            let times = self.kafka.kubectl(&["get", "pvc", "-o", "jsonpath={.items[*].metadata.deletionTimestamp}"])?;
+            wait::holds(times.trim().is_empty(), || times)
+        })
     }
 
     fn delete_namespace(&mut self, with_cas: bool) -> Result<()> {
