@@ -71,6 +71,18 @@ fn is_lasting(failure: &FailedHandshakes, now: SystemTime) -> bool {
     !is_noise && now.duration_since(failure.last_failed_at).unwrap_or_default() <= RECENT
 }
 
+/// Nothing shows what was revoked after the backup, so a person has to compare the list.
+pub(crate) fn recent_restore(restored_at: Timestamp, now: Timestamp) -> Option<DoctorFinding> {
+    if now.duration_since(restored_at) > SignedDuration::from_hours(24) {
+        return None;
+    }
+    let cause = format!(
+        "the cluster was restored at {restored_at}, and has only the revocations of its backup; revoke again what \
+         `kubectl kraftlet revoke --list` lacks"
+    );
+    Some(CheckedObject::new(DoctorArea::Agent, "revocations").warning(Reason::RevocationsMayBeMissing, cause))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -97,16 +109,4 @@ mod tests {
         assert_eq!(evidence(601), [""; 0]);
         assert_eq!(evidence(360 * DAY), ["User:CN=shop, serial 1a: 2028-01-15T08:00:00Z"]);
     }
-}
-
-/// Nothing shows what was revoked after the backup, so a person has to compare the list.
-pub(crate) fn recent_restore(restored_at: Timestamp, now: Timestamp) -> Option<DoctorFinding> {
-    if now.duration_since(restored_at) > SignedDuration::from_hours(24) {
-        return None;
-    }
-    let cause = format!(
-        "the cluster was restored at {restored_at}, and has only the revocations of its backup; revoke again what \
-         `kubectl kraftlet revoke --list` lacks"
-    );
-    Some(CheckedObject::new(DoctorArea::Agent, "revocations").warning(Reason::RevocationsMayBeMissing, cause))
 }
