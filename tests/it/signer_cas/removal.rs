@@ -4,6 +4,7 @@ use crate::signer_cas::{SECRET, published, running_cluster, wait_until_none_is_l
 use crate::support::fake_kubectl_proxy::FakeCluster;
 use crate::support::plugin::{PROXY_SCRIPT, run_plugin};
 use crate::support::signer_bench::{BUNDLE, CONFIG_MAP, POD};
+use crate::support::wait::wait_for;
 
 #[test]
 fn removed_ca_does_not_return_for_the_same_name() {
@@ -17,6 +18,8 @@ fn removed_ca_does_not_return_for_the_same_name() {
     wait_until_none_is_lost(&bench);
     assert_eq!([SECRET, BUNDLE].map(|path| bench.objects.get(path)), [None, None]);
     installed.into_iter().for_each(|(path, object)| bench.objects.put(path, object));
-    assert_ne!(bench.fetch().unwrap().anchors()[0].fingerprint(), first.anchors()[0].fingerprint());
+    // The signer learns of the deletion by its watch.
+    let removed = first.anchors()[0].fingerprint();
+    wait_for("a new CA", || (bench.fetch().unwrap().anchors()[0].fingerprint() != removed).then_some(()));
     assert!(!published(&bench).contains(&anchors));
 }
