@@ -84,7 +84,7 @@ const MAX_CATCH_UP_TIME: Duration = Duration::from_mins(5);
 impl StopInputs<'_> {
     /// The blockers are sorted: the quorum, its partitions, its peers. The caller adds when the node was released.
     pub fn evaluate(&self) -> StopDecision {
-        let partitions = self.evaluator.partitions.as_ref().filter(|_| self.may_serve());
+        let partitions = if self.may_serve() { self.evaluator.partitions.as_ref() } else { None };
         let observed_at = self.evaluator.history.timeline.observed_at;
         let mut removal_blockers = removal::blockers(self.evaluator, |at| self.is_fresh(at));
         // A voter of a static quorum keeps its vote until after its removal.

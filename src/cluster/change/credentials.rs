@@ -60,7 +60,8 @@ pub(super) fn principals(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let SettingsUpdate { before, now, .. } = update;
     let mut findings = update.obstacles(|connection| {
         let principal = denied_principal(connection)?;
-        let problem = format!("{}: some nodes would be {principal}, which the others deny", principal_keys(connection)?);
+        let problem =
+            format!("{}: some nodes would be {principal}, which the others deny", principal_keys(connection)?);
         let stages = "1. add the old and the new principal of the nodes to superUsers; 2. make this change; 3. remove \
                       a principal from there only when no node has it";
         Some(needs_stages(&problem, stages))
