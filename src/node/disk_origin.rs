@@ -40,7 +40,7 @@ impl DiskOrigin {
         let present = Self::present(inputs)?;
         let is_needed = match Self::read(metadata_log_dir, &inputs.cluster_id) {
             Some(noted) => noted != present,
-            None => present.has_signer_ca || inputs.cluster.quorum != QuorumVoters::Static,
+            None => present.has_signer_ca || has_other_voters_in(&format!("{}-copy", present.namespace), inputs),
         };
         if !is_needed {
             return None;
@@ -58,17 +58,7 @@ impl DiskOrigin {
     /// Whether the metadata log leads to the controllers of another namespace. A dynamic quorum has the addresses of its
     /// voters there, and only a leader can change them.
     pub fn has_foreign_voters(&self, inputs: &NodeInputs) -> bool {
-        let cluster = &inputs.cluster;
-        let Some(listener) = cluster.controller_listener() else { return false };
-        let present = cluster.nodes(inputs.node.namespace.as_deref());
-        if cluster.quorum == QuorumVoters::Static || present.len() == 1 {
-            return false;
-        }
-        present.into_iter().filter(|node| node.pool.roles.is_controller()).any(|mut node| {
-            let address = cluster.address(&node, listener).ok();
-            node.namespace = Some(self.namespace.clone());
-            cluster.address(&node, listener).ok() != address
-        })
+        has_other_voters_in(&self.namespace, inputs)
     }
 
     /// `None` outside Kubernetes.
@@ -82,4 +72,18 @@ impl DiskOrigin {
             has_signer_ca: certificates.iter().any(|one| matches!(one.source, ConfiguredSource::Signer(_))),
         })
     }
+}
+
+fn has_other_voters_in(namespace: &str, inputs: &NodeInputs) -> bool {
+    let cluster = &inputs.cluster;
+    let Some(listener) = cluster.controller_listener() else { return false };
+    let present = cluster.nodes(inputs.node.namespace.as_deref());
+    if cluster.quorum == QuorumVoters::Static || present.len() == 1 {
+        return false;
+    }
+    present.into_iter().filter(|node| node.pool.roles.is_controller()).any(|mut node| {
+        let address = cluster.address(&node, listener).ok();
+        node.namespace = Some(namespace.to_owned());
+        cluster.address(&node, listener).ok() != address
+    })
 }
