@@ -406,6 +406,7 @@ mod tests {
             "kraftlet_restart_pending 1.0",
             r#"kraftlet_log_dir_free_bytes{log_dir="/var/lib/kafka/data"} 32212254720.0"#,
             r#"kraftlet_log_dir_size_bytes{log_dir="/var/lib/kafka/data"} 107374182400.0"#,
+            "kraftlet_peers_failing 0.0",
             r#"kraftlet_conditions{reason="RestartNeeded"} 1.0"#,
             r#"kraftlet_condition_deadline_timestamp_seconds{reason="RestartNeeded"} 1800000110.0"#,
         ];
