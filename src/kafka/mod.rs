@@ -27,6 +27,7 @@ pub(crate) use formats::properties::MAX_BYTES as MAX_PROPERTIES_BYTES;
 pub use formats::properties::{parse_properties, render_property};
 pub use formats::record_batch::{BatchKind, PREFIX_BYTES, Record, RecordBatch, first_records};
 pub use node_id::NodeId;
+pub use protocol::acls::{Acl, AclOperation, AclResource, AclResourceType};
 pub use protocol::config_batches::{ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, decode_config_values};
 pub use protocol::config_requests::{ConfigResource, ConfigSource, ConfigSynonym, ConfigUpdate};
 pub use protocol::configs::{

@@ -20,6 +20,7 @@ use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::access::KafkaPrincipal;
+use crate::kafka::protocol::acls::{Acl, AclResource};
 use crate::kafka::protocol::config_batches::ConfigValues;
 use crate::kafka::protocol::config_requests::{ConfigResource, ConfigUpdate, Synonyms, encode_alter, encode_describe};
 use crate::kafka::protocol::connection_error::ConnectionError;
@@ -41,7 +42,7 @@ use crate::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
 use crate::kafka::protocol::topics::{TopicCursor, TopicDescription, TopicPage, TopicReference};
 use crate::kafka::protocol::update_features::{decode_update_features, encode_update_features};
 use crate::kafka::protocol::{
-    config_batches, configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics,
+    acls, config_batches, configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics,
 };
 use crate::kafka::scram::ScramClientFirst;
 use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
@@ -415,6 +416,31 @@ impl KafkaConnection {
         let api = self.require_common_version(KafkaApi::UPDATE_FEATURES).await?;
         let request = encode_update_features(levels, validate_only);
         self.send_request(api, request, |reader| decode_update_features(reader, api.version)).await
+    }
+
+    /// Passes the ACLs of one resource, or of all, to `take`.
+    pub async fn read_acls(
+        &mut self,
+        resource: Option<AclResource<'_>>,
+        take: impl FnMut(Acl<'_>),
+    ) -> Result<(), ConnectionError> {
+        let api = self.require_common_version(KafkaApi::DESCRIBE_ACLS).await?;
+        let request = acls::encode_describe_acls(resource);
+        self.send_request(api, request, |reader| acls::decode_describe_acls(reader, take)).await
+    }
+
+    pub async fn create_acls(&mut self, acls: &[Acl<'_>]) -> Result<(), ConnectionError> {
+        for batch in acls.chunks(acls::CREATIONS_PER_REQUEST) {
+            self.send_request(KafkaApi::CREATE_ACLS, acls::encode_acls(batch), acls::decode_create_acls).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn delete_acls(&mut self, acls: &[Acl<'_>]) -> Result<(), ConnectionError> {
+        for batch in acls.chunks(acls::DELETIONS_PER_REQUEST) {
+            self.send_request(KafkaApi::DELETE_ACLS, acls::encode_acls(batch), acls::decode_delete_acls).await?;
+        }
+        Ok(())
     }
 
     async fn require_common_version(&mut self, api: KafkaApi) -> Result<KafkaApi, ConnectionError> {

@@ -19,6 +19,7 @@ pub(super) mod reassignments;
 pub(super) mod describe_log_dirs;
 pub(super) mod elect_leaders;
 pub(super) mod registrations;
+pub(super) mod acls;
 pub(super) mod sasl;
 pub(super) mod endpoint;
 pub(super) mod access;

@@ -132,6 +132,7 @@ impl fmt::Display for ErrorCode {
             41 => "NOT_CONTROLLER",
             42 => "INVALID_REQUEST",
             44 => "POLICY_VIOLATION",
+            54 => "SECURITY_DISABLED",
             58 => "SASL_AUTHENTICATION_FAILED",
             95 => "INVALID_UPDATE_VERSION",
             102 => "BROKER_ID_NOT_REGISTERED",
@@ -155,6 +156,10 @@ impl KafkaApi {
     pub const FETCH: Self = Self { name: "Fetch", key: 1, oldest: 13, version: 13, acl: Some("ClusterAction") };
     pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12, acl: Some("Describe") };
     pub const CREATE_TOPICS: Self = Self { name: "CreateTopics", key: 19, oldest: 7, version: 7, acl: Some("Create") };
+    pub const DESCRIBE_ACLS: Self =
+        Self { name: "DescribeAcls", key: 29, oldest: 3, version: 3, acl: Some("Describe") };
+    pub const CREATE_ACLS: Self = Self { name: "CreateAcls", key: 30, oldest: 3, version: 3, acl: Some("Alter") };
+    pub const DELETE_ACLS: Self = Self { name: "DeleteAcls", key: 31, oldest: 3, version: 3, acl: Some("Alter") };
     pub const DESCRIBE_CONFIGS: Self =
         Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4, acl: Some("DescribeConfigs") };
     pub const DESCRIBE_LOG_DIRS: Self =
@@ -200,7 +205,7 @@ impl KafkaApi {
     }
 
     pub fn max_response_bytes(self) -> usize {
-        let unpaged = [Self::FETCH.key, Self::METADATA.key, Self::DESCRIBE_LOG_DIRS.key];
+        let unpaged = [Self::FETCH.key, Self::METADATA.key, Self::DESCRIBE_LOG_DIRS.key, Self::DESCRIBE_ACLS.key];
         if unpaged.contains(&self.key) { MAX_UNPAGED_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES }
     }
 
