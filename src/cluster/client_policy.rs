@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::certificate::{CertificateConfig, parse_lifetime};
-use crate::cluster::client_settings::{AllowedClient, ClientSettings};
+use crate::cluster::client_settings::{ANY_ACCOUNT, AllowedClient, ClientFinding, ClientSettings, default_name};
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::{ClientAuth, SecurityProtocol};
 use crate::cluster::source::ConfiguredSource;
@@ -16,44 +16,47 @@ use crate::pki::MAX_COMMON_NAME;
 #[derive(Debug, Clone)]
 pub struct ClientPolicy {
     pub listener: Listener,
-    pub lifetime: Duration,
-    /// The common name of each entry that has one, by namespace and service account.
-    allowed: BTreeMap<(String, String), Option<String>>,
+    lifetime: Duration,
+    /// By namespace and service account.
+    allowed: BTreeMap<(String, String), AllowedAccount>,
     /// The names of nodes and super users, in lower case.
     reserved_names: BTreeSet<String>,
 }
 
-/// The keys and indexes below `clients`, and a message.
-pub(crate) type ClientFinding = (Vec<String>, String);
-
-const ANY_ACCOUNT: &str = "*";
+/// What an entry sets in place of the defaults.
+#[derive(Debug, Clone)]
+struct AllowedAccount {
+    common_name: Option<String>,
+    lifetime: Option<Duration>,
+}
 
 impl ClientPolicy {
+    /// `None` if no entry has pods, and no listener would accept them.
     pub(crate) fn new(
         settings: &ClientSettings,
         listeners: &[Listener],
         certificates: &BTreeMap<String, CertificateConfig>,
         super_users: &[String],
-    ) -> Result<Self, Vec<ClientFinding>> {
+    ) -> Result<Option<Self>, Vec<ClientFinding>> {
         let mut findings = Vec::new();
         let reserved_names = reserved_names(certificates, super_users);
         let mut allowed = BTreeMap::new();
         for (index, entry) in settings.allow.iter().enumerate() {
-            let path = vec!["allow".to_owned(), index.to_string()];
-            let account = (entry.namespace.clone(), entry.service_account.clone());
-            if let Err(message) = check_entry(entry, &reserved_names) {
-                findings.push((path, message));
-            } else if allowed.insert(account, entry.common_name.clone()).is_some() {
-                findings.push((path, format!("{}/{} is listed twice", entry.namespace, entry.service_account)));
+            if let Err(message) = add_entry(entry, &reserved_names, &mut allowed) {
+                findings.push((vec!["allow".to_owned(), index.to_string()], message));
             }
         }
         let mut add = |key: &str, message| findings.push((vec![key.to_owned()], message));
         let lifetime = parse_lifetime(&settings.lifetime).map_err(|message| add("lifetime", message));
         let listener = choose_listener(settings.listener.as_deref(), listeners, certificates);
-        let listener = listener.map_err(|message| add("listener", message));
-        match (listener, lifetime) {
-            (Ok(listener), Ok(lifetime)) if findings.is_empty() => {
-                Ok(Self { listener: listener.clone(), lifetime, allowed, reserved_names })
+        if let Err(message) = &listener
+            && (settings.listener.is_some() || !allowed.is_empty())
+        {
+            add("listener", message.clone());
+        }
+        match lifetime {
+            Ok(lifetime) if findings.is_empty() => {
+                Ok(listener.ok().map(|listener| Self { listener: listener.clone(), lifetime, allowed, reserved_names }))
             }
             _ => Err(findings),
         }
@@ -61,36 +64,49 @@ impl ClientPolicy {
 
     /// The common name for the pods of a service account; `None` if they get no certificate.
     pub fn common_name(&self, namespace: &str, service_account: &str) -> Result<Option<String>, ReportedError> {
-        let entry = |account: &str| self.allowed.get(&(namespace.to_owned(), account.to_owned()));
-        let Some(configured) = entry(service_account).or_else(|| entry(ANY_ACCOUNT)) else { return Ok(None) };
-        let name = configured.clone().unwrap_or_else(|| default_name(namespace, service_account));
+        let Some(entry) = self.matching_entry(namespace, service_account) else { return Ok(None) };
+        let name = entry.common_name.clone().unwrap_or_else(|| default_name(namespace, service_account));
         check_name(&name, &self.reserved_names)
             .map_err(|message| ReportedError::new(Reason::ClientNameNotPermitted, message))?;
-        let is_from_wildcard = configured.is_none() && entry(service_account).is_none();
-        if is_from_wildcard && self.allowed.values().flatten().any(|other| other.eq_ignore_ascii_case(&name)) {
+        let is_from_wildcard = entry.common_name.is_none() && self.entry(namespace, service_account).is_none();
+        let mut configured = self.allowed.values().filter_map(|other| other.common_name.as_ref());
+        if is_from_wildcard && configured.any(|other| other.eq_ignore_ascii_case(&name)) {
             let message = format!("common name {name:?} is the commonName of another entry; want another commonName");
             return Err(ReportedError::new(Reason::ClientNameNotPermitted, message));
         }
         Ok(Some(name))
     }
 
-    /// Whether the pods of some service account get this common name.
-    pub fn has_name(&self, name: &str) -> bool {
+    pub fn lifetime(&self, namespace: &str, service_account: &str) -> Duration {
+        self.matching_entry(namespace, service_account).and_then(|entry| entry.lifetime).unwrap_or(self.lifetime)
+    }
+
+    /// The longest lifetime with which pods get this common name; `None` if no pod gets it.
+    pub fn lifetime_of_name(&self, name: &str) -> Option<Duration> {
         let (namespace, account) = name.split_once('.').unwrap_or_default();
         let is_default = self.common_name(namespace, account).is_ok_and(|found| found.as_deref() == Some(name));
-        is_default || self.allowed.values().flatten().any(|configured| configured == name)
+        let named = self.allowed.values().filter(|entry| entry.common_name.as_deref() == Some(name));
+        let lifetimes = named.map(|entry| entry.lifetime.unwrap_or(self.lifetime));
+        lifetimes.chain(is_default.then(|| self.lifetime(namespace, account))).max()
+    }
+
+    /// Whether the pods of some service account get this common name.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.lifetime_of_name(name).is_some()
     }
 
     /// The namespaces that have an entry.
     pub fn namespaces(&self) -> BTreeSet<&str> {
         self.allowed.keys().map(|(namespace, _)| namespace.as_str()).collect()
     }
-}
 
-/// A namespace has no dot, so no two service accounts have the same name. The names of `kubectl kraftlet client` have
-/// no dot at all.
-fn default_name(namespace: &str, service_account: &str) -> String {
-    format!("{namespace}.{service_account}")
+    fn matching_entry(&self, namespace: &str, service_account: &str) -> Option<&AllowedAccount> {
+        self.entry(namespace, service_account).or_else(|| self.entry(namespace, ANY_ACCOUNT))
+    }
+
+    fn entry(&self, namespace: &str, service_account: &str) -> Option<&AllowedAccount> {
+        self.allowed.get(&(namespace.to_owned(), service_account.to_owned()))
+    }
 }
 
 /// A super user such as `User:admin` counts too, because `ssl.principal.mapping.rules` often remove `CN=`.
@@ -102,21 +118,40 @@ fn reserved_names(certificates: &BTreeMap<String, CertificateConfig>, super_user
     of_nodes.chain(of_super_users).collect()
 }
 
-fn check_entry(entry: &AllowedClient, reserved_names: &BTreeSet<String>) -> Result<(), String> {
-    let AllowedClient { namespace, service_account, common_name } = entry;
+fn add_entry(
+    entry: &AllowedClient,
+    reserved_names: &BTreeSet<String>,
+    allowed: &mut BTreeMap<(String, String), AllowedAccount>,
+) -> Result<(), String> {
+    let (Some(namespace), Some(account)) = (&entry.namespace, &entry.service_account) else {
+        return check_entry_without_pods(entry);
+    };
     if namespace.contains('.') || !is_dns_name(namespace) {
         return Err(format!("namespace {namespace:?}; want the name of one namespace"));
     }
-    let is_for_any = service_account == ANY_ACCOUNT;
-    if !is_for_any && !is_dns_name(service_account) {
-        return Err(format!("serviceAccount {service_account:?}; want the name of a service account, or \"*\""));
+    if account != ANY_ACCOUNT && !is_dns_name(account) {
+        return Err(format!("serviceAccount {account:?}; want the name of a service account, or \"*\""));
     }
-    match common_name {
-        Some(name) => check_name(name, reserved_names),
-        // The name is checked when a pod requests it.
-        None if is_for_any => Ok(()),
-        None => check_name(&default_name(namespace, service_account), reserved_names),
+    // Other names are checked when a pod requests them.
+    if let Some(name) = entry.fixed_common_name() {
+        check_name(&name, reserved_names)?;
     }
+    let lifetime = entry.lifetime.as_deref().map(parse_lifetime).transpose()?;
+    let values = AllowedAccount { common_name: entry.common_name.clone(), lifetime };
+    match allowed.insert((namespace.clone(), account.clone()), values) {
+        Some(_) => Err(format!("{namespace}/{account} is listed twice")),
+        None => Ok(()),
+    }
+}
+
+fn check_entry_without_pods(entry: &AllowedClient) -> Result<(), String> {
+    if entry.namespace.is_some() || entry.service_account.is_some() || entry.principal.is_none() {
+        return Err("the entry is incomplete; want both namespace and serviceAccount, or only a principal".to_owned());
+    }
+    if entry.common_name.is_some() || entry.lifetime.is_some() {
+        return Err("an entry without pods gets no certificate; want no commonName and no lifetime".to_owned());
+    }
+    Ok(())
 }
 
 /// Mapping rules can change the case of a name and cut it at a dot, so each part is compared too.

@@ -6,11 +6,11 @@ use serde::Deserialize;
 /// More than the applications of one cluster. A namespace with many of them needs only one entry.
 const MAX_ALLOWED: usize = 1000;
 
-/// The pods of applications that get a certificate from the signer.
+/// The applications: which pods get a certificate from the signer, and what they may do.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct ClientSettings {
-    /// The service accounts whose pods get a certificate. All others are refused.
+    /// The applications. The pods of other service accounts get no certificate.
     #[schemars(extend("maxItems" = MAX_ALLOWED))]
     pub allow: Vec<AllowedClient>,
     /// The lifetime of a client's certificate. It is renewed before two thirds of this time have passed.
@@ -22,18 +22,60 @@ pub(crate) struct ClientSettings {
     pub listener: Option<String>,
 }
 
-/// A service account whose pods get a certificate.
+/// A service account whose pods get a certificate, or a principal without pods; and its rights.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct AllowedClient {
     /// The namespace of the pods.
-    pub namespace: String,
+    #[serde(default)]
+    pub namespace: Option<String>,
     /// Their service account, or "*" for those of the namespace that have no entry of their own.
-    pub service_account: String,
+    #[serde(default)]
+    pub service_account: Option<String>,
     /// The common name of their certificates; by default `<namespace>.<serviceAccount>`. The principal is `User:CN=`
     /// and this name. It cannot be that of a node or of a super user.
     #[serde(default)]
     pub common_name: Option<String>,
+    /// The lifetime of their certificates, in place of `clients.lifetime`. The signer shortens one above its
+    /// --max-client-lifetime.
+    #[serde(default)]
+    pub lifetime: Option<String>,
+    /// The principal that gets the rights, such as `User:billing`. An entry without `namespace` and `serviceAccount`
+    /// needs it, and so does one whose subject Kafka maps to another name.
+    #[serde(default)]
+    pub principal: Option<String>,
+    /// The topics that it may create and write to. In all four lists, a name that ends with `*` is a prefix.
+    #[serde(default)]
+    pub produce: Vec<String>,
+    /// The topics that it may read.
+    #[serde(default)]
+    pub consume: Vec<String>,
+    /// The consumer groups that it may join.
+    #[serde(default)]
+    pub groups: Vec<String>,
+    /// The transactional ids that it may use.
+    #[serde(default)]
+    pub transactional_ids: Vec<String>,
+}
+
+/// The keys and indexes below `clients`, and a message.
+pub(crate) type ClientFinding = (Vec<String>, String);
+
+pub(crate) const ANY_ACCOUNT: &str = "*";
+
+impl AllowedClient {
+    /// `None` if the entry has no pods, or if each service account has its own name.
+    pub(crate) fn fixed_common_name(&self) -> Option<String> {
+        let namespace = self.namespace.as_ref()?;
+        let account = self.service_account.as_ref()?;
+        self.common_name.clone().or_else(|| (account != ANY_ACCOUNT).then(|| default_name(namespace, account)))
+    }
+}
+
+/// A namespace has no dot, so no two service accounts have the same name. The names of `kubectl kraftlet client` have
+/// no dot at all.
+pub(crate) fn default_name(namespace: &str, service_account: &str) -> String {
+    format!("{namespace}.{service_account}")
 }
 
 /// A stolen key is useless after a day, and the signer may be unavailable for eight hours.

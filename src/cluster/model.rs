@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
+use crate::cluster::client_rights::ClientRights;
 use crate::cluster::identity::{ClusterIdentity, IDENTITY_KEY};
 use crate::cluster::listener::Listener;
 use crate::cluster::pool::Pool;
@@ -41,6 +43,7 @@ pub struct Cluster {
     pub certificates: BTreeMap<String, CertificateConfig>,
     /// `None` if no pod of an application gets a certificate.
     pub clients: Option<ClientPolicy>,
+    pub rights: Arc<ClientRights>,
     pub templates: Templates,
     /// If set, it replaces the namespace of the pod.
     pub namespace: Option<String>,

@@ -38,6 +38,7 @@ pub fn node_properties(
     unseen: UnseenInputs,
 ) -> Result<CheckedProperties, TemplateError> {
     let (node, version) = (context.node, cluster.kafka_version);
+    let rights_warning = security_rules::rights_warning(cluster, &user_lines);
     let properties = merged_properties(cluster, context, user_lines)?;
     let mut check = PropertyCheck::new(cluster, node.pool.roles, &properties, unseen);
     let mut violations = kafka_rules::rule_violations(&properties.lines, node.pool.roles, version);
@@ -52,6 +53,7 @@ pub fn node_properties(
     security_rules::check_authorizer(&mut check);
     topology_rules::check_replication(&mut check);
     let mut findings = check.findings;
+    findings.extend(rights_warning);
     let violations = principal_mapping::mapping_violations(cluster, node, &properties.lines);
     findings.extend(violations.iter().map(|message| property_refusal(message)));
     findings.extend(topology_rules::settings_findings(cluster, node.namespace.as_deref()));

@@ -84,7 +84,7 @@ pub(crate) struct ClusterSettings {
     #[serde(default)]
     #[schemars(extend("maxProperties" = MAX_ENTRIES))]
     pub certificates: BTreeMap<String, CertificateSettings>,
-    /// The pods of applications that get a certificate from the signer; by default none.
+    /// The applications that get a certificate from the signer, or rights in Kafka; by default none.
     #[serde(default)]
     pub clients: Option<ClientSettings>,
     /// How Kafka authorizes clients.

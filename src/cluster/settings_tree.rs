@@ -10,9 +10,9 @@ use crate::cluster::finding::SettingsFinding;
 /// Settings have up to 10 KiB. The webhook and the signer parse those of all clusters with at least 64 MiB of memory each.
 const MAX_BYTES: usize = 256 * 1024;
 
-/// Four maps with a thousand properties each have half as many values. The longest useful scalar has a few PEM
+/// A thousand applications with one right of each kind have 17,000 values. The longest useful scalar has a few PEM
 /// certificates, and it may be copied for each listener.
-const LIMITS: YamlLimits = YamlLimits { depth: 32, values: 16_384, scalar_bytes: 32 * 1024 };
+const LIMITS: YamlLimits = YamlLimits { depth: 32, values: 20_480, scalar_bytes: 32 * 1024 };
 
 /// The tree of `bytes`, or the first syntax error.
 pub fn parse_settings_tree(bytes: &[u8]) -> Result<YamlNode, SettingsFinding> {
@@ -61,8 +61,8 @@ mod tests {
         assert_eq!(finding(b"a: 1\n---\nb: 2"), "3:1 a second YAML document begins here; want one");
         assert!(finding("- ".repeat(100).as_bytes()).contains("nested deeper than 32 levels"));
         assert!(finding(&vec![b'a'; 5_000_000]).contains("the settings are 5000000 bytes; want at most 262144"));
-        assert!(finding(&b"- 1\n".repeat(60_000)).ends_with(" more than 16384 keys, values and comments; want fewer"));
-        assert!(finding(&b"#\n".repeat(60_000)).ends_with(" more than 16384 keys, values and comments; want fewer"));
+        assert!(finding(&b"- 1\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments; want fewer"));
+        assert!(finding(&b"#\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments; want fewer"));
         let long = [&b"a: "[..], &[b'x'; 40_000]].concat();
         assert_eq!(finding(&long), "1:4 a value of 40000 bytes; want at most 32768");
         assert!(finding(b"a: [1").starts_with("1:4 not YAML: unclosed bracket"), "{}", finding(b"a: [1"));

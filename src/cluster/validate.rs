@@ -7,6 +7,8 @@ use std::str::FromStr;
 use crate::base::yaml::YamlNode;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
+use crate::cluster::client_rights::ClientRights;
+use crate::cluster::client_settings::ClientFinding;
 use crate::cluster::finding::{EntryFindings, MAX_FINDINGS, SettingsFinding};
 use crate::cluster::listener::Listener;
 use crate::cluster::model::{Cluster, QuorumVoters, Templates};
@@ -34,6 +36,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
     validator.check_names();
     let certificates = validator.certificates();
     let clients = validator.clients(&listeners, &certificates);
+    let rights = validator.rights().unwrap_or_default();
     validator.check_agent();
     validator.check_scram_users(versions.map(|(_, metadata)| metadata));
     validator.check_properties();
@@ -51,6 +54,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
             listeners,
             certificates,
             clients,
+            rights: rights.into(),
             templates,
             name: settings.name,
             namespace: settings.namespace,
@@ -344,11 +348,18 @@ impl SettingsValidator<'_> {
     ) -> Option<ClientPolicy> {
         let policy =
             ClientPolicy::new(self.settings.clients.as_ref()?, listeners, certificates, &self.settings.super_users);
-        for (keys, message) in policy.as_ref().err().into_iter().flatten() {
+        policy.map_err(|findings| self.add_client_findings(findings)).ok()?
+    }
+
+    fn rights(&mut self) -> Option<ClientRights> {
+        ClientRights::new(self.settings.clients.as_ref()?).map_err(|findings| self.add_client_findings(findings)).ok()
+    }
+
+    fn add_client_findings(&mut self, findings: Vec<ClientFinding>) {
+        for (keys, message) in findings {
             let path: Vec<&str> = ["clients"].into_iter().chain(keys.iter().map(String::as_str)).collect();
             self.add_finding(&path, message);
         }
-        policy.ok()
     }
 
     fn check_agent(&mut self) {

@@ -97,7 +97,7 @@ pub(crate) fn permit(
         ca: CaOwner::Cluster { namespace: namespace.to_owned(), cluster: cluster.name.clone() },
         cluster_id: cluster.cluster_id.clone(),
         common_name,
-        lifetime: policy.lifetime,
+        lifetime: policy.lifetime(&claim.namespace, &claim.service_account),
         bootstrap_servers: bootstrap_servers(cluster, namespace, &policy.listener)?,
     })
 }

@@ -53,6 +53,9 @@ const MIN_CACHED_BYTES: usize = 16 * 1024;
 /// reviews of other namespaces would wait.
 const BYTES_PER_READ: usize = 128 * 1024;
 
+/// Settings with a thousand applications must leave their namespace enough reads for the other reviews of a commit.
+const MAX_EXTRA_READS: usize = 8;
+
 /// A limit that keeps count of 4096 callers or namespaces.
 pub(crate) fn caller_limit(burst: u32, every_ms: u64) -> RateLimiter {
     RateLimiter::new(TokenBucketRate { burst, every: Duration::from_millis(every_ms) }, 4096)
@@ -150,7 +153,7 @@ impl SettingsReader {
         let [_, per_namespace] = &mut *lock(&self.read_limits);
         let key = format!("{from} {namespace}");
         let now = steady_now();
-        let _ = (0..bytes / BYTES_PER_READ).try_for_each(|_| per_namespace.acquire(&key, now));
+        let _ = (0..MAX_EXTRA_READS.min(bytes / BYTES_PER_READ)).try_for_each(|_| per_namespace.acquire(&key, now));
     }
 
     fn cached_settings(&self, key: &(String, String)) -> Option<SettingsResult> {

@@ -367,7 +367,7 @@ fn unsafe_or_unusable_client_settings_are_refused() {
         (named("a,CN=b"), "want a commonName of 1 to 64"),
         ("allow: [{namespace: '*', serviceAccount: web}]".to_owned(), "want the name of one namespace"),
         ("allow: [{namespace: shop, serviceAccount: 'web-*'}]".to_owned(), "want the name of a service account"),
-        ("allow: [{namespace: shop}]".to_owned(), "`serviceAccount` is missing"),
+        ("allow: [{namespace: shop}]".to_owned(), "want both namespace and serviceAccount"),
         ("allow: [{namespace: a, serviceAccount: b}, {namespace: a, serviceAccount: b}]".to_owned(), "listed twice"),
         ("allow: [], lifetime: 5s".to_owned(), "want 1m to 3650d"),
         ("allow: [], listener: INTERNAL".to_owned(), "no listener called INTERNAL is for clients"),

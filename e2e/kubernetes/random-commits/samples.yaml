@@ -115,6 +115,11 @@ iterations: [8192]
 superUsers: [["User:CN=admin"], [CN=admin]]
 allow[]: [{namespace: shop, serviceAccount: audit}]
 allow[].namespace: [billing]
+principal: ["User:billing", billing]
+produce: [[orders], ["orders-*", "a b"]]
+consume: [["*"]]
+groups: [[shop]]
+transactionalIds: [["shop-*"]]
 allow[].serviceAccount: ["*"]
 
 # Other settings

@@ -103,4 +103,15 @@ macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     ///
     /// Run `kubectl kraftlet revoke --restore`. The mounts follow within two minutes.
     RevocationsNotStored,
+
+    /// The agent of the leader has granted or withdrawn rights of `clients.allow`.
+    ///
+    /// Nothing.
+    RightsChanged,
+
+    /// Kafka's ACLs do not match the rights in `clients.allow`, or would have no effect. The message has the cause.
+    ///
+    /// Wait two minutes after a change. If it lasts, follow the message, and check that the controllers have the present
+    /// settings and that their agents run.
+    RightsNotInForce,
 }}}

@@ -37,7 +37,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["clients"],
         kind: ChangeKind::AtOnce,
-        note: "The signer applies it to the next request.",
+        note: "The signer applies it to the next request. The ACLs follow when the mounts of the controllers have it.",
         check: None,
     },
     ChangeRule {

@@ -160,8 +160,8 @@ impl ClientEvidence {
     fn is_of_sidecar(&self, certificate: &PresentedCertificate) -> bool {
         let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
         let name = certificate.subject.as_str().strip_prefix("CN=").unwrap_or_default();
-        let fits = |policy: &ClientPolicy| policy.has_name(name) && lifetime <= policy.lifetime + MAX_BACKDATED_BY;
-        self.pod_with(certificate).is_some() || self.policy.as_ref().is_some_and(fits)
+        let configured = self.policy.as_ref().and_then(|policy| policy.lifetime_of_name(name));
+        self.pod_with(certificate).is_some() || configured.is_some_and(|longest| lifetime <= longest + MAX_BACKDATED_BY)
     }
 
     fn pod_with(&self, certificate: &PresentedCertificate) -> Option<(&str, &ClientSidecarStatus)> {
