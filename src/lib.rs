@@ -69,7 +69,7 @@
 //! | [`operations::membership`] | the changes that make voters, brokers and features match the settings |
 //! | [`operations::replacement`] | the replacement of a lost machine or disk |
 //! | [`operations::recovery`] | the recovery of a lost quorum |
-//! | [`operations::access`] | the revocation of certificates, and the commands about clients |
+//! | [`operations::access`] | the rights of applications, the revocation of certificates, and the commands about clients |
 //!
 //! | programs | content |
 //! |---|---|

@@ -16,7 +16,7 @@ use crate::agent::certificate_stores::CertificateStores;
 use crate::agent::snapshot_publisher::SnapshotPublisher;
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError};
-use crate::cluster::{ClientAuth, ReloadSetting, ScaleDownPolicy, ScaleDownRequest};
+use crate::cluster::{ClientAuth, ClientRights, ReloadSetting, ScaleDownPolicy, ScaleDownRequest};
 use crate::health::Watchdog;
 use crate::kafka::{Endpoint, EndpointTls, KafkaVersion, NodeId};
 use crate::node::{NodeInputs, QuorumClientConfig, peer_tls_client};
@@ -61,6 +61,8 @@ pub(crate) struct NodeState {
     pub scale_down: watch::Sender<Option<ScaleDownRequest>>,
     /// From the settings loop for the HTTP server.
     pub scale_down_policy: watch::Sender<ScaleDownPolicy>,
+    /// From the settings loop for the rights loop. `None` if the settings are refused, or have no authorizer.
+    pub rights: watch::Sender<Option<Arc<ClientRights>>>,
     /// The installed leaves that are revoked, from the access loop for the renewal loops.
     pub revoked_leaves: watch::Sender<Vec<Fingerprint>>,
     /// From the startup loop for the peer loop.
@@ -89,6 +91,7 @@ impl NodeState {
             running_observers: watch::Sender::default(),
             scale_down: watch::Sender::default(),
             scale_down_policy: watch::Sender::default(),
+            rights: watch::Sender::default(),
             revoked_leaves: watch::Sender::default(),
             own_vitals: Cell::default(),
             watchdog: Watchdog::default(),

@@ -32,7 +32,7 @@ pub use probe::{
 pub use snapshot::{
     AccessSnapshot, AgentEvent, AgentInfo, AgentMode, AnchorSnapshot, CertificateSnapshot, ChannelKind,
     ChannelSnapshot, ClusterMembers, InstalledLeaf, LeafInUse, LogDirSnapshot, NodeInfo, RecentItems, RenewalOutcome,
-    RenewalPhase, Snapshot, UnfinishedChanges,
+    RenewalPhase, RightsSnapshot, Snapshot, UnfinishedChanges,
 };
 pub use status_document::{
     DocumentError, MAX_BYTES, StopReport, order_to_json, parse_log_ends, parse_order, parse_status, parse_stop,

@@ -84,6 +84,9 @@ pub struct Snapshot {
     /// `None` while the SSL engine does not report its clients.
     #[serde(default)]
     pub access: Option<AccessSnapshot>,
+    /// `None` if the mounted settings are refused, or have no authorizer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rights: Option<RightsSnapshot>,
     pub conditions: Vec<HealthCondition>,
     #[serde(default)]
     pub events: RecentItems<AgentEvent>,
@@ -106,6 +109,15 @@ pub struct AccessSnapshot {
     /// Those for clients that have TLS.
     pub listeners: Vec<ListenerClients>,
     pub revoked_certificates: usize,
+}
+
+/// The rights of applications in the mounted settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RightsSnapshot {
+    pub revision: Fingerprint,
+    /// Whether Kafka's ACLs match them. Only the agent of the leader checks that.
+    pub in_force: bool,
 }
 
 /// Changes of the cluster that a person has yet to finish. Kafka serves as before, so they are not conditions. One
@@ -397,6 +409,7 @@ impl Snapshot {
             log_dirs: Vec::new(),
             unfinished: UnfinishedChanges::default(),
             access: None,
+            rights: None,
             conditions: Vec::new(),
             events: RecentItems::default(),
             orders: RecentItems::default(),

@@ -106,8 +106,10 @@ async fn manifests(
     let settings = SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_broker)?).await?.cluster;
     let listener = certificate_listener(&settings)?;
     let servers = bootstrap_servers(&session.pods, namespace, &settings, listener)?;
-    let server = servers.first().ok_or_else(no_broker)?;
-    let access = access_note(&settings, listener, &args.name, server);
+    if servers.is_empty() {
+        return Err(no_broker());
+    }
+    let access = access_note(&settings, listener, &args.name);
     let object_name = &format!("{cluster}-client-{}", args.name);
     if let Some(issuer) = cert_manager_issuer(&settings, listener).filter(|_| args.ca_secret.is_none()) {
         let client = CertManagerClient { name: &args.name, namespace, object_name, lifetime: args.lifetime, issuer };

@@ -6,10 +6,11 @@ use clap::{Args, ValueEnum};
 
 use crate::base::reporting::BoundedText;
 use crate::on_call;
-use crate::on_call::{Cell, StatusView};
+use crate::on_call::{AgentResponse, Cell, StatusView};
+use crate::operations::access;
 use crate::plugin::all_clusters;
 use crate::program::{CommandError, CommandOutput, OutputFormat};
-use crate::session::{ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, with_api};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, SettingsConfigMap, with_api};
 use crate::workloads::ClusterPod;
 
 #[derive(Debug, Args)]
@@ -20,7 +21,7 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet status --namespace prod --cluster events --output json | jq '.nodes[].verdict'
 
 Required permissions: list pods; get and create pods/portforward; to detect missing pods also get and list \
-statefulsets.
+statefulsets; to compare the rights also get configmaps.
 Exit codes: 0 healthy, stopped, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
 node is unknown; 64 wrong usage.")]
 pub(crate) struct KubectlStatusArgs {
@@ -63,10 +64,24 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<Com
             }
             // The exit code is for the selected pods, so missing ones do not count then.
             let missing = if args.selection.is_empty() { Some(session.missing_pods(&pods).await) } else { None };
-            on_call::show(session.fetch_statuses(&pods).await, missing, format)
+            let responses = session.fetch_statuses(&pods).await;
+            let shows_rights = args.selection.is_empty() && format == OutputFormat::Table;
+            let rights = if shows_rights { rights_line(&session, &responses).await } else { None };
+            let mut output = on_call::show(responses, missing, format);
+            if let Some(line) = rights {
+                on_call::section(&mut output.text, &line);
+            }
+            output
         };
         Ok(args.output.render(&pods, show).await)
     })
+}
+
+/// `None` also without the permission to read the settings, which the rest of the status does not need.
+async fn rights_line(session: &ClusterSession, responses: &[AgentResponse]) -> Option<String> {
+    let stored = SettingsConfigMap::read(session, session.pods.first()?).await.ok()?;
+    let snapshots = Vec::from_iter(responses.iter().filter_map(|(_, response)| response.as_ref().ok()));
+    access::rights_progress(&stored.cluster, &snapshots)
 }
 
 fn show_stopped(session: &ClusterSession, format: OutputFormat) -> CommandOutput {

@@ -157,6 +157,7 @@ async fn run_loops(
     loops.spawn_local(membership::run_broker_loop(Rc::clone(&context), received_rebalances));
     loops.spawn_local(config_loop::run(Rc::clone(&context), inputs.clone()));
     loops.spawn_local(access::run_loop(Rc::clone(&context), inputs.settings.clone(), received_access_requests));
+    loops.spawn_local(access::run_rights_loop(Rc::clone(&context)));
     loops.spawn_local(startup_loop::run(Rc::clone(&context)));
     loops.spawn_local(settings_loop::run(Rc::clone(&context), inputs));
     loops.spawn_local(events_loop::run(Rc::clone(&context), snapshots));

@@ -11,6 +11,7 @@
 use std::future::pending;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use tokio::task::spawn_blocking;
@@ -19,7 +20,9 @@ use tokio::time::sleep;
 use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
-use crate::cluster::{Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, property_differences};
+use crate::cluster::{
+    Authorizer, ClientRights, Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, property_differences,
+};
 use crate::node::{InputArgs, NodeInputs};
 use crate::operations::recovery;
 use crate::quorum::QuorumEvaluation;
@@ -84,7 +87,12 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
                 published_refusals = certificate_refusals;
             }
             let present = present.map(|cluster| with_present_size(&context, cluster, &mut pool_size));
+            let rights = present.as_ref().ok().and_then(effective_rights);
             let comparison = update_nodes(&context, inputs, present).and(changed_keys);
+            let rights = if comparison.is_ok() { rights } else { None };
+            if *context.state.rights.borrow() != rights {
+                context.state.rights.send_replace(rights);
+            }
             let comparison = comparison.map(|keys| keys.map(|keys| without_overridden(&context, keys)));
             if published.as_ref() != Some(&comparison) {
                 publish(&context, comparison.clone());
@@ -180,6 +188,10 @@ fn update_nodes(
         context.state.controllers.send_replace(Rc::new(updated));
     }
     present.map(drop)
+}
+
+fn effective_rights(cluster: &Cluster) -> Option<Arc<ClientRights>> {
+    (cluster.authorizer != Authorizer::None).then(|| Arc::clone(&cluster.rights))
 }
 
 /// Checks both ids that are on the disk. A pod whose pool was removed has no other node id.

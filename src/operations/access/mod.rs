@@ -1,4 +1,4 @@
-//! The clients that the nodes see, and the certificates that they refuse.
+//! The clients that the nodes see, their rights, and the certificates that the nodes refuse.
 //!
 //! The SSL engine in Kafka sees each connection and enforces a list. This module has the decisions around it:
 //!
@@ -15,6 +15,8 @@ mod node_revocations;
 mod revocation_report;
 mod selection;
 mod node_files;
+mod rights_plan;
+mod rights_progress;
 mod agent;
 mod client_checks;
 mod client_evidence;
@@ -28,6 +30,7 @@ mod init;
 pub(crate) mod testing;
 
 pub(crate) use agent::access_loop::run as run_loop;
+pub(crate) use agent::rights_loop::run as run_rights_loop;
 pub(crate) use agent_reports::collect_clients;
 pub(crate) use application_pods::{QuietPeriodArgs, observe_clients, order_refresh};
 #[cfg(test)]
@@ -39,4 +42,5 @@ pub use crl::CrlFile;
 pub(crate) use doctor::{check_applications, check_clients, check_restore};
 pub use init::{check_revocation_lists, plan_revocations};
 pub use revocation_report::{NodeCertificate, ReportedRevocation, RevocationReport};
+pub(crate) use rights_progress::rights_progress;
 pub use selection::{ClusterAccess, RevocationTarget};

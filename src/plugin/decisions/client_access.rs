@@ -102,7 +102,7 @@ impl CertManagerClient<'_> {
 }
 
 /// The client's principal, and what it still needs.
-pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str, server: &str) -> String {
+pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str) -> String {
     let principal = format!("User:CN={name}");
     if listener.security_protocol.has_sasl() {
         let needs = "needs a login too, which determines the principal";
@@ -114,10 +114,12 @@ pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str, se
     if cluster.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
         return format!("The principal {principal} may do everything.");
     }
+    if cluster.rights.entries.keys().any(|right| right.principal == principal) {
+        return format!("The principal {principal} has the rights of its entry in clients.allow.");
+    }
     format!(
-        "The principal {principal} needs ACLs. For example for a topic orders, in Kafka's folder bin in a pod:\n  \
-         ./kafka-acls.sh --bootstrap-server {server} --command-config /run/kraftlet/client.properties \
-         --add --allow-principal {principal} --producer --consumer --topic orders --group {name}"
+        "The principal {principal} needs ACLs. For example for a topic orders, add to clients.allow in the settings:\n  \
+         - {{principal: \"{principal}\", produce: [orders], consume: [orders], groups: [{name}]}}"
     )
 }
 
@@ -142,14 +144,12 @@ mod tests {
     fn note_shows_what_the_principal_still_needs() {
         let check = |listener: &str, more: &str, want: &str| {
             let cluster = cluster(listener, more);
-            let note = access_note(&cluster, certificate_listener(&cluster).unwrap(), "shop", "events-0:9092");
+            let note = access_note(&cluster, certificate_listener(&cluster).unwrap(), "shop");
             assert!(note.starts_with(want), "{note}");
         };
-        check(
-            "",
-            "",
-            "The principal User:CN=shop needs ACLs. For example for a topic orders, in Kafka's folder bin in a pod:\n  ./kafka-acls.sh ",
-        );
+        check("", "", "The principal User:CN=shop needs ACLs. For example for a topic orders, add to clients.allow");
+        let entry = "clients: {allow: [{principal: 'User:CN=shop', produce: [orders]}]}\n";
+        check("", entry, "The principal User:CN=shop has the rights of its entry");
         check("", "superUsers: ['User:CN=shop']\n", "The principal User:CN=shop may do everything.");
         check("", "authorizer: none\n", "The principal User:CN=shop may do everything.");
         let sasl = ", securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512], clientAuth: required";

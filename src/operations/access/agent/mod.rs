@@ -1,5 +1,6 @@
-//! The loop that gives the revocations to the SSL engine, and reads what the engine reports about its clients.
+//! The loop that gives the revocations to the SSL engine and reads its report of the clients, and the loop for the rights.
 
 pub(super) mod engine_files;
 pub(super) mod revoker;
 pub(super) mod access_loop;
+pub(super) mod rights_loop;
