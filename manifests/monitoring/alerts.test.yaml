@@ -270,7 +270,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
       exp_annotations:
         summary: Certificates of clients of events expire soon
-        description: Clients of events in kafka use certificates near or after their end. After it, their next connection fails.
+        description: Clients of events in kafka use certificates near or after their end. After it, their next connection fails. Restart the pods that doctor names, and give other clients new certificates.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletclientcertificatesexpiring
   - alertname: KraftletRevocationsIncomplete

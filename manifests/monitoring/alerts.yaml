@@ -178,7 +178,7 @@ groups:
       summary: Certificates of clients of {{ $labels.kafka_cluster }} expire soon
       description: >-
         Clients of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use certificates near or after their end. After it, their
-        next connection fails.
+        next connection fails. Restart the pods that doctor names, and give other clients new certificates.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletclientcertificatesexpiring
 

@@ -57,6 +57,11 @@ impl PresentedCertificate {
         }
     }
 
+    /// Whether the signer has issued it to a pod, whose sidecar renews it.
+    pub fn is_for_pod(&self) -> bool {
+        self.serial.pod().is_some_and(|pod| pod != SerialNumber::of_pod(""))
+    }
+
     /// The time in a serial number of the signer, or else the start of the validity, which is not later.
     pub fn issued_at(&self) -> SystemTime {
         let plausible = self.not_before..=self.not_before + MAX_BACKDATED_BY + Duration::from_secs(1);

@@ -106,7 +106,8 @@ impl EngineClients {
 
 /// The clients whose next connection will soon fail, unless they get a new certificate. The earliest comes first.
 ///
-/// A certificate does not count if a later one with its subject has appeared since its last handshake.
+/// A certificate does not count if a later one with its subject has appeared since its last handshake. That proves nothing
+/// about a connected pod without the engine, because it may be from another replica, or from another client in the pod.
 pub fn expiring_clients(clients: &[ObservedClient], now: SystemTime) -> Vec<&ObservedClient> {
     let mut by_subject: BTreeMap<&BoundedText, Vec<(&ObservedClient, &PresentedCertificate)>> = BTreeMap::new();
     for client in clients.iter().filter(|client| !client.is_node) {
@@ -120,7 +121,9 @@ pub fn expiring_clients(clients: &[ObservedClient], now: SystemTime) -> Vec<&Obs
             let replaces = |(other, next): &(&ObservedClient, &PresentedCertificate)| {
                 next.not_after > certificate.not_after && other.first_seen_at > client.last_handshake_at
             };
-            if is_used_near_its_end(client, certificate, now) && !same_subject.iter().any(replaces) {
+            if is_kept_after_its_renewal(client, certificate, now)
+                || is_used_near_its_end(client, certificate, now) && !same_subject.iter().any(replaces)
+            {
                 expiring.push(*client);
             }
         }
@@ -129,12 +132,20 @@ pub fn expiring_clients(clients: &[ObservedClient], now: SystemTime) -> Vec<&Obs
     expiring
 }
 
+/// A sidecar replaces its certificate before the last third.
+fn is_kept_after_its_renewal(client: &ObservedClient, certificate: &PresentedCertificate, now: SystemTime) -> bool {
+    let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
+    let warning_at = certificate.not_after - (lifetime / 4).min(MAX_WARNING_TIME);
+    client.lacks_engine && client.connections > 0 && now >= warning_at && certificate.is_for_pod()
+}
+
 fn is_used_near_its_end(client: &ObservedClient, certificate: &PresentedCertificate, now: SystemTime) -> bool {
     let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
     let warning_at = certificate.not_after - (lifetime / 10).min(MAX_WARNING_TIME);
     let was_seen_lately = now.duration_since(client.last_seen_at).unwrap_or_default() < IN_USE_FOR;
     let is_in_use = client.connections > 0 || (was_seen_lately && now < certificate.not_after);
-    let observed_at = if lifetime < MIN_MANUAL_LIFETIME { client.last_handshake_at } else { now };
+    let is_renewed_by_program = lifetime < MIN_MANUAL_LIFETIME || certificate.is_for_pod();
+    let observed_at = if is_renewed_by_program { client.last_handshake_at } else { now };
     is_in_use && observed_at >= warning_at
 }
 
@@ -148,7 +159,7 @@ mod tests {
 
     use super::*;
     use crate::base::HasReason;
-    use crate::clients::testing::{DAY, at, certificate, client, node};
+    use crate::clients::testing::{DAY, at, certificate, client, node, stamped};
 
     #[test]
     fn certificate_in_use_near_its_end_is_expiring() {
@@ -174,6 +185,22 @@ mod tests {
         let daily = client(&PresentedCertificate { not_after: at(DAY), ..yearly }, 1);
         check(std::slice::from_ref(&daily), 2, 0);
         check(&[ObservedClient { last_handshake_at: at(DAY - 60), ..daily }], 1, 1);
+    }
+
+    #[test]
+    fn pod_that_keeps_a_replaced_certificate_is_expiring() {
+        let of_pod = |pod: &str, hour: u64| {
+            let leaf = PresentedCertificate { not_after: at(DAY + hour * 3600), ..stamped("CN=shop", pod, 0) };
+            ObservedClient { lacks_engine: true, first_seen_at: at(hour * 3600), ..client(&leaf, 1) }
+        };
+        let count = |clients: &[ObservedClient], hour: u64| expiring_clients(clients, at(hour * 3600)).len();
+        assert_eq!([17, 18, 50].map(|hour| count(&[of_pod("shop/a", 0)], hour)), [0, 1, 1]);
+        assert_eq!(count(&[of_pod("shop/a", 0), of_pod("shop/b", 16)], 20), 1);
+        assert_eq!(count(&[of_pod("shop/a", 0), of_pod("shop/a", 16)], 20), 1);
+        assert_eq!(count(&[ObservedClient { connections: 0, ..of_pod("shop/a", 0) }], 20), 0);
+        assert_eq!(count(&[ObservedClient { lacks_engine: false, ..of_pod("shop/a", 0) }], 50), 0);
+        // The engine also loads a certificate that is valid for a year.
+        assert_eq!(count(&[client(&stamped("CN=shop", "shop/a", 0), 1)], 360 * 24), 0);
     }
 
     #[test]

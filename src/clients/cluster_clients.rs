@@ -113,6 +113,7 @@ impl CoverageGap {
 
 fn add_client(known: &mut ObservedClient, other: &ObservedClient) {
     known.connections = known.connections.saturating_add(other.connections);
+    known.lacks_engine |= other.lacks_engine;
     known.first_seen_at = known.first_seen_at.min(other.first_seen_at);
     known.last_handshake_at = known.last_handshake_at.max(other.last_handshake_at);
     known.last_seen_at = known.last_seen_at.max(other.last_seen_at);

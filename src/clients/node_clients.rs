@@ -42,6 +42,9 @@ pub struct ObservedClient {
     /// The trust anchors that have signed its chain. They tell two CAs with the same name apart.
     pub anchors: Vec<Fingerprint>,
     pub tls_version: BoundedText,
+    /// Whether some connection was made without kraftlet's engine, which would load a new certificate by itself.
+    #[serde(default)]
+    pub lacks_engine: bool,
     /// Those that are open now.
     pub connections: u32,
     #[serde(with = "json_format")]

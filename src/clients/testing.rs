@@ -37,6 +37,7 @@ pub(crate) fn client(certificate: &PresentedCertificate, connections: u32) -> Ob
         last_handshake_at: at(0),
         last_seen_at: at(0),
         addresses: vec![ClientAddress { address: BoundedText::new("10.0.0.7"), last_handshake_at: at(0) }],
+        lacks_engine: false,
         is_node: false,
         pods: Vec::new(),
     }

@@ -150,7 +150,8 @@ fn register_access(metrics: &mut Registry, access: &AccessSnapshot) {
     };
     Gauge("kraftlet_client_connections", "Open TLS connections of clients, without nodes and agents")
         .register(metrics, by_listener(|one| one.connections as f64));
-    let help = "Certificates that clients use in the last tenth of their lifetime, or at most its last 30 days";
+    let help = "Certificates that clients use in the last tenth of their lifetime, or for a pod without the engine \
+                in the last quarter; at most in its last 30 days";
     Gauge("kraftlet_client_certificates_expiring", help)
         .register(metrics, by_listener(|one| one.expiring_certificates as f64));
     let mut by_labels = BTreeMap::new();

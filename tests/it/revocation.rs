@@ -42,6 +42,7 @@ fn confirming_cluster() -> FakeCluster {
         last_handshake_at: now,
         last_seen_at: now,
         addresses: vec![ClientAddress { address: BoundedText::new("fd00:0:0:0:0:0:0:7"), last_handshake_at: now }],
+        lacks_engine: false,
         is_node: false,
         pods: Vec::new(),
     };

@@ -11,9 +11,10 @@ macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Nothing.
     CertificateRevoked,
 
-    /// Clients use certificates near or after their end, and no later one with their subject has appeared.
+    /// Clients use certificates near or after their end, and no later one of theirs has appeared.
     ///
-    /// Give them new certificates.
+    /// [Restart](../how-to/applications.md#restart-in-time) the pods that `doctor` names. Give other clients new
+    /// certificates.
     ClientCertificatesExpiring,
 
     /// TLS handshakes of clients have failed in the last ten minutes. The causes `NotTls`, `Closed` and `Other` do not

@@ -6,7 +6,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, rfc3339};
-use crate::clients::{ClusterClients, FailedHandshakes, FailureCause, expiring_clients};
+use crate::clients::{
+    ClusterClients, FailedHandshakes, FailureCause, PresentedCertificate, SerialNumber, expiring_clients,
+};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand, without_secrets};
 use crate::health::Snapshot;
 use crate::kubernetes::{CLIENT_INIT_CONTAINER, SettingsReference};
@@ -18,8 +20,19 @@ const RECENT: Duration = Duration::from_mins(10);
 /// The signer issues the first certificate of an application within seconds.
 const MAX_INIT_DURATION: Duration = Duration::from_mins(1);
 
+const NOT_RENEWED: &str =
+    "clients use certificates that expire soon or have expired; after that they cannot connect again";
+
+const NOT_LOADED: &str = "applications use certificates that were due to be replaced, and cannot connect again after \
+    their end; restart these pods now, and then on a schedule (docs/how-to/applications.md#restart-in-time)";
+
 /// `snapshots` name the listeners for clients. Other checks report failures between the nodes.
-pub(super) fn evaluate_clients(found: &ClusterClients, snapshots: &[&Snapshot], now: SystemTime) -> Vec<DoctorFinding> {
+pub(super) fn evaluate_clients(
+    found: &ClusterClients,
+    snapshots: &[&Snapshot],
+    applications: &[ClusterPod],
+    now: SystemTime,
+) -> Vec<DoctorFinding> {
     let listeners = || snapshots.iter().filter_map(|one| one.access.as_ref()).flat_map(|access| &access.listeners);
     let is_for_clients = |name: &BoundedText| listeners().any(|one| one.listener == *name);
     let clients = CheckedObject::new(DoctorArea::Kafka, "clients");
@@ -33,15 +46,24 @@ pub(super) fn evaluate_clients(found: &ClusterClients, snapshots: &[&Snapshot], 
         findings.push(clients.warning(Reason::ClientHandshakesFailing, cause).with_evidence_lines(failing));
     }
     let expiring = expiring_clients(&found.clients, now).into_iter().filter(|one| is_for_clients(&one.listener));
-    let expiring = Vec::from_iter(expiring.filter_map(|client| {
-        let certificate = client.certificate.as_ref()?;
-        Some(format!("{}, serial {}: {:.0}", client.principal(), certificate.serial, rfc3339(certificate.not_after)))
-    }));
-    if !expiring.is_empty() {
-        let cause = "clients use certificates that expire soon or have expired; after that they cannot connect again";
-        findings.push(clients.warning(Reason::ClientCertificatesExpiring, cause).with_evidence_lines(expiring));
+    let (of_pods, of_others): (Vec<_>, Vec<_>) =
+        expiring.filter_map(|client| client.certificate.as_ref()).partition(|certificate| certificate.is_for_pod());
+    for (certificates, cause) in [(of_pods, NOT_LOADED), (of_others, NOT_RENEWED)] {
+        if !certificates.is_empty() {
+            let lines = certificates.into_iter().map(|certificate| describe_expiring(certificate, applications));
+            findings.push(clients.warning(Reason::ClientCertificatesExpiring, cause).with_evidence_lines(lines));
+        }
     }
     findings.into_iter().map(|finding| finding.with_next(NextCommand::Clients)).collect()
+}
+
+fn describe_expiring(certificate: &PresentedCertificate, applications: &[ClusterPod]) -> String {
+    let mut names = applications.iter().map(|pod| format!("{}/{}", pod.metadata.namespace, pod.name()));
+    let holder = match names.find(|name| certificate.serial.pod() == Some(SerialNumber::of_pod(name))) {
+        Some(name) => format!("pod {name}"),
+        None => format!("serial {}", certificate.serial),
+    };
+    format!("User:{}, {holder}: {:.0}", certificate.subject, rfc3339(certificate.not_after))
 }
 
 /// Whether `pod` is an application that has waited too long for its first certificate. `settings` is the name of the
@@ -102,7 +124,7 @@ mod tests {
         ];
         let found = cluster(vec![Ok(NodeClients { failures, ..node(vec![client(&shop, 1)]) })]);
         let evidence = |seconds| {
-            let findings = evaluate_clients(&found, &[&full_snapshot()], at(seconds));
+            let findings = evaluate_clients(&found, &[&full_snapshot()], &[], at(seconds));
             Vec::from_iter(findings.iter().flat_map(|one| &one.evidence).map(BoundedText::to_string))
         };
         assert_eq!(evidence(600), ["User:CN=old from 10.0.0.8 at CLIENT: the client's certificate has expired"]);

@@ -20,6 +20,7 @@ use crate::workloads::ClusterPod;
 pub(crate) async fn check_clients(
     session: &ClusterSession,
     snapshots: &[&Snapshot],
+    applications: &[ClusterPod],
     orders_port: u16,
     report: &mut DoctorReport,
 ) {
@@ -30,38 +31,41 @@ pub(crate) async fn check_clients(
     let mut responding = session.pods.clone();
     responding.retain(|pod| snapshots.iter().any(|snapshot| snapshot.node.pod.as_str() == pod.name()));
     let clients = collect_clients(session, &responding, orders_port).await;
-    report.add_checks(2, client_checks::evaluate_clients(&clients, snapshots, SystemTime::now()));
+    report.add_checks(2, client_checks::evaluate_clients(&clients, snapshots, applications, SystemTime::now()));
     if let Some(gap) = clients.gaps().first() {
         report.add_unchecked(format_args!("the clients of {gap}"));
     }
 }
 
 /// Checks the cluster's namespace, and those that the settings allow. These are by the names of their ConfigMaps.
+/// Returns the pods with the sidecar.
 pub(crate) async fn check_applications(
     session: &ClusterSession,
     settings: &BTreeMap<String, Cluster>,
     report: &mut DoctorReport,
-) {
+) -> Vec<ClusterPod> {
     let own_namespace = session.api.namespace();
     let policies = settings.values().filter_map(|settings| settings.clients.as_ref());
     let namespaces: BTreeSet<&str> = policies.flat_map(|policy| policy.namespaces()).chain([own_namespace]).collect();
     let now = SystemTime::now();
-    let is_waiting = |pod: &ClusterPod| {
+    let is_waiting = |pod: &&ClusterPod| {
         settings.keys().any(|name| client_checks::is_waiting_application(pod, own_namespace, name, now))
     };
-    let mut waiting = Vec::new();
+    let mut applications = Vec::new();
     for namespace in namespaces {
         match list_applications(session, namespace).await {
-            Ok(pods) => waiting.extend(pods.into_iter().filter(is_waiting)),
+            Ok(pods) => applications.extend(pods),
             Err(error) => {
                 report.add_unchecked(format_args!("the applications in {namespace}: {}", error_chain(&error)))
             }
         }
     }
-    let Some(first) = waiting.first() else { return };
+    let waiting = Vec::from_iter(applications.iter().filter(is_waiting).cloned());
+    let Some(first) = waiting.first() else { return applications };
     let api = session.api.with_namespace(&first.metadata.namespace);
     let log = read_last_lines(api, first.name().to_owned(), CLIENT_INIT_CONTAINER.to_owned()).await;
     report.add_check([client_checks::waiting_applications(&waiting, log.as_deref().ok())]);
+    applications
 }
 
 /// Without the permission to read the ConfigMap, the settings are reported as unchecked already.

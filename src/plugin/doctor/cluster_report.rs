@@ -64,9 +64,9 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     }
     outage::check_outage(session, &snapshots, &agents::pods_by_id(&settings, &responses), orders_port, &mut report)
         .await;
-    access::check_clients(session, &snapshots, orders_port, &mut report).await;
+    let applications = access::check_applications(session, &settings, &mut report).await;
+    access::check_clients(session, &snapshots, &applications, orders_port, &mut report).await;
     access::check_restore(session, &mut report).await;
-    access::check_applications(session, &settings, &mut report).await;
     dependencies::check_ca(session, &settings, &mut report).await;
     report.add_checks(of_dependencies.check_count, of_dependencies.all);
     report.unchecked.extend(of_dependencies.unchecked);

@@ -76,6 +76,12 @@ final class ClientTable {
         return connectIfKnown(client.key, address);
     }
 
+    synchronized void noteMissingEngine(Client client) {
+        hasChanged = true;
+        client.lacksEngine = true;
+        client.json = null;
+    }
+
     synchronized void disconnect(Client client) {
         hasChanged = true;
         long now = System.currentTimeMillis();
@@ -193,6 +199,8 @@ final class ClientTable {
         /** The time of the last handshake from each address, the latest one last. */
         private final Map<String, Long> addresses = new LinkedHashMap<>(2, 0.75f, true);
         private int connections;
+        /** Whether some connection had no {@link EngineMark}. */
+        private boolean lacksEngine;
         private long lastHandshakeMs;
         private long lastSeenMs;
         /** Kept until the next change, because handshakes wait while the entries are collected. */
@@ -224,7 +232,7 @@ final class ClientTable {
                 StringJoiner list = new StringJoiner(",", "[", "]");
                 addresses.forEach((address, atMs) ->
                     list.add("{\"address\":" + text(address) + ",\"lastHandshakeAt\":" + ReportFormat.time(atMs) + "}"));
-                json = "{" + constantFields + ",\"connections\":" + connections
+                json = "{" + constantFields + ",\"lacksEngine\":" + lacksEngine + ",\"connections\":" + connections
                     + ",\"lastHandshakeAt\":" + ReportFormat.time(lastHandshakeMs)
                     + ",\"lastSeenAt\":" + ReportFormat.time(lastSeenMs) + ",\"addresses\":" + list + "}";
                 jsonBytes = json.getBytes(StandardCharsets.UTF_8).length;

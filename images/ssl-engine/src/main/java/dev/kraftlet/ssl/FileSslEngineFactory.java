@@ -63,7 +63,7 @@ public final class FileSslEngineFactory implements SslEngineFactory {
             usedAsClient = true;
             EngineRegistry.scheduleUpdate();
         }
-        return currentStores().engines.createClientSslEngine(peerHost, peerPort, endpointIdentification);
+        return EngineMark.offeredBy(currentStores().engines.createClientSslEngine(peerHost, peerPort, endpointIdentification));
     }
 
     @Override

@@ -35,6 +35,7 @@ final class GuardedEngine extends DelegatingEngine {
     private final ReloadableStores source;
     private final NodeAccess access;
     private final String listener;
+    private final EngineMark mark;
 
     /** Changed only under the lock of {@code this}. */
     private volatile Phase phase = Phase.HANDSHAKE;
@@ -49,6 +50,7 @@ final class GuardedEngine extends DelegatingEngine {
         this.source = source;
         this.access = source.access;
         this.listener = listener;
+        this.mark = new EngineMark(inner);
     }
 
     /** Keeps the leaf of a handshake for the report, in case that the handshake fails. */
@@ -188,6 +190,9 @@ final class GuardedEngine extends DelegatingEngine {
             return;
         }
         client = access.clients.connect(listener, getPeerHost(), session.getProtocol(), leaf, () -> stores.anchorsOf(ids));
+        if (client != null && mark.isMissing()) {
+            access.clients.noteMissingEngine(client);
+        }
         phase = Phase.OPEN;
     }
 
