@@ -46,6 +46,7 @@ impl ClientFiles<'_> {
         steps.extend(self.stores(&StoreFormat::Pem, &InstalledStores::default())?);
         steps.push(self.file("ssl-engine.jar", BUILT_IN_JAR));
         steps.push(self.file("client.properties", self.java_properties("")));
+        steps.push(self.file("without-jar.properties", self.kafka_properties("")));
         steps.push(self.file("connect.properties", CONNECT_PREFIXES.map(|one| self.java_properties(one)).concat()));
         steps.push(self.file("librdkafka.conf", self.librdkafka_config()));
         Ok(steps)
@@ -70,6 +71,15 @@ impl ClientFiles<'_> {
     }
 
     fn java_properties(&self, prefix: &str) -> String {
+        let of_engine = [
+            ("ssl.engine.factory.class", ENGINE_CLASS.to_owned()),
+            ("kraftlet.log.dir", self.report_folder.join("client").display().to_string()),
+        ];
+        self.kafka_properties(prefix) + &render_properties(prefix, &of_engine)
+    }
+
+    /// With only these, Kafka's own factory reads the stores once.
+    fn kafka_properties(&self, prefix: &str) -> String {
         let properties = [
             ("bootstrap.servers", self.access.bootstrap_servers.join(",")),
             ("security.protocol", "SSL".to_owned()),
@@ -77,10 +87,8 @@ impl ClientFiles<'_> {
             ("ssl.keystore.location", self.pem_path(StoreRole::Keystore)),
             ("ssl.truststore.type", "PEM".to_owned()),
             ("ssl.truststore.location", self.pem_path(StoreRole::Truststore)),
-            ("ssl.engine.factory.class", ENGINE_CLASS.to_owned()),
-            ("kraftlet.log.dir", self.report_folder.join("client").display().to_string()),
         ];
-        properties.map(|(key, value)| kafka::render_property(&format!("{prefix}{key}"), &value) + "\n").concat()
+        render_properties(prefix, &properties)
     }
 
     /// Before 2.0, librdkafka does not verify the names of brokers by default.
@@ -103,4 +111,8 @@ impl ClientFiles<'_> {
     fn file(&self, name: &str, content: impl Into<Vec<u8>>) -> DiskStep {
         DiskStep::replace(self.folder.join(name), content, FILE_MODE)
     }
+}
+
+fn render_properties(prefix: &str, properties: &[(&str, String)]) -> String {
+    properties.iter().map(|(key, value)| kafka::render_property(&format!("{prefix}{key}"), value) + "\n").collect()
 }
