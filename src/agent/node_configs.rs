@@ -7,26 +7,23 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::agent::context::SidecarContext;
-use crate::cluster::{ConfigTool, host_port};
+use crate::cluster::{ConfigTool, TOOL_SCRIPT_FILE, host_port};
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeConfig, NodeId};
 
 /// For each listener. Kafka responds from memory.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The options of `kafka-configs.sh` in this pod. Those that the agent does not know are in capitals.
+/// `kafka-configs.sh` in this pod. The options that an attached agent does not know are in capitals.
 pub(crate) fn config_tool(context: &SidecarContext) -> ConfigTool {
-    let client = context.inputs.as_ref().and_then(|inputs| {
-        let servers = inputs.client_properties.lines.iter().find(|line| line.key == "bootstrap.servers")?;
-        Some((servers.value.split(',').next()?, inputs.run_folder.join("client.properties").display().to_string()))
-    });
-    let (server, file) = client.unwrap_or(("HOST:PORT", "CLIENT_PROPERTIES".to_owned()));
-    let to_brokers = format!("--bootstrap-server {server} --command-config {file}");
+    let (tool, brokers) = match &context.inputs {
+        Some(inputs) => (format!("{} configs", inputs.run_folder.join(TOOL_SCRIPT_FILE).display()), ""),
+        None => ("kafka-configs.sh --command-config CLIENT_PROPERTIES".to_owned(), " --bootstrap-server HOST:PORT"),
+    };
+    let to_brokers = format!("{tool}{brokers}");
     let controller = if context.channels.roles.is_broker() { None } else { context.channels.listeners.first() };
     let to_own_node = controller.map_or(to_brokers.clone(), |listener| {
         let host = listener.tls_name.as_ref().map_or_else(|| listener.host.clone(), ToString::to_string);
-        let address = host_port(&host, listener.port);
-        // The tool rejects a configuration with both kinds of bootstrap addresses.
-        format!("--bootstrap-controller {address} --command-config <(grep -v ^bootstrap {file})")
+        format!("{tool} --bootstrap-controller {}", host_port(&host, listener.port))
     });
     ConfigTool { to_brokers, to_own_node }
 }

@@ -228,10 +228,28 @@ pub fn client_lines(
     if listener.certificate.is_some() && !own.any(|one| one.certificate == listener.certificate) {
         return Ok(Vec::new());
     }
-    let mut nodes = cluster.nodes(context.node.namespace.as_deref());
+    let servers = broker_addresses(cluster, context.node, listener)?;
+    if servers.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut lines = vec![derived_line("bootstrap.servers", servers.join(","))];
+    lines.push(derived_line("security.protocol", listener.security_protocol.to_string()));
+    lines.extend(mechanism_line("sasl.mechanism", listener));
+    if let Some(certificate) = cluster.certificate(listener) {
+        lines.extend(store_lines(context, certificate, ""));
+    }
+    Ok(lines)
+}
+
+pub(super) fn broker_addresses(
+    cluster: &Cluster,
+    own: &ClusterNode,
+    listener: &Listener,
+) -> Result<Vec<String>, TemplateError> {
+    let mut nodes = cluster.nodes(own.namespace.as_deref());
     // This node has more facts about itself than about peers, and may be beyond the `replicas` in the settings.
-    nodes.retain(|node| node.pod != context.node.pod);
-    nodes.push(context.node.clone());
+    nodes.retain(|node| node.pod != own.pod);
+    nodes.push(own.clone());
     nodes.retain(|node| node.pool.roles.is_broker());
     nodes.sort_by_key(|node| node.node_id);
     let mut servers = Vec::new();
@@ -243,16 +261,7 @@ pub fn client_lines(
             Err(error) => return Err(error),
         }
     }
-    if servers.is_empty() {
-        return Ok(Vec::new());
-    }
-    let mut lines = vec![derived_line("bootstrap.servers", servers.join(","))];
-    lines.push(derived_line("security.protocol", listener.security_protocol.to_string()));
-    lines.extend(mechanism_line("sasl.mechanism", listener));
-    if let Some(certificate) = cluster.certificate(listener) {
-        lines.extend(store_lines(context, certificate, ""));
-    }
-    Ok(lines)
+    Ok(servers)
 }
 
 /// The first listener for clients. If the node's certificate may not be a super user there, that for brokers.
@@ -274,6 +283,6 @@ fn listener_of_tools<'a>(
     Some(if is_mapped && !needs_login { for_brokers } else { for_clients })
 }
 
-fn derived_line(key: impl Into<String>, value: impl Into<String>) -> PropertyLine {
+pub(super) fn derived_line(key: impl Into<String>, value: impl Into<String>) -> PropertyLine {
     PropertyLine::new(key, value, PropertyOrigin::Derived)
 }

@@ -21,7 +21,7 @@ pub struct ConfigComparison<'a> {
     pub tool: &'a ConfigTool,
 }
 
-/// The options with which `kafka-configs.sh` connects from this pod.
+/// `kafka-configs.sh` with the options by which it connects from this pod.
 pub struct ConfigTool {
     pub to_brokers: String,
     /// The tool reaches a dedicated controller only on its own listener (KIP-919).
@@ -118,7 +118,7 @@ impl ConfigComparison<'_> {
         } else {
             (Reason::PropertyOverridden, self.delete(dynamic.source, &dynamic.key), false)
         };
-        let advice = format!("; a restart does not change that. Run in Kafka's folder bin: {command}");
+        let advice = format!("; a restart does not change that. Run in Kafka's container: {command}");
         // A message that is too long must not lose the end of its command.
         let length = BoundedText::MAX_CHARS.saturating_sub(advice.chars().count() + 1);
         let severity = if is_harmful { Severity::Warning } else { Severity::Note };
@@ -153,8 +153,8 @@ pub fn config_number(synonym: &ConfigSynonym) -> Option<u64> {
     synonym.value.as_ref()?.trim().parse().ok()
 }
 
-fn command(connection: &str, entity: &str, change: &str) -> String {
-    format!("./kafka-configs.sh {connection} --alter --entity-type brokers {entity} {change}")
+fn command(tool: &str, entity: &str, change: &str) -> String {
+    format!("{tool} --alter --entity-type brokers {entity} {change}")
 }
 
 /// The dynamic value that Kafka uses for this key.

@@ -68,6 +68,8 @@ const PROPERTIES_MODE: u32 = 0o644;
 /// Passwords are readable for the owner and for the pod's group, because Kafka may run as another user of the group.
 const SECRETS_MODE: u32 = 0o440;
 
+const SCRIPT_MODE: u32 = 0o755;
+
 const FOLDER_MODE: u32 = 0o755;
 
 /// Executes the plan and returns the lines to print.
@@ -182,6 +184,7 @@ fn plan(
     steps.extend(exporter_steps);
     steps.push(accepted_settings_step(inputs, settings));
     steps.extend(property_file_steps(inputs));
+    steps.extend(tool_steps(inputs));
     let log_file_step = |(name, content)| DiskStep::replace(inputs.run_folder.join(name), content, PROPERTIES_MODE);
     steps.extend(cluster::CONSOLE_LOG_FILES.map(log_file_step));
     steps.extend(plan.steps.iter().cloned());
@@ -223,6 +226,16 @@ fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
             let mode = if is_secret { SECRETS_MODE } else { PROPERTIES_MODE };
             steps.push(DiskStep::replace(path, render_properties(inputs, &lines), mode));
         }
+    }
+    steps
+}
+
+fn tool_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
+    let NodeInputs { cluster, node, run_folder, server_properties, client_properties, .. } = inputs;
+    let script = cluster::tool_script(cluster.kafka_version);
+    let mut steps = vec![DiskStep::replace(run_folder.join(cluster::TOOL_SCRIPT_FILE), script, SCRIPT_MODE)];
+    for (name, lines) in cluster::tool_properties(cluster, node, &server_properties.lines, &client_properties.lines) {
+        steps.push(DiskStep::replace(run_folder.join(name), render_properties(inputs, &lines), PROPERTIES_MODE));
     }
     steps
 }

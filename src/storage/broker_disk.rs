@@ -144,8 +144,8 @@ impl LostReplicas {
 
     fn evaluate(&self) -> Result<String, StorageRefusal> {
         let source = self.source;
-        let advice = "; start the other brokers, and if all run, elect one of them with kafka-leader-election.sh \
-                      --election-type unclean";
+        let advice = "; start the other brokers, and if all run, elect one of them with /run/kraftlet/kafka \
+                      leader-election --election-type unclean";
         if let Some(risks) = self.risks(advice) {
             let message = format!("Kafka could elect its empty replicas: {risks}; {ACCEPT_LOSS}");
             return Err(StorageRefusal::retryable(Reason::EmptyDiskPartitionsAtRisk, message));

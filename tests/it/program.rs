@@ -24,7 +24,9 @@ fn a_second_init_changes_nothing() {
             "data/meta.properties",
             "run/accepted-settings.json",
             "run/client.properties",
+            "run/controller-tools.properties",
             "run/engine/ssl-engine.jar",
+            "run/kafka",
             "run/log4j.properties",
             "run/log4j2.properties",
             "run/revocations.json",
@@ -33,6 +35,7 @@ fn a_second_init_changes_nothing() {
             "run/ssl-engine.jar",
             "run/tls/node/keystore.pem",
             "run/tls/node/truststore.pem",
+            "run/tools.properties",
         ]
     );
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);

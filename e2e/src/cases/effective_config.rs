@@ -13,6 +13,7 @@ use crate::cluster::TestCluster;
 use crate::cluster::node::TestNode;
 use crate::cluster::settings::SmallLayout::Dedicated;
 use crate::cluster::settings::{LOCAL_CA, small_cluster};
+use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
 use crate::process::output_of;
@@ -171,15 +172,10 @@ fn finalize(context: &CaseContext<'_>) -> Result<()> {
     expect_min_isr(context, &cluster, "2")
 }
 
-/// Runs the end of a message in a shell, in a folder whose `kafka-configs.sh` starts Kafka's tool.
+/// Runs the end of a message in a shell.
 fn run_printed_command(context: &CaseContext<'_>, cluster: &TestCluster, message: &str) -> Result<()> {
-    let (_, printed) = message.split_once("folder bin: ").with_context(|| format!("no command in {message:?}"))?;
-    let tool = cluster.release.tool(&context.testbed.cache, "org.apache.kafka.tools.ConfigCommand")?;
-    let words: Vec<String> = tool.get_args().map(|word| format!("'{}'", word.display())).collect();
-    fs::write(context.folder.join("kafka-configs.sh"), format!("#!/bin/sh\nexec java {} \"$@\"\n", words.join(" ")))?;
-    let mut shell = Command::new("bash");
-    shell.current_dir(&context.folder).args(["-ec", &format!("chmod +x kafka-configs.sh; {printed}")]);
-    context.verify_that(&format!("{printed} succeeds"), output_of(&mut shell)).map(drop)
+    let (_, printed) = message.split_once("container: ").with_context(|| format!("no command in {message:?}"))?;
+    context.verify_that(&format!("{printed} succeeds"), run_tools(context, cluster, printed)).map(drop)
 }
 
 fn set_dynamic(node: &TestNode, port: u16, key: &str, value: &str) -> Result<()> {

@@ -18,6 +18,7 @@ pub mod drain;
 pub mod upgrade;
 pub mod settings_changes;
 pub mod logins;
+pub mod kafka_tools;
 pub mod certificates;
 pub mod certificate_oracle;
 pub mod crl_oracle;
@@ -101,6 +102,7 @@ pub fn all() -> Vec<TestCase> {
         effective_config::cases(),
         sibling_ca::cases(),
         logins::cases(),
+        kafka_tools::cases(),
         property_oracle::cases(),
         certificates::cases(),
         certificate_oracle::cases(),

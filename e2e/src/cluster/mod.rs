@@ -8,6 +8,7 @@ pub mod addresses;
 pub mod node;
 pub mod files;
 pub mod settings;
+pub mod tools;
 pub mod recovery;
 pub mod training;
 

@@ -312,7 +312,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// A reassignment adds replicas to this broker, and they have not grown for a minute. Brokers with other replicas
     /// of these partitions may be unable to stop.
     ///
-    /// Raise the replication throttle, or cancel the reassignment with `kafka-reassign-partitions.sh --cancel`. Check
+    /// Raise the replication throttle, or cancel the reassignment with `/run/kraftlet/kafka reassign-partitions --cancel`. Check
     /// that the broker reaches the leaders.
     ReassignmentStalled,
 

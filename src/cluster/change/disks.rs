@@ -15,7 +15,7 @@ pub(super) fn log_dirs(update: SettingsUpdate<'_>) -> Vec<Finding> {
         if let Some(dir) = data_dirs(before, &old_node).iter().find(|dir| !kept.contains(dir)) {
             messages.push(format!(
                 "storage.logDirs: the brokers would start without the replicas in {}. Add new directories at the end, \
-                 and remove one only after kafka-reassign-partitions.sh has emptied it",
+                 and remove one only after /run/kraftlet/kafka reassign-partitions has emptied it",
                 dir.display()
             ));
         }
@@ -75,7 +75,7 @@ pub(super) fn scram_users(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>
     }
     vec![without_effect(
         "scramUsers has no effect after the first start of the cluster: a removed user can still log in, and an added \
-         one cannot; use kafka-configs.sh --alter --user (docs/how-to/other-clients.md)",
+         one cannot; use /run/kraftlet/kafka configs --alter --user (docs/how-to/other-clients.md)",
     )]
 }
 

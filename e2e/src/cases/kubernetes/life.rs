@@ -91,8 +91,7 @@ fn write_and_revoke(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
         done
 "#;
     reader.run(issue, "")?;
-    let create_topic = "unset KAFKA_HEAP_OPTS; /opt/kafka/bin/kafka-topics.sh --bootstrap-server events-bootstrap:9092 \
-        --command-config /run/kraftlet/client.properties --create --topic orders --partitions 2 --replication-factor 3";
+    let create_topic = "/run/kraftlet/kafka topics --create --topic orders --partitions 2 --replication-factor 3";
     kafka.in_kafka("events-0", create_topic)?;
     publish_addresses(kafka, reader)?;
     reader.run("cd thief; seq 1000 | kcat -F librdkafka.conf -X enable.idempotence=true -P -t orders\n", "")?;

@@ -205,7 +205,7 @@ pub fn evaluate_feature_upgrade(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'sta
         return (Vec::new(), refusal);
     }
     if !newest.is_known() {
-        let next = "upgrade kraftlet first, or use kafka-features.sh upgrade --release-version";
+        let next = "upgrade kraftlet first, or use /run/kraftlet/kafka features upgrade --release-version";
         let message =
             format!("{present}; the nodes support level {newest}, whose features kraftlet does not know: {next}");
         return (Vec::new(), blocked(message));
@@ -288,7 +288,7 @@ mod tests {
         check(&[(33, 30), (30, 30), (30, 30)], &[], (OrderState::Refused, blocked));
         check(&[(33, 30), (33, 30)], &upgrade, (OrderState::Done, &possible));
         let unknown = "metadata.version is 4.4-IV2; the nodes support level 34, whose features kraftlet does not know: \
-                       upgrade kraftlet first, or use kafka-features.sh upgrade --release-version";
+                       upgrade kraftlet first, or use /run/kraftlet/kafka features upgrade --release-version";
         check(&[(34, 33), (34, 33)], &[], (OrderState::Refused, unknown));
         // One node does not show the new level yet.
         check(&[(33, 33), (33, 30)], &upgrade, (OrderState::Done, &possible));

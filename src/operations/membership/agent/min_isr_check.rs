@@ -58,7 +58,7 @@ pub(crate) fn min_isr_change(reports: &MinIsrReports, tool: &ConfigTool) -> Opti
         let of_node = if source == ConfigSource::Node { "delete the dynamic config of that broker, and " } else { "" };
         return Some(format!(
             "the new features would change {MIN_INSYNC_REPLICAS} of broker {node_id} from {value} to {stored}; first \
-             {of_node}set one value for the cluster, in Kafka's folder bin: {}",
+             {of_node}set one value for the cluster, in Kafka's container: {}",
             tool.set_min_insync_replicas(value)
         ));
     }
