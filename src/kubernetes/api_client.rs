@@ -12,6 +12,7 @@
 use std::io;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -33,7 +34,6 @@ use rustls_pki_types::CertificateDer;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
-use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 use tower::BoxError;
@@ -41,7 +41,9 @@ use zeroize::Zeroizing;
 
 use crate::base::disk;
 use crate::base::disk::SymlinkHandling;
+use crate::base::network::ByteStream;
 use crate::kubernetes::error::{ApiError, ApiResult};
+use crate::kubernetes::kubectl_forwards::KubectlForwards;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
 use crate::kubernetes::response::{
     MAX_BUFFER_BYTES, MemoryBudget, RequestPermit, WATCH_SECONDS, WatchStream, with_timeout,
@@ -54,7 +56,11 @@ pub struct ApiClient {
     namespace: String,
     response_timeout: Duration,
     budget: Arc<MemoryBudget>,
+    kubectl_forwards: Option<Arc<KubectlForwards>>,
 }
+
+/// The kubelet's error after a forwarded stream has ended early. The stream may end when this is dropped.
+type ForwardFailure = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 
 type JsonRequest = Request<Vec<u8>>;
 
@@ -134,7 +140,22 @@ impl ApiClient {
 
     /// With another client, such as one with responses from memory for benchmarks.
     pub fn from_client(client: Client, namespace: &str) -> Self {
-        Self { client, namespace: namespace.to_owned(), response_timeout: RESPONSE_TIMEOUT, budget: Arc::default() }
+        Self {
+            client,
+            namespace: namespace.to_owned(),
+            response_timeout: RESPONSE_TIMEOUT,
+            budget: Arc::default(),
+            kubectl_forwards: None,
+        }
+    }
+
+    /// Makes all port-forwards with these processes, or without any.
+    pub(crate) fn with_kubectl_forwards(self, forwards: Option<KubectlForwards>) -> Self {
+        Self { kubectl_forwards: forwards.map(Arc::new), ..self }
+    }
+
+    pub(crate) fn has_kubectl_forwards(&self) -> bool {
+        self.kubectl_forwards.is_some()
     }
 
     /// Changes the timeout of each response, for example if a user must log in first.
@@ -246,23 +267,21 @@ impl ApiClient {
         Ok(WatchStream::new(body))
     }
 
-    /// Opens `port` of `pod` as a byte stream, like `kubectl port-forward`, but without a local port that other users
-    /// of this machine could connect to. This succeeds even if no process listens on the port: if the stream ends
-    /// early, the future returns the kubelet's error.
-    pub async fn port_forward(
-        &self,
-        pod: &str,
-        port: u16,
-    ) -> ApiResult<(DuplexStream, impl Future<Output = Option<String>>)> {
+    /// Opens `port` of `pod` as a byte stream. Unless that needs `kubectl port-forward`, there is no local port that other
+    /// users of this machine could connect to. This succeeds even if no process listens on the port.
+    pub async fn port_forward(&self, pod: &str, port: u16) -> ApiResult<(Box<dyn ByteStream>, ForwardFailure)> {
         // The name becomes part of a path, so it is checked first.
         ApiResource::PODS.named(self.namespace(), pod)?;
+        if let Some(forwards) = &self.kubectl_forwards {
+            let (stream, forward) = forwards.connect(self.namespace(), pod, port).await?;
+            return Ok((Box::new(stream), forward_failure(forward.failure())));
+        }
         let pods: kube::Api<Pod> = kube::Api::namespaced(self.client.clone(), self.namespace());
         let mut forwarded = pods.portforward(pod, &[port]).await.map_err(port_forward_error)?;
         let missing = || ApiError::unreachable("no stream was opened");
         let stream = forwarded.take_stream(port).ok_or_else(missing)?;
         let error = forwarded.take_error(port).ok_or_else(missing)?;
-        let message = async move { Some(timeout(ERROR_TIMEOUT, error).await.ok()??.trim().to_owned()) };
-        Ok((stream, message))
+        Ok((Box::new(stream), forward_failure(error)))
     }
 
     async fn request_object<T: DeserializeOwned>(&self, path: &ResourcePath, request: JsonRequest) -> ApiResult<T> {
@@ -311,6 +330,10 @@ fn retry_after(response: &Response<Body>) -> Option<Duration> {
 fn with_json(request: Builder, content_type: &str, object: &impl Serialize) -> ApiResult<JsonRequest> {
     let body = serde_json::to_vec(object).map_err(ApiError::InvalidJson)?;
     request.header(header::CONTENT_TYPE, content_type).body(body).map_err(ApiError::unreachable)
+}
+
+fn forward_failure(error: impl Future<Output = Option<String>> + Send + 'static) -> ForwardFailure {
+    Box::pin(async move { Some(timeout(ERROR_TIMEOUT, error).await.ok()??.trim().to_owned()) })
 }
 
 /// Names the cause. Without this, the user could see the whole body of a response, such as the HTML page of a proxy.

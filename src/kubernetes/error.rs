@@ -43,9 +43,16 @@ struct ProxyError {
 
 const MAX_MESSAGE_BYTES: usize = 1024;
 
+/// `kubectl proxy` responds with 500 and Go's error if it cannot send a request. These are their beginnings.
+const TRANSPORT_ERRORS: [&str; 7] =
+    ["dial tcp", "read tcp", "proxyconnect", "socks connect", "tls:", "net/http:", "getting credentials"];
+
 impl ApiError {
     /// From a response with HTTP status `code`. If its body has no message, the error has the text of the body.
     pub fn from_response(code: u16, body: &[u8]) -> Self {
+        if code == 500 && TRANSPORT_ERRORS.iter().any(|beginning| body.starts_with(beginning.as_bytes())) {
+            return Self::unreachable(format!("{:.MAX_MESSAGE_BYTES$}", String::from_utf8_lossy(body).trim()));
+        }
         let mut status: Status = serde_json::from_slice(body).unwrap_or_default();
         if status.message.is_empty() {
             let error: ProxyError = serde_json::from_slice(body).unwrap_or_default();

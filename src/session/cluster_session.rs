@@ -116,9 +116,15 @@ pub(crate) fn until_signal<T>(
 ) -> Result<Result<T, &'static str>, CommandError> {
     let namespace = args.kubeconfig.chosen_namespace()?;
     let mut proxy = KubectlProxy::start(&args.kubeconfig)?;
+    // In a pod, kubectl needs no kubeconfig.
+    let (forwards, config_error) = match args.kubeconfig.forwards_for_proxy() {
+        Ok(forwards) => (forwards, None),
+        Err(_) if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() => (None, None),
+        Err(error) => (None, Some(error)),
+    };
     let exit = access.exit_code(true);
     let result = program::block_on(exit, async {
-        let work = async { work(proxy.api(&namespace).await?).await };
+        let work = async { work(proxy.api(&namespace).await?.with_kubectl_forwards(forwards)).await };
         tokio::select! {
             // Ctrl-C also ends `kubectl proxy`, which causes further errors. The signal is the reason to report.
             biased;
@@ -131,6 +137,8 @@ pub(crate) fn until_signal<T>(
     // If `kubectl proxy` has ended, that caused the error.
     result.map_err(|failure| match proxy.exit_failure() {
         Some(ended) if failure.reason() != ended.reason() => failure.combine(ended),
+        // Without a context, kubectl tries localhost:8080.
+        None if failure.reason() == Reason::ApiServerUnreachable => config_error.unwrap_or(failure),
         Some(_) | None => failure,
     })
 }

@@ -1,7 +1,7 @@
 //! What the commands of `kubectl kraftlet` share: the connection to a cluster, its pods and settings, and the display
 //! of progress.
 
-mod kubectl_process;
+mod network_proxy;
 mod proxy;
 mod object_name;
 mod pod_owner;

@@ -1,6 +1,6 @@
 //! Access to the API server through `kubectl proxy`, with the person's own kubeconfig.
 //!
-//! So contexts, credential plugins, proxies and client certificates work as in kubectl, without code in kraftlet.
+//! So contexts, credential plugins and client certificates work as in kubectl, without code in kraftlet.
 //! The proxy listens on a Unix socket in a folder that other users cannot access.
 //!
 //! kube can read a kubeconfig too, but in its release 5.0 these logins would break:
@@ -16,7 +16,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -27,9 +27,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::Reason;
 use crate::diagnosis::ShellQuoted;
-use crate::kubernetes::ApiClient;
+use crate::kubernetes::{ApiClient, KubectlForwards, KubectlProcess};
 use crate::program::{CommandError, Exit};
-use crate::session::kubectl_process::KubectlProcess;
+use crate::session::network_proxy::uses_proxy_variable;
 
 /// The flags that are passed to kubectl, with the same names.
 #[derive(Debug, Clone, Default, Args)]
@@ -71,8 +71,12 @@ impl KubectlProxy {
             .map(SocketFolder)
             .map_err(|error| failure(format!("cannot create a folder for its socket: {error}")))?;
         let mut arguments = args.for_kubectl();
-        arguments.extend(["proxy".into(), flag("--unix-socket=", folder.0.join(SOCKET))]);
-        let kubectl = KubectlProcess::start(&arguments).map_err(|error| start_failure(&error))?;
+        arguments.extend([
+            "proxy".into(),
+            "--append-server-path".into(),
+            flag("--unix-socket=", folder.0.join(SOCKET)),
+        ]);
+        let kubectl = KubectlProcess::start(&arguments, Stdio::null()).map_err(|error| start_failure(&error))?;
         Ok(Self { kubectl, folder })
     }
 
@@ -105,18 +109,41 @@ impl KubeconfigArgs {
         if let Some(namespace) = &self.namespace {
             return Ok(namespace.clone());
         }
-        let mut arguments = self.for_kubectl();
-        let path = "--output=jsonpath={.contexts[0].context.namespace}";
-        arguments.extend(["config", "view", "--minify", path].map(OsString::from));
-        let output = Command::new("kubectl").args(arguments).output().map_err(|error| start_failure(&error))?;
-        if !output.status.success() {
-            let error = String::from_utf8_lossy(&output.stderr);
-            let error = error.trim().lines().next().unwrap_or_default().trim_start_matches("error: ");
-            return Err(failure(format!("`kubectl config view` reports {error:?}; want a context or --namespace")));
-        }
-        let namespace = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        let namespace = self.view("{.contexts[0].context.namespace}")?;
         // The default for a context without a namespace (client-go, `DirectClientConfig.Namespace`).
         Ok(if namespace.is_empty() { "default".to_owned() } else { namespace })
+    }
+
+    /// `None` if kubectl reaches the API server without a network proxy.
+    pub(crate) fn forwards_for_proxy(&self) -> Result<Option<KubectlForwards>, CommandError> {
+        let fields = self.view("{.clusters[0].cluster.server} {.clusters[0].cluster.proxy-url}")?;
+        let (server, proxy_url) = fields.split_once(' ').unwrap_or((&fields, ""));
+        let has_proxy = !proxy_url.is_empty() || uses_proxy_variable(server, |name| std::env::var(name).ok());
+        Ok(has_proxy.then(|| KubectlForwards::new(self.for_kubectl())))
+    }
+
+    /// Fields of the selected context and its cluster.
+    fn view(&self, json_path: &str) -> Result<String, CommandError> {
+        let mut command = Command::new("kubectl");
+        command.args(self.for_kubectl()).args([
+            "config",
+            "view",
+            "--minify",
+            &format!("--output=jsonpath={json_path}"),
+        ]);
+        let output = command.output().map_err(|error| start_failure(&error))?;
+        if output.status.success() {
+            return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
+        }
+        let error = String::from_utf8_lossy(&output.stderr);
+        let error = error.trim().lines().next().unwrap_or_default().trim_start_matches("error: ");
+        let message = if error.starts_with("current-context must exist") {
+            "kubectl has no kubeconfig, or no current context; set KUBECONFIG, or use --kubeconfig or --context"
+                .to_owned()
+        } else {
+            format!("kubectl cannot use its kubeconfig: {error}")
+        };
+        Err(CommandError::new(Exit::ActionRequired, Reason::KubectlFailed, message))
     }
 
     /// The kubectl flags to run another command with the same context and namespace in a shell.

@@ -50,8 +50,8 @@ fn error_of_kubectl_is_in_the_message() {
     let want = "error: kubectl proxy is not running: context \"moon\" does not exist [KubectlFailed]\n";
     check(&status, script, 2, want);
     let status = ["status", "--kubernetes"];
-    let want = "error: kubectl proxy is not running: `kubectl config view` reports \"current-context must exist\"; \
-                want a context or --namespace [KubectlFailed]\n";
+    let want = "error: kubectl has no kubeconfig, or no current context; set KUBECONFIG, or use --kubeconfig or \
+                --context [KubectlFailed]\n";
     check(&status, "echo 'error: current-context must exist' >&2; exit 1", 2, want);
 }
 

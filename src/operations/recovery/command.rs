@@ -61,6 +61,7 @@ pub(crate) fn run(
 ) -> Result<CommandOutput, CommandError> {
     let mut has_begun = false;
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
+        let session = without_network_proxy(session).await?;
         let operation = format!("cannot recover the quorum of {}", session.cluster);
         let progress = CommandProgress::new(operation, args.timeout, Reason::RecoveryTimedOut);
         let mut pods = RecoveryPods::new(&session).await?;
@@ -79,6 +80,20 @@ pub(crate) fn run(
         let is_taken_over = error.reason() == Reason::RecoveryUnfinished;
         if has_begun && !is_taken_over { error.with_notes(vec![advice.to_owned()]) } else { error }
     })
+}
+
+/// `kubectl port-forward` refuses a pod whose `init` waits, which would show only after the nodes have stopped.
+async fn without_network_proxy(session: ClusterSession) -> Result<ClusterSession, CommandError> {
+    if !session.api.has_kubectl_forwards() {
+        return Ok(session);
+    }
+    let direct = ClusterSession { api: session.api.with_kubectl_forwards(None), ..session };
+    if direct.fetch_statuses(&direct.pods).await.iter().any(|(_, status)| status.is_ok()) {
+        return Ok(direct);
+    }
+    let message = "behind a proxy, kubectl cannot reach pods that wait in their init container; run this command on a \
+                   machine that reaches the API server, without proxy-url and HTTPS_PROXY";
+    Err(CommandError::new(Exit::ActionRequired, Reason::RecoveryUnsupported, message))
 }
 
 /// Prints the copies and the plan. If it is confirmed, stores the beginning of the recovery.

@@ -63,8 +63,8 @@ const CHUNK_BYTES: usize = 4 * 1024;
 /// The maximum length of a line that is kept. It may quote a message of the API server.
 const MAX_LINE_BYTES: usize = 2 * 1024;
 
-/// The prefix of kubectl's error messages.
-const ERROR_PREFIX: &[u8] = b"error: ";
+/// The beginnings of kubectl's error messages.
+const ERROR_PREFIXES: [&[u8]; 2] = [b"error: ", b"Error from server"];
 
 /// A klog header: `E0117 09:11:52.123456   12345 proxy_server.go:147] …`.
 const KLOG_SEVERITIES: &[u8] = b"IWEF";
@@ -74,9 +74,9 @@ const KLOG_DIGITS: usize = 4;
 
 impl KubectlProcess {
     /// Starts kubectl in the background. Standard error may have instructions for a login, so they are shown.
-    pub(crate) fn start(arguments: &[OsString]) -> io::Result<Self> {
+    pub(crate) fn start(arguments: &[OsString], stdout: Stdio) -> io::Result<Self> {
         let mut guard = start_guard()?;
-        let kubectl = Command::new("kubectl").args(arguments).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+        let kubectl = Command::new("kubectl").args(arguments).stdout(stdout).stderr(Stdio::piped()).spawn()?;
         let mut kubectl = OwnedChild(kubectl);
         if let Some(pipe) = guard.as_mut().and_then(|guard| guard.0.stdin.as_mut()) {
             writeln!(pipe, "{}", kubectl.0.id())?;
@@ -186,10 +186,10 @@ fn is_from_kubectl(line: &[u8]) -> Option<bool> {
     let klog = line.split_first().is_none_or(|(first, rest)| {
         KLOG_SEVERITIES.contains(first) && rest.iter().take(KLOG_DIGITS).all(u8::is_ascii_digit)
     });
-    if line.starts_with(ERROR_PREFIX) || klog && line.len() > KLOG_DIGITS {
+    if ERROR_PREFIXES.iter().any(|prefix| line.starts_with(prefix)) || klog && line.len() > KLOG_DIGITS {
         return Some(true);
     }
-    let may_follow = klog || ERROR_PREFIX.starts_with(line);
+    let may_follow = klog || ERROR_PREFIXES.iter().any(|prefix| prefix.starts_with(line));
     if may_follow { None } else { Some(false) }
 }
 
