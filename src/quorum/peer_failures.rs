@@ -1,7 +1,7 @@
 //! Keeps a peer that has failed repeatedly from counting until it has been quiet.
 //!
 //! A JVM with a full heap responds between its pauses, and a drain asks until it gets a yes. The failures around a restart
-//! do not count, so a rolling update does not wait. Neither do those of all peers at once, which show a busy machine here.
+//! count as one, so a rolling update does not wait. Those of all peers at once show a busy machine here, and do not count.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use crate::quorum::peer_links::PeerLink;
 use crate::quorum::status::StopFinding;
 use crate::quorum::timeline::format_seconds;
 
-/// It has the peers that have responded since their last start.
+/// It has the peers that have responded at their present address.
 #[derive(Debug, Default)]
 pub struct PeerFailures(BTreeMap<NodeId, FailureSeries>);
 
@@ -22,6 +22,9 @@ pub struct PeerFailures(BTreeMap<NodeId, FailureSeries>);
 struct FailureSeries {
     address: Option<IpAddr>,
     count: u32,
+    /// How often its Kafka has seemed to end. A port that is rejected at times looks the same.
+    restarts: u32,
+    is_restarting: bool,
     last_at: SystemTime,
 }
 
@@ -37,21 +40,39 @@ impl PeerFailures {
         for link in links.values_mut() {
             let has_moved = link.address.is_some()
                 && self.0.get(&link.node_id).is_some_and(|series| series.address != link.address);
-            if has_moved || link.has_reason(&[Reason::KafkaNotRunning]) {
+            if has_moved {
                 self.0.remove(&link.node_id);
             }
             if link.failure.is_none() {
-                let first = FailureSeries { address: link.address, count: 0, last_at: now };
-                link.failure = self.0.entry(link.node_id).or_insert(first).instability(now);
-            } else if is_any_reached && let Some(series) = self.0.get_mut(&link.node_id) {
-                series.count = if series.quiet_for(now) < QUIET_PERIOD { series.count.saturating_add(1) } else { 1 };
-                series.last_at = now;
+                let first =
+                    FailureSeries { address: link.address, count: 0, restarts: 0, is_restarting: false, last_at: now };
+                let series = self.0.entry(link.node_id).or_insert(first);
+                series.is_restarting = false;
+                link.failure = series.instability(now);
+            } else if let Some(series) = self.0.get_mut(&link.node_id) {
+                let is_down = link.has_reason(&[Reason::KafkaNotRunning]);
+                if is_down || is_any_reached {
+                    series.add_failure(is_down, now);
+                }
             }
         }
     }
 }
 
 impl FailureSeries {
+    fn add_failure(&mut self, is_down: bool, now: SystemTime) {
+        if self.quiet_for(now) >= QUIET_PERIOD {
+            self.count = 0;
+            self.restarts = 0;
+        }
+        self.last_at = now;
+        if is_down && !self.is_restarting {
+            self.is_restarting = true;
+            self.restarts = self.restarts.saturating_add(1);
+        }
+        self.count = if self.is_restarting { self.restarts } else { self.count.saturating_add(1) };
+    }
+
     fn instability(&self, now: SystemTime) -> Option<StopFinding> {
         if self.count < REPEATED || self.quiet_for(now) >= QUIET_PERIOD {
             return None;
@@ -92,7 +113,18 @@ mod tests {
 
     #[test]
     fn only_repeated_failures_of_a_running_peer_need_a_quiet_period() {
-        for want in ["yNNN-NN--y", "yNyNyN--y", "yNNyyNNy", "yNNNDNNNy", "yNNNm", "mNNN-", "yAAAAy", "NNNy"] {
+        for want in [
+            "yNNN-NN--y",
+            "yNyNyN--y",
+            "yNNyyNNy",
+            "yNNNDNNNy",
+            "yNNNm",
+            "mNNN-",
+            "yAAAAy",
+            "NNNy",
+            "yDyDyD--y",
+            "yDDDyyDyDy",
+        ] {
             assert_eq!(counted(&want.replace('-', "y")), want);
         }
     }
