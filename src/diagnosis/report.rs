@@ -110,6 +110,7 @@ impl<'a> StagedFinding<'a> {
             || is_same_pod && self.finding.reason == Reason::PropertiesMismatch
             || self.finding.reason == Reason::LogRecoveryRunning
             || self.finding.reason == Reason::NodeUnstable
+                && !matches!(FaultStage::of_finding(other.finding), Some(FaultStage::Changed | FaultStage::Ended))
             || self.finding.area == DoctorArea::Clock && FindingRank::of(other.finding) == FindingRank::Symptom;
         let reasons = self.finding.reason.known().zip(other.finding.reason.known());
         let is_direct = is_same_pod && reasons.is_some_and(|(cause, consequence)| is_direct_cause(cause, consequence));
