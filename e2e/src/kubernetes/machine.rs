@@ -24,6 +24,15 @@ pub const FIRST_MACHINE: &str = "node1";
 /// The rules of iptables that drop all packets from and to a worker. Kubernetes has no rules in these chains.
 const CUT_OFF_RULES: [(&str, &str); 2] = [("raw", "PREROUTING -i eth0"), ("mangle", "POSTROUTING -o eth0")];
 
+/// How soon mounted files, restarted containers and DNS follow a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KubernetesDelays {
+    /// Seconds, so that the cases end sooner.
+    Short,
+    /// The defaults of the kubelet, and a DNS cache of 30 s.
+    Default,
+}
+
 #[derive(Debug)]
 pub struct KubernetesMachine {
     /// The name of its `Node`.
@@ -35,6 +44,7 @@ pub struct KubernetesMachine {
     /// The folder of the control plane.
     cluster_folder: PathBuf,
     release: KubernetesRelease,
+    delays: KubernetesDelays,
     programs: KubernetesPrograms,
     pki: OpensslPki,
 }
@@ -45,6 +55,7 @@ impl KubernetesMachine {
         cluster_folder: &Path,
         network: &str,
         release: KubernetesRelease,
+        delays: KubernetesDelays,
         programs: &KubernetesPrograms,
         pki: &OpensslPki,
     ) -> Self {
@@ -55,6 +66,7 @@ impl KubernetesMachine {
             number: 0,
             cluster_folder: cluster_folder.to_owned(),
             release,
+            delays,
             programs: programs.clone(),
             pki: pki.clone(),
         }
@@ -71,6 +83,7 @@ impl KubernetesMachine {
             number,
             cluster_folder: self.cluster_folder.clone(),
             release: self.release,
+            delays: self.delays,
             programs: self.programs.clone(),
             pki: self.pki.clone(),
         };
@@ -240,13 +253,16 @@ impl KubernetesMachine {
     fn configure_kubelet(&self) -> Result<()> {
         let cgroup = &self.host.network;
         CgroupMounts::of_machine().create(cgroup)?;
-        // A container that has ended starts again after at most ten seconds (KEP-5593). From 1.35 on that needs no
-        // feature gate, and cgroup v1 must be allowed (KEP-5573).
-        let short_back_off = "crashLoopBackOff: {maxContainerRestartPeriod: 10s}";
+        let (sync_interval, max_back_off) = match self.delays {
+            KubernetesDelays::Short => ("2s", "10s"),
+            KubernetesDelays::Default => ("1m", "5m"),
+        };
+        // From 1.35 on, this needs no feature gate (KEP-5593), and cgroup v1 must be allowed (KEP-5573).
+        let back_off = format!("crashLoopBackOff: {{maxContainerRestartPeriod: {max_back_off}}}");
         let of_release = match self.release {
             KubernetesRelease::V1_30 => String::new(),
-            KubernetesRelease::V1_34 => format!("{short_back_off}\nfeatureGates: {{KubeletCrashLoopBackOffMax: true}}"),
-            KubernetesRelease::V1_37 => format!("{short_back_off}\nfailCgroupV1: false"),
+            KubernetesRelease::V1_34 => format!("{back_off}\nfeatureGates: {{KubeletCrashLoopBackOffMax: true}}"),
+            KubernetesRelease::V1_37 => format!("{back_off}\nfailCgroupV1: false"),
         };
         let resolv = write_file(&self.etc(), "resolv.conf", &format!("nameserver {DNS_IP}\n"))?;
         let folder = self.folder().display().to_string();
@@ -260,7 +276,7 @@ impl KubernetesMachine {
              authentication:\n  anonymous: {{enabled: false}}\n  x509: {{clientCAFile: {pki}/ca.crt}}\n  \
              webhook: {{enabled: true}}\nauthorization: {{mode: Webhook}}\ntlsCertFile: {pki}/{name}.crt\n\
              tlsPrivateKeyFile: {pki}/{name}.key\nclusterDNS: [{DNS_IP}]\nclusterDomain: cluster.local\n\
-             resolvConf: {}\nsyncFrequency: 2s\nimageGCHighThresholdPercent: 100\n\
+             resolvConf: {}\nsyncFrequency: {sync_interval}\nimageGCHighThresholdPercent: 100\n\
              evictionHard: {{memory.available: 100Mi, nodefs.available: 1Gi, nodefs.inodesFree: \"1%\", \
              imagefs.available: 1Gi, imagefs.inodesFree: \"1%\"}}\n\
              podLogsDir: {logs}/pods\nvolumePluginDir: {folder}/volume-plugins\nmaxPods: 110\n",

@@ -25,7 +25,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::kubernetes::machine::KubernetesMachine;
+use crate::kubernetes::machine::{KubernetesDelays, KubernetesMachine};
 use crate::kubernetes::node::KubernetesNode;
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::{ProcessOutput, output_of, resident_kb, run_command_with_input, tail};
@@ -60,6 +60,7 @@ pub enum BuildProfile {
 pub struct KubernetesSetup {
     pub release: KubernetesRelease,
     pub profile: BuildProfile,
+    pub delays: KubernetesDelays,
 }
 
 #[derive(Debug)]
@@ -79,7 +80,7 @@ impl KubernetesCluster {
             BuildProfile::Dev => (context.testbed.programs()?.kraftlet.clone(), images::kraftlet_dev(context)?),
             BuildProfile::Release => (context.testbed.release_binary()?, images::kraftlet_release(context)?),
         };
-        let node = KubernetesNode::start(context, setup.release)?;
+        let node = KubernetesNode::start(context, setup.release, setup.delays)?;
         node.import_image(&images::pause(context)?)?;
         node.import_image(&image)?;
         node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;

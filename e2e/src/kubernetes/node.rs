@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::kubernetes::machine::KubernetesMachine;
+use crate::kubernetes::machine::{KubernetesDelays, KubernetesMachine};
 use crate::kubernetes::network::{API_IP, DNS_IP, NODE_IP, NetworkHost, SERVICE_CIDR};
 use crate::kubernetes::{certificates, write_file};
 use crate::machine::kubernetes_programs::{KubernetesPrograms, KubernetesRelease};
@@ -30,17 +30,17 @@ pub struct KubernetesNode {
 
 impl KubernetesNode {
     /// Starts all processes, and waits until the node is ready and kube-proxy has set up the Services.
-    pub fn start(context: &CaseContext<'_>, release: KubernetesRelease) -> Result<Self> {
+    pub fn start(context: &CaseContext<'_>, release: KubernetesRelease, delays: KubernetesDelays) -> Result<Self> {
         let folder = context.testbed.run_folder.join("kubernetes");
         let programs = release.programs(&context.testbed.cache)?;
         let host = NetworkHost::new(&run_name(&context.testbed.run_folder), folder.join("log"));
         let pki = certificates::create(&folder, API_IP, NODE_IP)?;
-        let machine = KubernetesMachine::first(&folder, &host.network, release, &programs, &pki);
+        let machine = KubernetesMachine::first(&folder, &host.network, release, delays, &programs, &pki);
         let node = Self { folder, programs, machine, host, pki };
         node.create_network()?;
         node.start_api()?;
         node.start_controllers()?;
-        node.start_dns()?;
+        node.start_dns(delays)?;
         node.machine.install()?;
         node.machine.switch_on()?;
         Ok(node)
@@ -142,14 +142,18 @@ impl KubernetesNode {
         self.host.wait_for("the default service account exists", account)
     }
 
-    fn start_dns(&self) -> Result<()> {
+    fn start_dns(&self, delays: KubernetesDelays) -> Result<()> {
+        let (ttl, cache) = match delays {
+            KubernetesDelays::Short => (5, ""),
+            KubernetesDelays::Default => (30, "cache 30"),
+        };
         self.override_names(&[])?;
         // There is no upstream server, so all other names get NXDOMAIN. By default CoreDNS would respond with
         // REFUSED.
         let corefile = format!(
-            "cluster.local:53 in-addr.arpa:53 {{\n  bind {DNS_IP}\n  errors\n  ready 127.0.0.1:8181\n  \
+            "cluster.local:53 in-addr.arpa:53 {{\n  bind {DNS_IP}\n  errors\n  {cache}\n  ready 127.0.0.1:8181\n  \
              hosts {}/hosts {{\n    reload 1s\n    ttl 5\n    fallthrough\n  }}\n  \
-             kubernetes cluster.local in-addr.arpa {{\n    kubeconfig {} test\n    pods insecure\n    ttl 5\n  }}\n}}\n\
+             kubernetes cluster.local in-addr.arpa {{\n    kubeconfig {} test\n    pods insecure\n    ttl {ttl}\n  }}\n}}\n\
              .:53 {{\n  bind {DNS_IP}\n  template ANY ANY . {{\n    rcode NXDOMAIN\n  }}\n}}\n",
             self.folder.display(),
             self.kubeconfig("coredns").display()

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
+use kraftlet_e2e::kubernetes::machine::KubernetesDelays;
 use kraftlet_e2e::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
 use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesSetup, SharedKubernetes};
 use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
@@ -11,7 +12,7 @@ use kraftlet_e2e::wait;
 use crate::events::print_event;
 
 pub(crate) const SETUP: KubernetesSetup =
-    KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev };
+    KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev, delays: KubernetesDelays::Short };
 
 const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 

@@ -41,6 +41,7 @@ use anyhow::Result;
 use crate::cases::kubernetes::from_git::HELM_4;
 use crate::harness::case::{CARGO, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::machine::KubernetesDelays;
 use crate::kubernetes::stand_ins::BITNAMI_PODS;
 use crate::kubernetes::{BuildProfile, KubernetesSetup, MemoryUse};
 use crate::machine::kubernetes_programs::KubernetesRelease;
@@ -52,8 +53,10 @@ const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
-const DEV: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev };
-const USUAL: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Release };
+const DEV: KubernetesSetup =
+    KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev, delays: KubernetesDelays::Short };
+const USUAL: KubernetesSetup = KubernetesSetup { profile: BuildProfile::Release, ..DEV };
+const REAL_DELAYS: KubernetesSetup = KubernetesSetup { delays: KubernetesDelays::Default, ..USUAL };
 const OLDEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_30, ..USUAL };
 const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_37, ..USUAL };
 
@@ -71,7 +74,6 @@ pub fn cases() -> Vec<TestCase> {
         with_history(case(USUAL, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
         with_history(case(USUAL, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
         case(USUAL, "disruptions", COMBINED_PODS, disruptions::run),
-        case(USUAL, "incident", COMBINED_PODS, incident::run),
         case(USUAL, "chart", &[], chart::run).needs([GO]),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
@@ -80,11 +82,9 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "guides", COMBINED_PODS, guides::run).needs([GO]).needs_programs(&[apt::KCAT, apt::PIP]),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),
-        case(USUAL, "scale", COMBINED_PODS, scale::run),
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
-        case(USUAL, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),
         case(USUAL, "restore-elsewhere", COMBINED_PODS, rehearsal::run).needs([Prerequisite::Conda(HELM_4)]),
         case(USUAL, "old-disk", COMBINED_PODS, old_disk::run),
         case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
@@ -97,10 +97,13 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "cert-manager", COMBINED_PODS, cert_manager::certificate_requests).needs([GO]),
         case(USUAL, "cert-manager-vault", vault::PODS, vault::run).needs([GO, Prerequisite::Conda(vault::VAULT)]),
         case(USUAL, "cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).needs([GO]),
+        case(REAL_DELAYS, "incident", COMBINED_PODS, incident::run),
+        case(REAL_DELAYS, "scale", COMBINED_PODS, scale::run),
+        case(REAL_DELAYS, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),
         TestCase {
             name: "bench/rotation".to_owned(),
             tag: CaseTag::Bench,
-            ..case(USUAL, "rotation", machines::PODS, rotation_benchmark::run).exclusive(CARGO)
+            ..case(REAL_DELAYS, "rotation", machines::PODS, rotation_benchmark::run).exclusive(CARGO)
         },
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
         from_git("from-git/flux", from_git::with_flux),
