@@ -90,7 +90,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
         // It is rounded up to minutes.
         BenchmarkFigure::at_most("error of the reported time, s", (60.0 * minutes - rest_s).abs(), 60.0, 90.0),
         BenchmarkFigure::at_most("time, times that of Kafka's tool", seconds / tool_s, 1.25, 3.0),
-        BenchmarkFigure::at_most("sidecar, peak of its own memory, KB", peak_kb, 10_000.0, 12_000.0),
+        BenchmarkFigure::at_most("sidecar, peak of its own memory, KB", peak_kb, 6_000.0, 8_000.0),
     ];
     bench::report(context, &figures)
 }

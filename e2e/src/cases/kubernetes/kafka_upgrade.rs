@@ -20,7 +20,8 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow_text(&restart)?;
     // Nobody can confirm here, and the nodes have not been healthy for the default of ten minutes.
     let finalization = finalization.replace("--finalize\n```", "--finalize --yes --healthy-for 1s\n```");
-    kafka.context.eventually("the features are finalized", || reader.follow_text(&finalization))?;
+    kafka.expect_healthy()?;
+    reader.follow_text(&finalization)?;
     reader.run("kubectl kraftlet upgrade\n", "FeaturesFinalized")?;
     kafka.expect_healthy()?;
     kafka.stop_clients()
